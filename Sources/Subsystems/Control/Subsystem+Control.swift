@@ -13,7 +13,7 @@ package import SubsystemCore
 import SwiftProtobuf
 package import Telemetry
 
-// Each function builds the handlers of one group of methods, and gives each only what it uses.
+// Each function builds the handlers of one group of RPC methods, passing them only the dependencies that they use.
 extension Subsystem {
     /// Submits, plans and restarts jobs, and starts the runs of schedules.
     package static func submissions(

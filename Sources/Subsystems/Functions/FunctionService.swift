@@ -6,7 +6,7 @@ package import SubsystemCore
 import Raft
 import ServiceLifecycle
 
-/// What functions need from the rest of the agent.
+/// The parts of the agent that function triggers depend on.
 package struct FunctionDependencies: Sendable {
     let replica: Replica
     let secrets: SecretKeeper

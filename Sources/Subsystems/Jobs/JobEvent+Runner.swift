@@ -19,7 +19,7 @@ extension JobEvent {
 
     static func filesPutBack(_ sentence: String) -> Self { Self(.transferred, code: "filesPutBack", sentence) }
 
-    /// The reason has the path and the size of the first files, each under its destination.
+    /// The event's reason maps each destination to the file's path and size, for as many files as fit into 32 KiB.
     static func outputStaged(_ report: StagingReport) -> Self {
         var reason = Reason(Reason.Code(rawValue: "outputStaged"))
         var remainingBytes = 32 << 10

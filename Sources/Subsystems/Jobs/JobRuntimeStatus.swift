@@ -3,11 +3,11 @@ package import ControlMessages
 
 /// A job's latest resource samples and the CPU policy's latest decision, which are not replicated.
 package struct JobRuntimeStatus: Sendable, Equatable {
-    /// `ontime`, `overprogress`, `underprogress`, `atrisk`, or empty when there is nothing to say.
+    /// Progress towards the objective: `ontime`, `overprogress`, `underprogress`, `atrisk`, or empty if unknown.
     package var condition = ""
     /// The guaranteed vCPUs; newer than the value in the job's record.
     package var allocation: VCPUCount = .zero
-    /// CPU time that the objective asks for by now.
+    /// The CPU time that the job should have had by now to meet its objective.
     package var desired: Duration?
     package var predictedEnd: Timestamp?
     /// vCPUs in use over the last samples.
@@ -15,7 +15,7 @@ package struct JobRuntimeStatus: Sendable, Equatable {
     package var memory: ByteCount = .zero
     package var memoryPeak: ByteCount = .zero
     package var throttled: Duration = .zero
-    /// Share of the last ten seconds in which some task waited for CPU, 0...1; nil when the kernel does not tell.
+    /// The fraction of the last ten seconds in which some task waited for CPU (PSI); nil if the kernel lacks it.
     package var cpuPressure: Double?
     /// The total CPU time; newer than the ledger in the job's record.
     package var consumed: Duration?

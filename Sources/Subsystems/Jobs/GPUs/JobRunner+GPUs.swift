@@ -26,7 +26,7 @@ extension JobRunner {
         return gpuHost?.gpus.devices.filter { indexes.contains($0.sample.index) } ?? []
     }
 
-    /// Measures the container, kills it if it exceeds its share, and reports a device that it does not use.
+    /// Measures the container's GPU usage, kills it if it exceeds its memory share, and reports an idle GPU.
     func superviseGPUs(_ state: ClusterState) {
         guard let gpuHost, let key = container?.key, isRunning, let record = state.job(job) else { return }
         let processes = Set(gpuHost.processes(of: job))
@@ -37,14 +37,15 @@ extension JobRunner {
             var wire = wire(use, on: device, share: share)
             if let idle = idleTime(use, on: device.sample.index, atLeast: gpuHost.gpus.configuration.idleTime) {
                 wire.idleSeconds = idle.inSeconds
-                // Older agents would not record that a mail is due.
+                // Wait until all agents are upgraded, since older ones would not record that an email is due.
                 if container?.gpus.isIdleReported == false, state.mayUse(.idleGPUNotices) {
                     container?.gpus.isIdleReported = true
                     Task(name: "job.note") { await note(.gpuIdle(device.sample.index, on: node, for: idle)) }
                 }
             }
             container?.gpus.uses.append(wire)
-            // This backs up the other limits: the driver's is set only after the start, and that of MPS is per process.
+            // This is a fallback, since the driver's limit is set only after the start, and MPS limits each process
+            // separately.
             if let share, use.memory > share, operation == nil {
                 container?.gpus.excess = .outOfGPUMemory(used: use.memory, limit: share)
                 stop(key, grace: .zero)
@@ -115,7 +116,7 @@ extension JobRunner {
         guard !exit.isSuccess, !exit.isInterruption, !heldGPUs.isEmpty else { return nil }
         if let excess = container?.gpus.excess { return excess }
         guard let phase = await newestState.job(job)?.state, phase != .stopping, phase != .migrating else { return nil }
-        // A program notices the failure of its device before the next reading does.
+        // Read the GPUs now, because the program may have hit a fault since the last periodic reading.
         await gpuHost?.gpus.refresh()
         guard let failed = heldGPUs.first(where: { $0.record.fault != nil && $0.record.fault?.keepsJobs != true })
         else { return nil }
@@ -124,8 +125,8 @@ extension JobRunner {
             let registered = await newestState.node(node)?.gpuDevices ?? []
             return !registered.contains { $0.id == failed.record.id && $0.fault == nil }
         }
-        // If the state is stopping the job for the fault, it counts any exit as a loss. A task in a block still needs
-        // `lost`, or the block would start its next task.
+        // If the job is already stopping because of the fault, any exit counts as a loss. An array task in a leased
+        // batch (block) still needs `lost`, or this node would start the next task.
         let isStopping = await newestState.job(job)?.state == .stopping
         return isStopping && blockRun == nil ? nil : .lost
     }

@@ -16,7 +16,7 @@ struct CheckProgress {
     private var hasPassed: Bool
     private var failureCount = 0
 
-    /// `hasPassed`: the container was ready before it was adopted or migrated.
+    /// `hasPassed` is true if the container was ready before it was adopted or migrated.
     init(_ check: HealthCheck, for purpose: Purpose, hasPassed: Bool) {
         self.check = check
         self.purpose = purpose
@@ -47,10 +47,13 @@ struct CheckProgress {
         hasPassed || purpose == .liveness || age >= check.interval * (check.failures - 1)
     }
 
-    /// The time until the next check; waiting for the first pass adds about a twentieth to a start.
+    /// The delay until the next check.
+    ///
+    /// Until the first readiness check passes, the delay is a twentieth of the container's age, so polling adds about
+    /// 5% to a start.
     func pause(age: Duration) -> Duration {
         guard purpose == .readiness, !hasPassed else { return check.interval }
-        // Each command costs a run of the container runtime.
+        // Poll commands less often, because each one invokes the container runtime.
         let shortest: Duration = if case .command = check.probe { .milliseconds(100) } else { .milliseconds(4) }
         return min(check.interval, max(shortest, age / 20))
     }

@@ -11,7 +11,7 @@ struct DatabaseHook: JobHook {
             "An open SQLite database has a new device number. Its connections keep working, but a process that opens "
             + "another one before it has closed them can lose writes: "
             + moved.keys.sorted().prefix(8).joined(separator: ", ")
-        // Without WAL only overlapping transactions do harm.
+        // Without WAL, only overlapping transactions can lose writes, so a note in the history is enough.
         if moved.values.contains(true) {
             await context.warnAboutFiles(text)
         } else {

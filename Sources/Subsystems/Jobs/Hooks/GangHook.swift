@@ -4,7 +4,9 @@ import JobModel
 import LinuxSystem
 import Transport
 
-/// Reports that a gang member is ready, waits for the others, and gives it their addresses and the gang's secret.
+/// Holds a member of a gang (a multi-node job) until all members are ready.
+///
+/// It then gives the member the others' addresses and the gang's secret.
 struct GangHook: JobHook {
     let gangSecret: @Sendable (JobRecord) async throws -> [UInt8]
 
@@ -48,7 +50,9 @@ struct GangHook: JobHook {
         if let refusal = await context.report([.gang(ready)]).last?.refusal { throw refusal }
     }
 
-    /// Waits until all members are ready; the leader stops the member at the start timeout.
+    /// Waits until all members are ready.
+    ///
+    /// There is no timeout here, because the leader stops the member at the start timeout.
     private func released(_ record: JobRecord, in context: HookContext) async throws -> ClusterState {
         let (changes, signal) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         context.onRecordChange { _ in signal.yield() }
@@ -91,7 +95,9 @@ extension ClusterState {
         )
     }
 
-    /// This machine's address; the node's record may name a host, the loopback interface or a router instead.
+    /// An IP address of this machine.
+    ///
+    /// The advertised address alone is not enough: it may be a host name, a loopback address or a router's address.
     fileprivate func hostAddress(of own: NodeID) -> IPv4Address? {
         let local = Machine.addresses().compactMap { IPv4Address($0) }
         let advertised = node(own).flatMap { IPv4Address(String($0.address.prefix { $0 != ":" })) }

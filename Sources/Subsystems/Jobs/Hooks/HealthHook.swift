@@ -13,7 +13,8 @@ struct HealthHook: JobHook {
         guard let instance = record.instance, let settings = record.specification.service,
             let key = context.container?.key
         else { return }
-        // The stop follows the record, so that it also happens after an agent restart or a running checkpoint.
+        // Stop based on the job's record, so that a failed liveness check still takes effect after an agent restart or
+        // a checkpoint.
         if instance.isNotAlive, context.isRunning, !context.hasOperation, record.task == .run(key.incarnation) {
             return context.stop(key, grace: record.specification.stopGrace)
         }
@@ -60,7 +61,7 @@ struct HealthHook: JobHook {
         }
     }
 
-    /// Asks a work space several times within its idle time whether it is busy.
+    /// Runs a work space's busy command several times per idle timeout.
     private func watch(_ command: [String], idleTime: Duration, of key: ContainerKey, in context: HookContext) async {
         var check = HealthCheck(.command(command))
         check.timeout = .seconds(30)
@@ -101,7 +102,7 @@ struct HealthHook: JobHook {
 extension HookContext {
     /// Whether the container runs undisturbed, so that a failed check is its own fault.
     ///
-    /// A retiring instance is left alone, since a check would be part of its checkpoint.
+    /// A retiring instance is not checked, since a running check would be captured in its checkpoint.
     fileprivate func mayCheck(_ key: ContainerKey, _ record: JobRecord?) -> Bool {
         guard let container, container.key == key, container.exit == nil, !hasOperation, let record else {
             return false

@@ -4,7 +4,7 @@ import Logging
 
 import class Containers.WritePermit
 
-/// What a hook may know and do about its job.
+/// The interface through which a ``JobHook`` reads and acts on its job.
 ///
 /// It gives no access to other jobs or to the node's services. A hook receives the services that it needs when it is
 /// created.

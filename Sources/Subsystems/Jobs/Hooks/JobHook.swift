@@ -11,21 +11,25 @@ package import ResourceSamples
 @NodeActor package protocol JobHook: Sendable {
     /// Completes the plan of a new container, but not of a restored one; an error fails the start.
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws
-    /// The container runs here: started, restored, migrated to this node, or adopted from the previous agent.
+    /// Called once the container runs here, after a start, restore, migration or adoption from the previous agent.
     ///
-    /// `start` is the time of a start or restore, which is reported next; nil when the state has it already.
-    /// `record` is from before the container was made.
+    /// `start` is the time of a start or restore that is about to be reported, or nil if the state already has it.
+    /// `record` was read before the container was created.
     func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async
-    /// The job's record may have changed; also called during an operation, and for jobs without a container here.
+    /// Called when the job's record may have changed, even during an operation or without a container on this node.
     func update(_ record: JobRecord, in context: HookContext)
-    /// The container has ended and its files still exist; returns commands that are written just before its exit.
+    /// Called when the container has ended and its files still exist.
+    ///
+    /// The returned commands are written to the log just before the exit.
     func exited(
         _ key: ContainerKey,
         with exit: ContainerExit,
         lastSample: CgroupSample?,
         in context: HookContext
     ) async -> [Command]
-    /// The exit is durable, or the start has failed; called in reverse order, before the container is removed.
+    /// Called before the container is removed, once its exit is durable or its start has failed.
+    ///
+    /// The hooks run in reverse order.
     func cleanup(_ key: ContainerKey, in context: HookContext) async
 }
 

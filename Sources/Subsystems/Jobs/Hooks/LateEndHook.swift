@@ -3,7 +3,7 @@ import ClusterState
 
 /// Explains why a job ended after its deadline although it got the CPU time that it had declared.
 struct LateEndHook: JobHook {
-    /// A sentence on the CPU that other programs took from the job, or an empty string.
+    /// Returns a sentence about the CPU time that other programs took from the job, or an empty string.
     let describeExternalLoad: @NodeActor (JobID) -> String
 
     func cleanup(_ key: ContainerKey, in context: HookContext) async {

@@ -91,7 +91,7 @@ struct OutputHook: JobHook {
 }
 
 extension JobRecord {
-    /// The folders below `output.to` that a run, a task or a further member of a gang stores its output in.
+    /// The subfolders of `output.to` for a scheduled run, an array task, or a gang member other than the first.
     package var outputSubfolders: [String] {
         (flow?.variables ?? []).filter { ["GODWIT_TURN", "GODWIT_TASK_INDEX"].contains($0.name) }.map(\.value)
             + [member?.number ?? 0].filter { $0 > 0 }.map(GangLaunch.hostname)

@@ -3,7 +3,7 @@ import ClusterState
 import Containers
 import Logging
 
-/// Keeps the alarm of a container's shim at the job's time limit, so that the limit holds without an agent.
+/// Sets an alarm in the container's shim for the job's time limit, so that the limit is enforced even without an agent.
 struct TimeLimitHook: JobHook {
     let host: any ContainerHost
 

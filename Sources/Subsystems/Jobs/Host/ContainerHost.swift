@@ -26,7 +26,7 @@ package struct ContainerKey: Hashable, Comparable, Sendable, CustomStringConvert
     package var description: String { "\(job)-\(incarnation)" }
 }
 
-/// What a container needs to start; the prestart hooks complete it.
+/// The settings for starting a container, which the prestart hooks complete.
 package struct ContainerPlan: Sendable {
     var key: ContainerKey
     var specification: JobSpecification
@@ -38,13 +38,13 @@ package struct ContainerPlan: Sendable {
     var memoryLimit: ByteCount?
     /// The memory that a new container without a limit may use.
     var memoryShare: ByteCount?
-    /// Indexes of the GPU devices that it may use.
+    /// The indexes of the GPUs that the container may use.
     var devices: [Int]
     /// The container's own address and gateway; nil if it has none.
     var network: ContainerNetwork?
     /// Whether a restored container's incoming frames stay buffered until ``NetworkHost/unlockNetwork(_:)``.
     var staysLocked = false
-    /// Whether it is frozen when the node's lease expires; see `LeaseFile`.
+    /// Whether the container is frozen when the node's lease expires; see `LeaseFile`.
     var isFenced: Bool
     /// The job's Unix user and the node paths that it may use; nil if the job is not bound to a Unix user.
     var securityContext: SecurityContext?
@@ -54,7 +54,7 @@ package struct ContainerPlan: Sendable {
     var nameOwner: UserID?
     /// The array that the job is a task of.
     var array: JobID?
-    /// The unpacked image; nil leaves it to the host.
+    /// The unpacked image; if nil, the host prepares it.
     var image: PreparedImage?
     /// Input files and secrets that are put into the container.
     var files: [ContainerFile] = []
@@ -64,9 +64,9 @@ package struct ContainerPlan: Sendable {
     var completedIterations = 0
     /// The attempt to which the container's file journal belongs; nil if it has no journal.
     var trackedAttempt: String?
-    /// Set for a member of a gang.
+    /// The gang settings; nil unless the job is a member of a multi-node job.
     var member: ContainerMember?
-    /// The folders of its volumes, or why it may not have them.
+    /// The folders of the job's volumes, or the reason that it may not mount them.
     var volumes: Result<[VolumeFolder], Refusal> = .success([])
 
     init(
@@ -111,7 +111,7 @@ package struct OutputReport: Sendable {
     var missing: [String] = []
     /// Other deviations from what the job asked for, one sentence each.
     var warnings: [String] = []
-    /// What `stageOut` has stored.
+    /// The files that `stageOut` has stored.
     var staging = StagingReport()
     /// Why the output was not stored; nil if it was.
     var failure: String?
@@ -136,7 +136,7 @@ package struct FoundContainer: Sendable, Equatable {
     var endedAt: Timestamp?
     /// Indexes of the GPU devices that it was given.
     var devices: [Int]
-    /// The number of the migration in which the container may have been handed over; it was then left frozen.
+    /// The number of the migration that may have handed the container over, in which case it was left frozen.
     var heldMigration: UInt64?
     /// False if the job's program has certainly not run in this container.
     var mayHaveRun: Bool
@@ -192,13 +192,13 @@ package protocol ContainerHost: Sendable {
     ///
     /// A frozen container is thawed first.
     func stop(_ key: ContainerKey, grace: Duration) async throws
-    /// Stores the output of a container that has ended, or keeps it; may be repeated.
+    /// Stores an ended container's output, or keeps it on the node if that fails; safe to repeat.
     func storeOutput(
         of key: ContainerKey,
         for job: JobRecord,
         under securityContext: SecurityContext?
     ) async -> OutputReport
-    /// Deletes everything of a container that has ended, but not the job's logs.
+    /// Removes an ended container and its files, except for the job's logs.
     func remove(_ key: ContainerKey) async throws
     /// Deletes the logs of a job that the cluster no longer records.
     func forget(_ job: JobID) async throws
@@ -233,7 +233,7 @@ package protocol ContainerHost: Sendable {
     func thawAfterLease(_ key: ContainerKey) throws
 }
 
-// A host has the abilities whose protocols it adopts, unless it overrides these.
+// By default, a host supports each feature whose protocol it conforms to.
 extension ContainerHost {
     /// The host itself, if it conforms.
     package var checkpoints: (any CheckpointHost)? { self as? any CheckpointHost }
@@ -249,7 +249,7 @@ extension ContainerHost {
     }
 }
 
-/// The refusal of a request that needs an ability which the node's host lacks.
+/// The error for a request that needs a feature which this node's container host lacks.
 enum MissingAbility: Error, CustomStringConvertible {
     case checkpoints, migration, network
 

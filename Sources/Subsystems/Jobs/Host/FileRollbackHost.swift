@@ -12,15 +12,15 @@ package protocol FileRollbackHost: Sendable {
         in images: String
     )
         async throws
-    /// Whether the container ended with the checkpoint that has these images.
+    /// Whether the checkpoint in `images` also stopped the container, which therefore wrote nothing afterwards.
     func wasStopped(_ job: JobID, at segment: SegmentID, images: String) -> Bool
     /// Opens the writable mounts and volumes; `images` are those of the checkpoint that the job resumes from.
     func writableMounts(of plan: ContainerPlan, images: String?) async throws -> [TrackedMount]
-    /// Deletes the journals of jobs that have ended, and files that were set aside long enough.
+    /// Deletes the journals of ended jobs, and expired copies of files that a rollback set aside.
     func sweepJournals(at now: Timestamp, hasEnded: @escaping @Sendable (JobID) async -> Bool)
 }
 
 extension ContainerHost {
-    /// Nil on a host that cannot roll back files.
+    /// The host itself, or nil if it cannot roll back files.
     package var fileRollback: (any FileRollbackHost)? { self as? any FileRollbackHost }
 }

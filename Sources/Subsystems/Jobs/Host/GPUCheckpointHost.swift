@@ -2,12 +2,12 @@ import JobModel
 
 /// A host that can move a container's GPU state into its memory, where CRIU can dump it, and back.
 ///
-/// The driver works in a thread of the job, so neither is possible while the container is frozen. A restore includes
-/// the GPUs.
+/// The driver does this work in one of the job's threads, so it is impossible while the container is frozen. Restoring
+/// a container also restores its GPU state.
 protocol GPUCheckpointHost: Sendable {
     /// Releases the GPUs, raises the memory limit by what they held, and returns that amount.
     ///
-    /// After a failure or a cancellation too, ``resumeGPUs(of:)`` undoes what was done.
+    /// Call ``resumeGPUs(of:)`` to undo this, even after a failure or a cancellation.
     func suspendGPUs(of key: ContainerKey, for job: JobSpecification, memoryLimit: ByteCount?) async throws -> ByteCount
     /// Whether this agent or an earlier one may have suspended the GPU work of any process in the container.
     func hasSuspendedGPUs(_ key: ContainerKey) -> Bool

@@ -4,7 +4,7 @@ package import JobModel
 package protocol InstanceHost: ContainerHost {
     /// Runs a check once against the container's own address and `port`; returns why it failed, or nil.
     ///
-    /// Only a check that `explains` spends time on finding the cause.
+    /// The cause of a failure is investigated only if `explains` is set, because that takes time.
     func run(
         _ check: HealthCheck,
         port: Int?,
@@ -14,6 +14,6 @@ package protocol InstanceHost: ContainerHost {
     ) async -> String?
     /// The open TCP connections to a port of the container, apart from those of `peers`; nil if they cannot be counted.
     func connectionCount(to port: Int, in key: ContainerKey, ignoring peers: Set<IPv4Address>) -> Int?
-    /// The CPU time of the container's threads, by thread ID; empty if the kernel does not tell.
+    /// The CPU time of the container's threads, by thread ID; empty if the kernel does not report it.
     func threadTimes(of key: ContainerKey) -> [Int32: Duration]
 }

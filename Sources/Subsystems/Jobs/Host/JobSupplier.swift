@@ -17,17 +17,17 @@ package protocol JobSupplier: Sendable {
     func store(_ folder: String, at place: StoragePlace, for job: JobID) async throws -> [String]
     /// Returns a warning if a failed attempt may have left files beside the output that was stored from `folder`.
     func leftoverWarning(for job: JobRecord, beside folder: String) async -> String?
-    /// Copies what was taken out of a container into `folder` to the destinations in the job's `stageOut`.
+    /// Copies the output files in `folder` to the destinations in the job's `stageOut`.
     func stageOut(_ matches: [OutputPlan.Match], from folder: String, for job: JobID) async throws -> StagingReport
     /// Stores the content of a folder as the result of a call, or keeps it for the caller, and returns warnings.
     func storeResult(_ folder: String, of call: JobID) async throws -> [String]
-    /// Posts the inputs of a warm call to its service, stores the answers as its result, and returns warnings.
+    /// Posts a call's inputs to its function's service, stores the responses as its result, and returns warnings.
     func callService(for call: JobID) async throws -> [String]
     /// Throws if the job's owner would exceed their disk quota on this node, counting `folder` too.
     func requireSpace(for job: JobID, keeping folder: String?) async throws
 }
 
-/// What `stageOut` has stored.
+/// The files that `stageOut` has stored or skipped.
 package struct StagingReport: Sendable {
     /// The stored files; `path` is the path in the container.
     package var files: [(path: String, destination: String, size: ByteCount)] = []

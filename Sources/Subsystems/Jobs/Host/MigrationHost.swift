@@ -27,13 +27,15 @@ package protocol MigrationHost: CheckpointHost {
     func markHeld(_ folders: CheckpointFolders, migration: UInt64) throws
     /// The folders of a container's marked dump; nil if there is none.
     func heldFolders(_ key: ContainerKey) -> CheckpointFolders?
-    /// The containers of marked dumps that have file locks; such a dump outlives its container.
+    /// The containers whose dumps were marked by `markHeld` and contain file locks.
+    ///
+    /// Such a dump outlives its container, which is killed to release the locks.
     func heldDumpsWithLocks() -> [ContainerKey]
     /// Whether a container holds file locks in a mount, so that it must end before another one resumes the job.
     func holdsLocks(_ key: ContainerKey) -> Bool
     /// Throws if a migration would harm the container's open files; returns ``holdsLocks(_:)``.
     func requireMigratableFiles(of key: ContainerKey, hasOlderNodes: Bool) async throws -> Bool
-    /// Sends what a frozen container has written to its file servers, and notes its locked files in the dump.
+    /// Flushes a frozen container's writes to its file servers, and records its locked files in the dump.
     func flushMounts(of key: ContainerKey, _ folders: CheckpointFolders) async throws
     /// Throws if another program has used the locked files since the flush; returns the files for which it cannot tell.
     func requireReleasableLocks(of key: ContainerKey, _ folders: CheckpointFolders) async throws -> Set<String>

@@ -2,7 +2,7 @@ package import struct Containers.HeldFrames
 
 /// A host that can give containers their own address; for other containers these methods do nothing.
 ///
-/// Each call may be repeated. The page of `Containers` describes their order in a migration.
+/// Each call is safe to repeat. The documentation of `Containers` describes their order in a migration.
 package protocol NetworkHost: ContainerHost {
     /// Buffers incoming frames until ``unlockNetwork(_:)`` or a thaw; the container keeps running.
     func lockNetwork(_ key: ContainerKey) async throws

@@ -22,7 +22,7 @@ final class FrameEndpoint: Sendable {
     }
 
     private let offers = Mutex<[MigrationEndpoint.Key: Offer]>([:])
-    /// The requests that wait for the hand-over; the timeout exceeds the destination's own.
+    /// The requests that wait for the hand-over, with a timeout longer than the destination's.
     private let waiting = KeyedWaiters<MigrationEndpoint.Key>(timeout: .seconds(5))
 
     /// The approximate size of one message, in bytes.

@@ -33,7 +33,7 @@ import Telemetry
             let preparing = Task(name: "migration.prepare") {
                 let facts = try await factsOfSource(migration, host)
                 runner.width = facts.width
-                // The host names a missing folder itself.
+                // Ignore a missing folder here, because `prepareDestination` reports it.
                 do { try await runner.checkMounts(of: record) } catch let fault as MountFault
                     where fault.code == .mountMissing
                 {}
@@ -63,7 +63,8 @@ import Telemetry
     private func factsOfSource(_ migration: Migration, _ host: any MigrationHost) async throws -> MigrationFacts {
         let record = await newestState.job(job)
         let obstacle = record?.specification.lazyRestoreObstacle(hasUnixUser: record?.account != nil)
-        // An aborted lazy dump would leave the packet filter rules with which CRIU locks the node's connections.
+        // Avoid post-copy if CRIU locks connections on the host network, since an aborted lazy dump would leave its
+        // packet filter rules behind.
         let locksNode = record?.specification.checkpoint.tcpEstablished == true && record?.specification.network == nil
         let request = MigrationRequest(
             job: job,
@@ -118,7 +119,7 @@ import Telemetry
                 logger: logger,
                 isLazy: { [self] in await newestState.job(job)?.migration?.handover?.isLazy ?? false },
                 onRunning: { [self] memory, sent in
-                    // The memory limit counts as unwritten, as after any restore.
+                    // Treat the memory limit as not yet set, as after any restore, so that the next pass sets it.
                     await runner.watch(
                         key,
                         allocation: planned.allocation,

@@ -31,7 +31,7 @@ struct RescueController: LeaderController {
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
         guard view.state.has(.migrations) else { return [] }
-        // A single node can only preempt jobs for those that wait.
+        // On a single node the only rescue is preemption, which helps only if a job is queued.
         guard !view.state.isSingleNode || view.state.jobCount(in: .queued) > 0 else { return [] }
         let steps = plan.steps(view.state, suspects: view.suspects, now: view.now)
         return RescuePlan.commands(steps, now: view.now).map { command in

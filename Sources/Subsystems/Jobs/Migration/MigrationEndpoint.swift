@@ -10,14 +10,16 @@ import Transport
 
 /// The client with which the destination of a migration fetches a job from the source.
 package protocol MigrationLink: Sendable {
-    /// Fetches the dump, one part after `receive` has handled the previous; the link throws only `RPCFailure`.
+    /// Fetches the dump, waiting for `receive` to handle each part before the next.
+    ///
+    /// The link itself throws only `RPCFailure`.
     func fetchMigration(
         _ request: MigrationRequest,
         from node: NodeID,
         receiving receive: @escaping @Sendable (MigrationPart) async throws -> Void
     ) async throws
 
-    /// Fetches in the same way the network frames that the source has buffered since the freeze.
+    /// Fetches, part by part, the network frames that the source has buffered since the freeze.
     func fetchFrames(
         _ request: MigrationRequest,
         from node: NodeID,
@@ -59,7 +61,7 @@ package struct MigrationFacts: Sendable, Equatable {
     var memory: ByteCount
     /// Whether the memory is transferred by post-copy.
     var isLazy: Bool
-    /// vCPUs that the job can use over the long run, as far as its usage has shown; nil when that is not known.
+    /// The vCPUs that the job can keep busy in the long run, estimated from its usage; nil if unknown.
     var width: VCPUCount?
 
     package init(image: PinnedImage? = nil, memory: ByteCount = .zero, isLazy: Bool = false, width: VCPUCount? = nil) {
@@ -69,7 +71,9 @@ package struct MigrationFacts: Sendable, Equatable {
         self.width = width
     }
 
-    /// Less memory than this is sent during the freeze, which is as quick and releases the source at once.
+    /// The minimum memory for post-copy.
+    ///
+    /// A smaller amount is sent during the freeze, which is just as quick and frees the source at once.
     private static let lazyMinimum = ByteCount.mebibytes(32)
 
     /// Whether to use post-copy; `obstacle` is the reason why this node does not support it.
@@ -104,9 +108,11 @@ package final class MigrationEndpoint: Sendable {
         }
 
         let number: UInt64
-        /// Nil until the local state shows the migration; the dump may be offered before that.
+        /// The destination node; nil until the local state shows the migration.
+        ///
+        /// The dump may be offered before that.
         var destination: NodeID?
-        /// As in ``MigrationFacts``.
+        /// The vCPUs that the job can keep busy; see ``MigrationFacts``.
         var width: VCPUCount?
         var destinationSupportsPostCopy = false
         var stage = Stage.pending
@@ -122,7 +128,7 @@ package final class MigrationEndpoint: Sendable {
     private let rate: Mutex<ByteRate>
     private let facts: @Sendable (JobID) -> MigrationFacts
 
-    /// The regions in one message, which must fit into an RPC frame.
+    /// The number of dump regions per message, chosen to fit into an RPC frame.
     private static let regionCount = 3
 
     /// Creates an endpoint.
@@ -149,7 +155,7 @@ package final class MigrationEndpoint: Sendable {
         let (earlier, isNew) = migrations.withLock { migrations -> (UInt64?, Bool) in
             let known = migrations[job]
             guard let migration else {
-                // An offer that the state has not confirmed yet is withdrawn by its owner instead.
+                // Keep an offer that the state has not confirmed yet. The source's shell withdraws that itself.
                 if known?.destination != nil { migrations[job] = nil }
                 return (known?.number, false)
             }
@@ -257,7 +263,7 @@ package final class MigrationEndpoint: Sendable {
         return pieces
     }
 
-    /// Nil if the migration is unknown or was superseded.
+    /// Looks up a migration; nil if it is unknown or was superseded.
     private func outgoing(_ key: Key) -> Outgoing? {
         migrations.withLock { migrations in migrations[key.job].flatMap { $0.number == key.number ? $0 : nil } }
     }

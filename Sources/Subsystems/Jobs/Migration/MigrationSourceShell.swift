@@ -17,7 +17,7 @@ actor MigrationSourceShell {
         var key: ContainerKey
         var specification: JobSpecification
         var cpuLimit: VCPUCount?
-        /// Nil if a previous agent began the migration and the local state does not show it.
+        /// The destination node; nil if a previous agent began the migration and the local state does not show it.
         var destination: NodeID?
         /// Whether some agents cannot migrate file locks and SQLite databases yet.
         var hasOlderNodes: Bool
@@ -30,7 +30,7 @@ actor MigrationSourceShell {
         var settle: @Sendable () async -> MigrationVerdict
         /// Kills the container to release its file locks; false if the destination must not restore the job.
         var releaseLocks: @Sendable () async -> Bool
-        /// Whether a rollback takes the dump over.
+        /// Keeps the dump if a rollback needs it, and returns whether it did.
         var keepDump: @Sendable () async -> Bool
         var abort: @Sendable (String) async -> Void
     }
@@ -114,7 +114,7 @@ actor MigrationSourceShell {
     func run() async -> MigrationSourceOutcome {
         if core.request.hasAddress { endpoint.frames.expect(endpointKey) }
         await events.drive(deadline: { await self.core.deadline }) { event in await self.advance(event) }
-        // A late thaw must not disturb the next migration.
+        // Wait for the last step, so that a late thaw cannot disturb the next migration.
         await step?.value
         endpoint.withdraw(endpointKey)
         _ = await endpoint.frames.withdraw(endpointKey)
@@ -299,7 +299,7 @@ actor MigrationSourceShell {
             case .handedOver: events.send(.core(.handedOver))
             case .isOurs: events.send(.core(.isOurs(reason: reason)))
             case .released: events.send(.core(.released))
-            // The agent is stopping, and the next one settles the migration.
+            // The agent is stopping. After its restart, it finds out which node owns the job.
             case .undecided: break
             }
         }

@@ -168,7 +168,8 @@ import ResourceSamples
             do {
                 await warn(aboutLockFiles: try await host.requireReleasableLocks(of: key, folders))
             } catch {
-                // The destination cannot have begun: it still waits for the end of the dump.
+                // Failing is safe: the destination has not restored the job, since it still waits for the end of the
+                // dump.
                 await report([.migration(.migrationFailed(job: job, number: number, reason: "\(error)", time: now()))])
                 return false
             }
@@ -190,7 +191,7 @@ import ResourceSamples
         )
     }
 
-    /// Takes over the dump of a migration that is over, if its rollback needs it.
+    /// Keeps the dump of an ended migration if the rollback to this node needs it, and returns whether it did.
     private func keepDump(of key: ContainerKey) async -> Bool {
         guard let migration = await newestState.job(job)?.migration, migration.isRollback,
             migration.incarnation == key.incarnation

@@ -8,7 +8,7 @@ struct PageCache: Sendable {
         var batch: Int
         var pages: [Int]
         var isUrgent: Bool
-        /// Whether they serve one read and bypass the cache.
+        /// Whether the pages serve a single read and bypass the cache.
         var isExact = false
     }
 
@@ -19,7 +19,7 @@ struct PageCache: Sendable {
         var isRead: [Bool] = []
         var readCount = 0
         var inFlight: Fetch?
-        /// Whether it counts towards `unreadPages`.
+        /// Whether the batch counts towards `unreadPages`.
         var isReserved = false
     }
 
@@ -28,13 +28,13 @@ struct PageCache: Sendable {
     private let pageLimit: Int
     /// The total pages of the cached or in-flight batches that are not fully read.
     private var unreadPages = 0
-    /// Batches that were read to their end, oldest first: a process that was forked meanwhile reads them again.
+    /// The fully read batches, oldest first, kept because a newly forked process reads the same pages again.
     private var consumed: [Int] = []
     private var consumedPages = 0
     private var inFlightCount = 0
     private var exact: (fetch: Fetch, bytes: [UInt8]?)?
 
-    /// Batches that are fetched ahead at once.
+    /// The number of batches in flight at which read-ahead stops.
     private static let requestLimit = 6
 
     /// Holds up to `byteLimit` of unread batches, and a quarter as much of consumed ones.
@@ -73,7 +73,7 @@ struct PageCache: Sendable {
     mutating func demand(_ pages: Range<Int>, of batch: Int, isFault: Bool) -> Fetch? {
         guard exact == nil else { return nil }
         if let inFlight = batches[batch].inFlight, inFlight.pages.contains(pages.lowerBound) {
-            // A fault overtakes a request that the bandwidth limit may hold back.
+            // A page fault gets its own urgent request, since the bandwidth limit may delay the one in flight.
             if inFlight.isUrgent || !isFault { return nil }
         } else if isUnread(pages.lowerBound, of: batch), let fetch = reserve(batch, isUrgent: isFault) {
             return fetch
@@ -108,7 +108,9 @@ struct PageCache: Sendable {
         batches[batch].isRead.isEmpty || !batches[batch].isRead[page]
     }
 
-    /// Faults get only half of the cache, so that scattered ones leave room for reading ahead.
+    /// Reserves cache space for a batch, and returns its fetch.
+    ///
+    /// Page faults may fill only half of the cache, so that scattered faults leave space for read-ahead.
     private mutating func reserve(_ batch: Int, isUrgent: Bool) -> Fetch? {
         let count = batches[batch].pageCount
         guard !batches[batch].isReserved, batches[batch].readCount < count,

@@ -22,7 +22,7 @@ package struct PagesRequest: Sendable, Equatable {
     var process: UInt64
     /// At most `pageLimit` pages in all.
     var runs: [PageRun]
-    /// Whether a process waits for them.
+    /// Whether a process is blocked on these pages.
     var isUrgent = false
 
     /// The most memory in one request, so that the reply fits into an RPC frame even without compression.

@@ -2,19 +2,20 @@ import BatchSystem
 import ClusterState
 import JobModel
 
-/// Decides when one incarnation of a mirrored job is submitted, which batch job it is, and how it has ended.
+/// The state machine of a mirrored job, which runs in an external batch system such as Slurm.
 ///
-/// The shell stores ``journal`` before it carries out a submission, so a restarted agent knows that one may exist.
+/// It decides when to submit, which batch job belongs to this incarnation, and how that job ended. ``MirrorShell``
+/// stores ``journal`` before each submission, so a restarted agent knows that a batch job may exist.
 struct MirrorCore: Sendable {
     /// The state that survives an agent restart.
     struct Journal: Sendable, Codable, Equatable {
-        /// Submissions that may have reached the batch system.
+        /// The number of submissions that may have reached the batch system.
         var attempts = 0
         var progress: Progress?
         var end: End?
     }
 
-    /// What is known of the batch job.
+    /// The batch job's last known status and start time.
     struct Progress: Sendable, Codable, Equatable {
         var status: MirrorStatus
         var started: Timestamp?
@@ -27,7 +28,7 @@ struct MirrorCore: Sendable {
 
     /// The marker files of the wrapper script, which remain after the batch system has forgotten the job.
     struct Traces: Sendable {
-        /// The one batch job that has claimed the right to run the script.
+        /// The batch job that created the claim file, and so is the only one that runs the script.
         var claim: (id: String, cpus: Int, time: Timestamp)?
         var exit: (code: Int32, time: Timestamp)?
     }
@@ -45,14 +46,14 @@ struct MirrorCore: Sendable {
         case cancel(id: String)
     }
 
-    /// How long a submission without an answer gets to appear in the queue.
+    /// How long to wait for an unacknowledged submission to appear in the queue.
     static let submissionDelay = Duration.seconds(20)
     /// How long a network file system may hide what a compute node has written.
     static let fileDelay = Duration.seconds(65)
     static let attemptLimit = 5
 
     private(set) var journal: Journal
-    /// A listing from before this moment may lack the last submission.
+    /// The time of the last submission, which an earlier queue listing may not show.
     private var lastAttempt: Timestamp
     /// When the batch job was first seen as ended although it has no exit file.
     private var overSince: Timestamp?
@@ -90,7 +91,7 @@ struct MirrorCore: Sendable {
         let live = jobs.filter { !$0.state.isFinal }
         let claimed = jobs.first { $0.id == traces.claim?.id }
         let known = { [journal] (job: BatchJob) in job.id == journal.progress?.status.id }
-        // How a second submission has ended says nothing about the one that ran the script.
+        // Once a batch job has claimed the script, ignore the end of any duplicate submission.
         let ended = traces.claim == nil ? jobs.first(where: known) ?? jobs.first : nil
         guard let job = claimed ?? live.first(where: known) ?? live.first ?? ended
         else { return time < lastAttempt ? [] : receiveAbsence(at: time, traces, intent) }
@@ -99,13 +100,13 @@ struct MirrorCore: Sendable {
         follow(job, traces, at: time)
         guard live.isEmpty else {
             overSince = nil
-            // Until one has claimed the script, either of two submissions may be the one that runs it.
+            // Cancel duplicates only once one has claimed the script, since until then any of them may run it.
             let unwanted = live.filter { intent == .cancel || claimed != nil && $0.id != job.id }
             return unwanted.map { .cancel(id: $0.id) }
         }
         let hasExited = job.state == .completed || job.state == .failed && job.signal == nil
         if hasExited, traces.exit == nil, !isOver(for: Self.fileDelay, at: time) { return [] }
-        // After a requeue, the file may be that of an earlier run.
+        // Trust the exit file only if the batch system agrees, since after a requeue it may be from an earlier run.
         if hasExited, let exit = traces.exit, job.exitCode.map({ $0 == exit.code }) ?? true,
             job.state == .completed || exit.code != 0
         {
@@ -118,7 +119,7 @@ struct MirrorCore: Sendable {
         return []
     }
 
-    /// The batch system lists no such job: it never got one, or has forgotten it.
+    /// Handles a listing without this job, which the batch system either never received or has forgotten.
     private mutating func receiveAbsence(at time: Timestamp, _ traces: Traces, _ intent: Intent) -> [Effect] {
         if let claim = traces.claim {
             var progress = journal.progress ?? Progress(status: MirrorStatus(id: claim.id, state: "running"))
@@ -154,7 +155,7 @@ struct MirrorCore: Sendable {
         progress.started = journal.progress?.started
         if job.state == .pending {
             progress.status.reason = String(String.UnicodeScalarView(job.reason.unicodeScalars.prefix(200)))
-            // Each change is a write to the log, and an estimate of "now" moves with every query.
+            // Ignore small changes: each one is a Raft log write, and an estimate of "now" moves with every query.
             let before = journal.progress?.status.estimatedStart
             let isClose = before.flatMap { old in job.start.map { abs(($0 - old).inSeconds) < 300 } } ?? false
             progress.status.estimatedStart = isClose ? before : job.start

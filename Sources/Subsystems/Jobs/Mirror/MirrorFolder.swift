@@ -4,13 +4,13 @@ import Glibc
 import JobModel
 import LinuxSystem
 
-/// The files of one incarnation of a mirrored job, on the file system that the compute nodes share.
+/// The files of one run of a mirrored (external batch) job, on the file system that the compute nodes share.
 ///
-/// Every call may block for long, so it belongs on a thread.
+/// Any method may block for a long time, so call it on a dedicated thread.
 struct MirrorFolder: Sendable {
     let path: String
 
-    /// Where the script runs.
+    /// The script's working directory.
     var work: String { "\(path)/work" }
     /// The script that is submitted; see ``MirrorScript``.
     var wrapper: String { "\(path)/wrapper" }
@@ -20,7 +20,7 @@ struct MirrorFolder: Sendable {
     var standardError: String { "\(path)/stderr" }
     private var journalFile: String { "\(path)/journal.json" }
 
-    /// Nil until the folder is complete.
+    /// Reads the journal; nil until `prepare` has completed the folder.
     func journal() throws -> MirrorCore.Journal? {
         try text(of: journalFile).map { try JSONDecoder().decode(MirrorCore.Journal.self, from: Data($0.utf8)) }
     }
@@ -47,14 +47,16 @@ struct MirrorFolder: Sendable {
         return traces
     }
 
-    /// Nil if there is no such file; any other failure says nothing about the job.
+    /// Reads a file; nil if it does not exist.
+    ///
+    /// Other errors are thrown, because they do not prove that the file is absent.
     private func text(of file: String) throws -> String? {
         do { return try FileSystem.readText(file) } catch  where error.code == ENOENT { return nil }
     }
 
     // MARK: Input
 
-    /// Makes the folder anew, with the job's input files and script.
+    /// Recreates the folder, with the job's input files and script.
     func prepare(_ plan: ContainerPlan) throws {
         try FileSystem.removeAll(path)
         try FileSystem.createFolder(work, mode: 0o700)
@@ -108,7 +110,7 @@ struct MirrorFolder: Sendable {
 
     // MARK: Output
 
-    /// Copies what the job wrote at some paths and patterns into a folder of the agent's; may be repeated.
+    /// Copies the job's files that match `paths` into the local folder `target`; safe to repeat.
     ///
     /// If that fails, the working folder is set aside, since it has the only copy.
     func copyOut(_ paths: [String], withholding secrets: [String], to target: String) throws -> OutputPlan {
@@ -119,7 +121,7 @@ struct MirrorFolder: Sendable {
             let plan = try OutputPlan(paths: paths, layer: work) { FileSystem.exists(work + $0) ? $0 : nil }
             for item in plan.items {
                 try FileSystem.createFolder(FileSystem.parent(of: "\(target)/\(item.name)"))
-                // Jobs often link to results on a scratch file system.
+                // Resolve symbolic links, because jobs often link to results on a scratch file system.
                 let real = (try? HeldFile(work + item.source))?.realPath ?? work + item.source
                 try Self.copy(real, to: "\(target)/\(item.name)")
             }
@@ -131,7 +133,7 @@ struct MirrorFolder: Sendable {
         }
     }
 
-    /// Copies all that the job has printed.
+    /// Copies the job's stdout and stderr, appending the batch system's messages to stderr.
     func copyStreams(to target: String) throws {
         let names = JobOutput.streamNames
         for (name, sources) in [(names.output, [standardOutput]), (names.errors, [standardError, systemLog])] {

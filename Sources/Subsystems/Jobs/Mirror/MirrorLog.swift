@@ -4,9 +4,9 @@ import Glibc
 import JobModel
 import LinuxSystem
 
-/// Copies what a mirrored job prints into log files like those of a container, so that `job logs` reads both alike.
+/// Copies a mirrored (external batch) job's output into container-style log files, so that `job logs` can read it.
 struct MirrorLog: Sendable {
-    /// How far the copy has come; stored after each write.
+    /// The position of the copy, saved after each write.
     struct Cursor: Codable {
         /// The read position in stdout, stderr and the batch system's log.
         var offsets: [Int64] = [0, 0, 0]
@@ -32,7 +32,7 @@ struct MirrorLog: Sendable {
             // Opening the file makes a network file system refresh its cached size.
             let file = try OwnedDescriptor(opening: path, O_RDONLY)
             let size = Int64(lseek(file.rawValue, 0, SEEK_END))
-            // The script has truncated it, as `>/dev/stderr` does.
+            // Start over if the script has truncated the file, as `>/dev/stderr` does.
             if size < cursor.offsets[index] { cursor.offsets[index] = 0 }
             if case let start = size - fileSize * Int64(fileCount), start > cursor.offsets[index] {
                 // Skip output that rotation would remove at once. The gap in the file numbers tells readers of it.

@@ -16,7 +16,7 @@ import Waiting
     /// Called for a transient failure, and not again until a query has succeeded.
     let problem: @NodeActor (String) async -> Void
 
-    /// How often the log is copied and the intent is read.
+    /// The interval for copying the log and checking whether the job should still run.
     private static let period = Duration.seconds(1)
     private var folder: MirrorFolder { mirroring.folder(of: key) }
     private var token: String { "job:\(key)" }
@@ -55,7 +55,8 @@ import Waiting
                 isFailureReported = true
                 await problem(failure)
             }
-            // Only the count of attempts must be durable; the rest can mostly be learned again.
+            // Best effort: only the attempt count must be durable, and `submit` has stored it. The rest can mostly be
+            // queried again.
             if core.journal != before {
                 await bestEffort("store a mirrored job's journal", of: key) { try await store(core.journal) }
             }

@@ -5,10 +5,12 @@ import LinuxSystem
 import Synchronization
 import Waiting
 
-/// What the mirrored jobs of one node share: the batch system, and their folders.
+/// The batch system and folders shared by a node's mirrored jobs, which run in an external scheduler such as Slurm.
 package final class Mirroring: Sendable {
     let queue: BatchQueue
-    /// Whether new mirrored jobs are taken; those that exist are followed in any case.
+    /// Whether new mirrored jobs are accepted.
+    ///
+    /// Existing ones are tracked either way.
     package let isEnabled: Bool
     /// One submission or cancellation at a time, so that an array does not flood the batch system.
     let commandLock = AsyncMutex(limit: .max)

@@ -22,7 +22,7 @@ struct FileFindings {
         let action = rule ?? (conflicts.isEmpty ? .continue : .restart)
         return switch origin {
         case .recovery: action
-        // A user who asks for a restore does not expect to lose the checkpoints.
+        // Wait instead of restarting, because a user who asks for a restore does not expect to lose the checkpoints.
         case .newest: action == .restart ? .wait : action
         case .named: .continue
         }

@@ -76,7 +76,7 @@ import LinuxSystem
         let rollbacks = try await compare(
             host.writableMounts(of: plan, images: nil),
             with: .beginning(attempt: attempt, wasInterrupted: owner.wasInterrupted),
-            // A start is recorded a little after the first instruction.
+            // Allow a margin, because a start is recorded slightly after the program begins to run.
             at: (owner.firstStarted ?? owner.submitted) - Duration.seconds(2)
         )
         var findings = Self.findings(of: rollbacks)
@@ -85,7 +85,7 @@ import LinuxSystem
         await context.warnAboutFiles("Check its results. It ran again although \(findings.text(since: "its start"))")
     }
 
-    /// Extracts the checkpoint without its memory, for the journal in it.
+    /// Reads the file journal from a checkpoint, which is extracted without its memory.
     private func read(
         _ entry: CatalogEntry,
         on checkpoints: any CheckpointHost
@@ -127,7 +127,7 @@ import LinuxSystem
     }
 
     private func putBack(_ rollbacks: [MountRollback], to point: String, _ findings: inout FileFindings) async throws {
-        // A partial rollback could delete the only result of an input that no longer exists.
+        // With conflicts, change nothing: a partial rollback could delete the only result of an input that is gone.
         guard findings.conflicts.isEmpty else { return findings.doubts += rollbacks.flatMap(\.changes) }
         for rollback in rollbacks {
             let present = await context.newestState.job(record.id)

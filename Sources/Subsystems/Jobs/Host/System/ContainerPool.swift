@@ -7,7 +7,9 @@ import ResourceSamples
 ///
 /// A container runs one task at a time, and only tasks of the same ``Shape``. A retired container takes no more tasks.
 struct ContainerPool {
-    /// What tasks must have in common to share a container; the rest is the same throughout an array.
+    /// The settings that tasks must have in common to share a container.
+    ///
+    /// Other settings do not vary within an array.
     struct Shape: Equatable {
         var array: JobID?
         var image: ImageKey
@@ -39,7 +41,7 @@ struct ContainerPool {
 
     struct Container {
         var channel: TaskChannel
-        /// Nil once the container is retired.
+        /// The shape of the tasks that may run here; nil once the container is retired.
         var shape: Shape?
         /// The init's arguments, which precede each task's command.
         var prefix: [String] = []
@@ -57,7 +59,7 @@ struct ContainerPool {
     struct Process {
         var container: ContainerID
         var exit: Task<ClusterModel.ContainerExit, Never>?
-        /// The counters at its end.
+        /// The cgroup's counters when the task ended.
         var lastSample: CgroupSample?
     }
 
@@ -93,7 +95,7 @@ struct ContainerPool {
         if let id = container(running: key) { containers[id]?.shape = nil }
     }
 
-    /// Retires a container that has been idle for long; true when it is retired and runs no task.
+    /// Retires a container that has reached the idle limit, and returns whether it is retired and runs no task.
     mutating func isSpent(_ id: ContainerID) -> Bool {
         guard let container = containers[id], container.task == nil else { return false }
         if container.lastUse + Self.idleLimit <= .now { containers[id]?.shape = nil }

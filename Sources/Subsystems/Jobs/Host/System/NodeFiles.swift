@@ -7,7 +7,7 @@ package import Logging
 
 /// The files on this node that both the container host and the file services use.
 ///
-/// It knows neither of them, so calls go in one direction: from the host to the file services, and from both to here.
+/// This type depends on neither, which avoids a cycle: the host calls the file services, and both call this type.
 package struct NodeFiles: Sendable {
     /// The unpacked images.
     package let images: ImageCache

@@ -5,7 +5,9 @@ import ResourceSamples
 
 /// One TCP or HTTP health check; it blocks its thread for at most `timeout`.
 struct PortProbe: Sendable {
-    /// The response is read up to this length, since a server whose client leaves early logs an error.
+    /// The most response bytes to read.
+    ///
+    /// The body is read although it is unused, because servers log an error if a client disconnects early.
     private static let responseByteLimit = 1 << 20
 
     var address: IPv4Address

@@ -29,6 +29,6 @@ extension SystemContainerHost {
 }
 
 extension JobSpecification {
-    /// The file or folder of its image on the node, if it has one.
+    /// The host path of the job's image, if it has one.
     var imagePaths: [String] { pathsOnNode.dropLast(mounts.count) }
 }

@@ -54,7 +54,7 @@ extension SystemContainerHost: CheckpointHost {
     package func freeze(_ key: ContainerKey) async throws {
         // Lock the network first, so that no frame reaches the frozen container.
         try await runtime.lockNetwork(of: id(key))
-        // A throttled process can be frozen only when its next period begins, so the quota goes first.
+        // Lift the CPU quota first, because a throttled process can be frozen only when its next period begins.
         let group = try runtime.group(of: id(key))
         bestEffort("lift the CPU limit", of: key) { try group.setCPULimit(nil) }
         do { try await freezeOutsideVfork(key) } catch {
@@ -81,7 +81,7 @@ extension SystemContainerHost: CheckpointHost {
     }
 
     private static func waitsInVfork(_ process: Int32) -> Bool {
-        // The kernel's function, whose name depends on the version and on inlining.
+        // The kernel function in which vfork waits, whose name depends on the kernel version and on inlining.
         let names = ["kernel_clone", "_do_fork", "wait_for_vfork_done"]
         return ((try? FileSystem.list("/proc/\(process)/task")) ?? []).contains { thread in
             names.contains((try? FileSystem.readLine("/proc/\(process)/task/\(thread)/wchan")) ?? "")

@@ -8,9 +8,9 @@ import Logging
 import Synchronization
 
 extension SystemContainerHost: FileRollbackHost {
-    /// A file beside CRIU's images, which says that the container ended with them.
+    /// The path of a marker beside CRIU's images, which records that the checkpoint stopped the container.
     ///
-    /// It names the job and holds the segment, so that it does not count for an imported checkpoint.
+    /// The marker has the job's ID in its name and contains the journal segment, so it does not match after an import.
     private static func stopMark(of job: JobID, in images: String) -> String {
         "\(images)/godwit-stopped.\(job)"
     }
@@ -33,7 +33,7 @@ extension SystemContainerHost: FileRollbackHost {
         }
     }
 
-    /// Lets the destination of a migration roll back to the checkpoints from before it.
+    /// Adds the file journals to a migration's dump, so that the destination can roll back to earlier checkpoints.
     func exportJournals(of key: ContainerKey, to images: String) async {
         do {
             guard try await runtime.summarizeFiles(of: id(key)) else { return }

@@ -9,11 +9,13 @@ import SwiftProtobuf
 
 // The mounts, input files and output of containers.
 extension SystemContainerHost {
-    /// The job's mounts; a job that runs on the node's root file system also gets the folders open to its user.
+    /// The job's mounts.
+    ///
+    /// A job on the node's root file system also gets the host folders that its user is allowed to use.
     func mounts(of plan: ContainerPlan) -> [JobSpecification.Mount] {
         let own = plan.specification.mounts
         guard plan.specification.runsOnNodeFiles, let securityContext = plan.securityContext else { return own }
-        // Skip an open folder that this node lacks or the user cannot reach, because the job did not ask for it.
+        // Skip an allowed folder that this node lacks or the user cannot reach, since the job did not ask for it.
         return own
             + securityContext.openFolders(beside: own).filter { folder in
                 do { try runtime.userFiles.requireMounts([folder], under: securityContext) } catch {
@@ -24,7 +26,7 @@ extension SystemContainerHost {
             }
     }
 
-    /// Checks the output folder first: a failure is cheaper now than after hours of work.
+    /// Fetches the job's inputs after checking its output folder, so that the job does not fail after hours of work.
     package func supplies(for plan: ContainerPlan) async throws -> JobSupplies {
         if let folder = plan.specification.outputFolder {
             try await runtime.userFiles.deliver(nil, to: folder, under: plan.securityContext)
@@ -65,7 +67,7 @@ extension SystemContainerHost {
                 try FileSystem.move(kept, to: folder)
                 try await keptOutputs.discard(id)
             }
-            // A task in a reused container has only its streams.
+            // The only output of a task in a reused container is its stdout and stderr.
             let reused = reusedLogs(of: key)?.folder
             let plan = reused == nil ? try await takeOut(files.outputPaths, of: key, for: job) : nil
             report.missing = plan?.missing ?? []
@@ -86,7 +88,7 @@ extension SystemContainerHost {
                 case .folder(let path):
                     try await runtime.userFiles.deliver(folder, to: path, below: names, under: securityContext)
                 case .dataset:
-                    // Other jobs would read an incomplete version at once.
+                    // Refuse an incomplete version, because other jobs would read it at once.
                     let lacksRequired = output.requiredPaths?.contains(where: report.missing.contains) == true
                     guard !lacksRequired, try !FileSystem.list(folder).isEmpty else {
                         throw ContainerError(.settingInvalid, "Files of `output.paths` are missing.", remedy: "")

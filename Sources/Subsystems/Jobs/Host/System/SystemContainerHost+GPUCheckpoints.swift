@@ -7,15 +7,17 @@ import JobModel
 import LinuxSystem
 import ResourceSamples
 
-/// A file that exists from before a container's first process is locked until its last one is unlocked.
+/// The on-disk record that a container's GPU work may be suspended.
+///
+/// It is written before CUDA locks the first process, and deleted after the last one is unlocked.
 struct GPUSuspension: Codable {
     var snapshot: GPUSnapshot
     /// The processes that may be locked; nil after CRIU has given them new IDs.
     var processes: [Int32]?
-    /// The last helper, which may still be in a call.
+    /// The most recent CUDA helper process, which may still be inside a driver call.
     var helper: ProcessIdentity?
 
-    /// Beyond the copy of device memory, the driver needs buffers of its own.
+    /// The host memory needed: a copy of the device memory, plus the driver's own buffers.
     var hostMemory: ByteCount { snapshot.memory + .mebibytes(256) }
 
     static func read(_ path: String) throws -> Self? {
@@ -97,7 +99,7 @@ extension SystemContainerHost: GPUCheckpointHost {
 
     // MARK: Checkpoints and restores
 
-    /// Tells a later restore that the dump has suspended GPUs, if it has.
+    /// Records in the dump that its GPUs are suspended, if they are, so that a restore resumes them.
     func saveGPUSuspension(of key: ContainerKey, in images: String) throws {
         guard let suspension = try GPUSuspension.read(gpuSuspensionFile(key)) else { return }
         try GPUSuspension(snapshot: suspension.snapshot).write(to: "\(images)/\(Self.suspensionName)")
@@ -105,7 +107,7 @@ extension SystemContainerHost: GPUCheckpointHost {
 
     /// Has `body` restore the processes, and then restores their GPU state, if the checkpoint has any.
     ///
-    /// What can be checked is checked first: once the processes have run, a migration's source cannot resume.
+    /// All possible checks come first, because a migration's source cannot resume once the processes have run here.
     func restoringGPUs(_ plan: ContainerPlan, images: String, _ body: (ContainerPlan) async throws -> Void) async throws
     {
         guard let saved = try GPUSuspension.read("\(images)/\(Self.suspensionName)") else {
@@ -152,7 +154,8 @@ extension SystemContainerHost: GPUCheckpointHost {
             // Restoring onto a device without enough free memory would corrupt the process.
             if case .restore = request { _ = try await gpuMapping(stored, onto: indexes, processes: processes) }
         }
-        // The driver answers alike for a process without CUDA and for one that it cannot reach, which would hang.
+        // Count the processes, because the driver gives the same answer for one without CUDA and for a suspended one
+        // that it cannot reach. The latter would hang.
         let left: Int = Set(processes).intersection(try group.processes()).count
         guard found >= (stored.processes == nil ? min(1, left) : left) else {
             throw CUDAError("the driver does not find the suspended processes")

@@ -6,11 +6,11 @@ import Logging
 
 // Choosing, pinning and garbage collecting the images of jobs.
 extension SystemContainerHost {
-    /// Refuses a job that its security context forbids before anything is fetched.
+    /// Prepares the job's image, after checking that its security context allows the job.
     package func image(for plan: ContainerPlan) async throws -> PreparedImage? {
         try plan.securityContext?.check(plan.specification)
         guard let image = plan.image else { return try await prepareImage(plan) }
-        // The image was inherited from the block's previous task. A task that can be checkpointed needs its own pin.
+        // The image was inherited from the previous array task. A task that can be checkpointed needs its own pin.
         if !plan.specification.reusesContainer {
             nodeFiles.pin(image.pin, of: plan.key.job, isStored: image.size > .zero)
         }
@@ -32,7 +32,8 @@ extension SystemContainerHost {
 
     /// Prepares the image of the job's first start, or resolves it now.
     ///
-    /// The registry is thus asked once, and all iterations run the same program. So do an array's tasks on this node.
+    /// The registry is thus asked only once, and all iterations of a job run the same image, as do all tasks of an
+    /// array on this node.
     func prepareImage(_ plan: ContainerPlan) async throws -> PreparedImage {
         let owner = plan.array ?? plan.key.job
         let access = await supplier.imageAccess(of: plan.key.job)

@@ -41,7 +41,7 @@ extension SystemContainerHost: InstanceHost {
         let command = try runtime.run(words, in: id(key), terminal: nil)
         defer { command.end() }
         command.program.closeInput()
-        // Its output may hold secrets and is dropped, but a full pipe would block it.
+        // Discard the command's output, which may hold secrets, but read it so that a full pipe cannot block.
         for case let stream? in [command.program.output, command.program.errors] {
             Task(name: "health.output") { while await stream.read() != nil {} }
         }

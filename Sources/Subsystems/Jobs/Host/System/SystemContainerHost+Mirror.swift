@@ -5,12 +5,12 @@ import LinuxSystem
 import Logging
 
 extension SystemContainerHost {
-    /// The folder of a mirrored job; nil for other jobs.
+    /// The folder of a job that runs in an external batch system; nil for other jobs.
     func mirrorFolder(of key: ContainerKey, for job: JobRecord) -> MirrorFolder? {
         job.specification.isMirrored ? mirroring?.folder(of: key) : nil
     }
 
-    /// Puts what a job has written at some paths into ``outputFolder(of:)``, without its secrets.
+    /// Collects the job's files at `paths` into ``outputFolder(of:)``, leaving out its secrets.
     func takeOut(_ paths: [String], of key: ContainerKey, for job: JobRecord) async throws -> OutputPlan {
         let secrets = (job.specification.files.secrets ?? []).compactMap(\.target)
         let target = outputFolder(of: key)
@@ -27,7 +27,7 @@ extension SystemContainerHost {
         }
     }
 
-    /// Deletes everything of a mirrored job that has ended, but not its logs.
+    /// Deletes the folders of a mirrored job that has ended, but not its logs.
     func removeMirrored(_ key: ContainerKey) async {
         let folders = [outputFolder(of: key), mirroring?.folder(of: key).path].compactMap(\.self)
         do { try await tryOnThread { for folder in folders { try FileSystem.removeAll(folder) } } } catch {

@@ -31,7 +31,7 @@ extension SystemContainerHost {
         // Each task has a log of its own, from which its output is stored.
         shared.storesStreams = false
         shared.specification.name = splitIndex(plan.specification.name)?.parent ?? plan.specification.name
-        // Paths in the init's options then keep the placeholder.
+        // Keep the task index as a placeholder in the init's path options, so that `send` can fill it in per task.
         shared.specification.environment = plan.specification.environment.map {
             $0.name == Self.indexVariable ? .init(name: $0.name, value: "$" + $0.name) : $0
         }
@@ -111,7 +111,7 @@ extension SystemContainerHost {
         let last = sample(key)
         own?.memoryKillCount = Int(last?.memoryKills ?? 0)
         open.withLock { $0[key] = nil }
-        // The kernel counts OOM kills for the whole container, so the next task could not tell its own.
+        // Retire the container after an OOM kill, since the kernel counts kills per container and not per task.
         let isSound = own?.memoryKillCount == 0
         let isSpent = pool.withLock { pool in
             if !isSound { pool.retire(containerOf: key) }
@@ -125,7 +125,9 @@ extension SystemContainerHost {
         return Self.exit(ofTask: own, in: whole, isMachineOutOfMemory: last?.isMachineOutOfMemory ?? false)
     }
 
-    /// A task's exit, or else its container's; an ordinary exit code of the init means that the task was lost.
+    /// A task's exit, or else its container's.
+    ///
+    /// If only the container's init exited, with a code below 128, the task counts as lost.
     private static func exit(
         ofTask own: Containers.ContainerExit?,
         in whole: Containers.ContainerExit?,
@@ -143,7 +145,8 @@ extension SystemContainerHost {
         await bestEffort("kill a reused container", of: id) { try await runtime.group(of: id).kill() }
     }
 
-    /// Kills a container once it is retired, and removes it after all its tasks, whose exits and logs it holds.
+    /// Kills a container once it is retired, but removes it only after its tasks, because it holds their exits and
+    /// logs.
     private func removeWhenSpent(_ id: ContainerID) {
         Task(name: "container.reused") {
             while !pool.withLock({ $0.isSpent(id) }) { try? await Task.sleep(for: ContainerPool.idleLimit / 2) }
@@ -189,7 +192,7 @@ extension SystemContainerHost {
         }
     }
 
-    /// Where the log of a task in a reused container is, and whose limit it counts against; nil for any other.
+    /// The log folder of a task in a reused container, and the user whose log quota it uses; nil for other jobs.
     func reusedLogs(of key: ContainerKey) -> (folder: String, owner: UserID?)? {
         pool.withLock { pool in
             pool.processes[key].flatMap { pool.containers[$0.container] }.map {

@@ -8,7 +8,7 @@ import JobModel
 import LinuxSystem
 
 extension RecordedStreams {
-    /// The copy in a folder of a checkpoint or migration.
+    /// The copy of stdout and stderr in the dump folder of a checkpoint or migration.
     fileprivate static func dumped(in folder: String) -> Self { Self(prefix: folder + "/godwit-stream-") }
 
     /// The copy that a completed iteration leaves beside its log, where it counts against its owner's limit.
@@ -17,16 +17,18 @@ extension RecordedStreams {
     }
 }
 
-// The `stdout` and `stderr` of `output`, which follow a job through its checkpoints, migrations and iterations.
+// Preserves the stdout and stderr that are stored with a job's `output` across checkpoints, migrations and iterations.
 extension SystemContainerHost {
-    /// The output that precedes a newly started container's; nil if its streams are not stored.
+    /// The stdout and stderr of a new container's earlier iterations; nil if the job does not store them.
     func earlierOutput(of plan: ContainerPlan) -> EarlierOutput? {
         guard plan.storesStreams else { return nil }
         guard plan.completedIterations > 0 else { return .empty }
         return streams(of: plan.key.job, afterIterations: plan.completedIterations).last.map { .recorded($0) } ?? .lost
     }
 
-    /// The output that precedes a restored container's; nil also for a checkpoint of 0.5.0, which has none.
+    /// The stdout and stderr saved in a checkpoint; nil if the job does not store them.
+    ///
+    /// It is also nil for a checkpoint of release 0.5.0, which saved none.
     func earlierOutput(of plan: ContainerPlan, images: String) -> EarlierOutput? {
         let dumped = RecordedStreams.dumped(in: images)
         return plan.storesStreams && dumped.exists ? .recorded(dumped) : nil
@@ -50,7 +52,7 @@ extension SystemContainerHost {
                 remedy: "Give checkpoints.tmpfs more space, or let the job write to a file in a mount."
             )
         }
-        // The whole preparation of a dump may take 10 s.
+        // Stop after 3 s, because the whole preparation of a dump is limited to 10 s.
         let end = ContinuousClock.now + .seconds(3)
         try await tryOnThread { try streams.update(.dumped(in: folders.root), until: end) }
     }

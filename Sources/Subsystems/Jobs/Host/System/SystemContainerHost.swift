@@ -45,9 +45,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         var foreignTime: Duration
     }
 
-    /// Finds the programs and makes the cgroups' parent; throws with the remedy when containers cannot run here.
+    /// Locates the runtime's programs and creates the parent cgroup, or throws if containers cannot run here.
     ///
-    /// `clusterVersion` gives the version of the state that all agents know.
+    /// `clusterVersion` returns the state format that all agents support.
     package init(
         _ configuration: AgentConfiguration,
         engine: ContainersConfiguration.Engine = .runc,
@@ -290,7 +290,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.isolation = plan.isolation
         request.staysLocked = plan.staysLocked
         request.devices = containerDevices(of: plan)
-        // Requests wait in the proxy while an instance wakes. Only its migration has connections to keep.
+        // A service instance needs its frames buffered only in a migration, which keeps its connections. While it wakes
+        // from sleep, requests wait in the proxy.
         request.holdsFrames = plan.staysLocked || !plan.specification.type.servesRequests
         request.isFenced = plan.isFenced
         request.pages = pages
