@@ -79,7 +79,7 @@ extension JobKey {
 
 // MARK: Order
 
-// These lists keep the order that users know. A key that they do not name comes last, so none is ever dropped.
+// These lists fix the order that users see. Unlisted keys come last, so no key is ever dropped.
 extension JobKey {
     /// A top-level key, with its own binding or with those of the keys in its mapping.
     struct Section {

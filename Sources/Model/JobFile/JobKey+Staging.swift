@@ -70,7 +70,7 @@ extension JobSpecificationParser {
         }
     }
 
-    /// As ``source(_:_:)``, and also a path of the node or a folder in storage.
+    /// Like ``source(_:_:)``, but also accepts a `file://` path on the node or a folder in S3.
     mutating func stagedSource(_ node: DocumentNode, _ path: String) -> InputFile.Source? {
         guard case .scalar(let text, _) = node.content else { return source(node, path) }
         if let place = StoragePlace(text: text), text.hasSuffix("/") || place.key.isEmpty {

@@ -1,6 +1,6 @@
 import JobModel
 
-// Where a job may run.
+// Placement constraints.
 extension JobSpecificationParser {
     /// The maximum number of names in one constraint.
     private static let nameLimit = 64
@@ -10,7 +10,7 @@ extension JobSpecificationParser {
         return Set(roles).sorted { $0.rawValue < $1.rawValue }
     }
 
-    /// Reads one name or a list of names, each of which may be a node's or site's.
+    /// Reads one node or site name, or a list of them.
     mutating func names(_ node: DocumentNode, _ path: String, _ example: String) -> [String] {
         var names: Set<String> = []
         for (element, path) in elements(node, path) {

@@ -1,6 +1,6 @@
 import JobModel
 
-// Files in and out, secrets, and how the image is fetched.
+// The keys for input files, output, secrets and the image pull policy.
 extension JobSpecificationParser {
     mutating func inputs(_ node: DocumentNode) -> [InputFile]? {
         entries(node, "files", limit: JobFiles.fileLimit) { $0.input($1, $2) }
@@ -172,7 +172,8 @@ extension JobSpecificationParser {
 
     private mutating func fileMode(_ node: DocumentNode, _ path: String) -> UInt32? {
         guard let text = reader.text(node, path: path) else { return nil }
-        // Tools that rewrite YAML turn 0400 into 256, which would be another valid mode.
+        // Require the leading zero: tools that rewrite YAML turn 0400 into decimal 256, which would be misread as
+        // octal.
         if text.hasPrefix("0"), let mode = UInt32(text.trimmingPrefix("0o"), radix: 8), mode <= 0o777 { return mode }
         reader.report(node.place, path, "write octal digits with a leading zero, as in \"0444\"")
         return nil

@@ -15,7 +15,7 @@ extension JobSpecificationParser {
         }
     }
 
-    /// Refuses what needs a container for each task.
+    /// With `array.reuse`, refuses the keys that need a separate container for each task.
     mutating func checkReuse(_ root: DocumentMapping) {
         guard job.reusesContainer, let node = root["array"] else { return }
         if job.checkpoint.recovery == .restore { job.checkpoint.recovery = .restart }

@@ -8,7 +8,8 @@ extension JobSpecificationParser {
         "after": "chain functions by `output` and `trigger`", "attended": "nobody attends a call",
     ]
 
-    /// Keys that describe a container, which a warm function does not have.
+    /// Container keys, which a warm function cannot have: it posts its inputs to a service instead of starting
+    /// containers.
     static let containerKeys = [
         "image", "command", "arguments", "env", "envFile", "mounts", "volumes", "files", "secrets", "resources",
         "network",
@@ -24,7 +25,7 @@ extension JobSpecificationParser {
         let name = reader.text(node, path: "service", expected: "the name of a service")
         if let name, !isLabel(name) { reader.report(node.place, "service", "write the name of one of your services") }
         job.function?.service = name ?? ""
-        // Every job has an image. No registry is asked for this one, and it names no path of a node.
+        // Every job needs an image. This placeholder is never pulled, and refers to no path on a node.
         job.image = .registry(reference: "service:\(name ?? "")")
     }
 

@@ -1,6 +1,6 @@
 import JobModel
 
-// Jobs on several nodes.
+// The keys of a gang: a multi-node job whose containers, called members, start together.
 extension JobSpecificationParser {
     mutating func gang(_ node: DocumentNode) -> GangSettings? {
         guard case .mapping = node.content, let mapping = reader.mapping(node, path: "nodes") else {
@@ -69,7 +69,7 @@ extension JobSpecificationParser {
         job.objective = .cpuTime(amount: runTime * vcpus.rawValue, frame: frame)
     }
 
-    /// Refuses what members cannot have, and gives them their addresses.
+    /// Refuses the keys that conflict with a multi-node job, and requests an IP address for each member.
     mutating func checkGang(_ root: DocumentMapping) {
         guard !job.isMirrored else {
             return refuse(root, keys: ["nodes", "exclusive", "hostNetwork", "devices"], "is a matter of #SBATCH lines")

@@ -98,7 +98,7 @@ extension JobSpecificationParser {
             let limit = resources.cpuLimit ?? resources.cpus
             let most = min(resources.cpus, limit)
             let needed = amount.inSeconds / frame.inSeconds
-            // A rounding error of the division is no reason to refuse.
+            // Tolerate the division's rounding error.
             guard needed <= most.rawValue * (1 + 1e-9) else {
                 let key = limit < resources.cpus ? "resources.cpuLimit" : "resources.cpus"
                 reader.report(

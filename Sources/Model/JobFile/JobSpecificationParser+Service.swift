@@ -19,7 +19,7 @@ extension JobSpecificationParser {
         guard root["service"] != nil, job.function == nil else { return }
         job.service = ServiceSettings()
         job.network = JobSpecification.Network()
-        // A migration keeps the connections of clients.
+        // Preserve client connections across a migration.
         job.checkpoint.tcpEstablished = true
         var wantsCheckpoints = false
         if case .mapping(let pairs) = root["checkpoint"]?.content {
@@ -28,7 +28,7 @@ extension JobSpecificationParser {
         job.checkpoint.recovery = wantsCheckpoints ? .restore : .restart
     }
 
-    /// Reports a key of services in the file of a job.
+    /// Returns whether the file describes a service, and reports the key as an error if it does not.
     mutating func requireService(_ node: DocumentNode, _ path: String) -> Bool {
         if job.service == nil {
             reader.report(
@@ -120,7 +120,7 @@ extension JobSpecificationParser {
         return nil
     }
 
-    /// A path that can be written into a request line.
+    /// Reads a path that is safe to use in an HTTP request line.
     mutating func requestPath(_ node: DocumentNode, _ path: String) -> String? {
         guard let text = reader.text(node, path: path, expected: "a path") else { return nil }
         if text.hasPrefix("/"), text.utf8.count <= 1024, text.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) {

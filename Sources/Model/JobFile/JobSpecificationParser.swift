@@ -1,6 +1,6 @@
 package import JobModel
 
-/// Turns a job document into a valid specification, or tells everything that is wrong with it.
+/// Turns a job document into a valid specification, or reports all of its errors.
 ///
 /// The keys are those of `JobKey.all`.
 package struct JobSpecificationParser {
@@ -12,7 +12,7 @@ package struct JobSpecificationParser {
     )
     private let folder: String
     let now: Timestamp
-    /// What was read so far.
+    /// The specification built so far.
     var job = defaults
     /// The top-level keys that had a problem.
     private(set) var faultyKeys: Set<String> = []
@@ -27,8 +27,8 @@ package struct JobSpecificationParser {
 
     /// Reads a document.
     ///
-    /// Relative image and mount paths start at `folder`, which is absolute; a deadline that is a moment counts from
-    /// `now`, the time of the submission. Throws all problems at once.
+    /// Relative image and mount paths are resolved against the absolute path `folder`. An absolute deadline is
+    /// converted to a duration from `now`, the submission time. Throws all problems at once.
     package static func parse(
         _ document: DocumentNode,
         folder: String,
@@ -143,7 +143,9 @@ extension JobSpecificationParser {
 
     private static let archiveEndings = [".tar", ".tar.gz", ".tgz"]
 
-    /// Reads the name of an image in a registry, or a path: a SIF file or an OCI tar by its ending, else a folder.
+    /// Reads the short form of `image`: a registry name or a path.
+    ///
+    /// A path is a SIF file or an OCI archive if it has such an extension, and otherwise an OCI folder.
     private mutating func shorthand(_ text: String, at place: DocumentPlace) -> JobSpecification.ImageSource? {
         let isPath =
             text.hasPrefix("/") || text.hasPrefix("./") || text.hasPrefix("../") || text.hasPrefix("~/") || text == "."
@@ -162,7 +164,7 @@ extension JobSpecificationParser {
         var path = text
         var reference: String?
         let base = text.split(separator: "/", omittingEmptySubsequences: false).last ?? ""
-        // A name as `docker save` writes it has slashes and a colon of its own.
+        // Split after the archive's extension, because a reference from `docker save` may contain slashes and a colon.
         if let end = Self.archiveEndings.compactMap({ text.firstRange(of: "\($0):") }).first {
             path = String(text[..<text.index(before: end.upperBound)])
             reference = String(text[end.upperBound...])
@@ -219,8 +221,7 @@ extension JobSpecificationParser {
         return words
     }
 
-    /// Whether a shell takes the next word for a script: `-c`, alone or among other options of one letter, as in
-    /// `-exc`.
+    /// Whether an argument is the shell option `-c`, alone or combined with other flags as in `-exc`.
     private static func isScriptOption(_ word: String) -> Bool {
         word.hasPrefix("-") && word.contains("c") && word.dropFirst().allSatisfy { "abcefhilmnuvx".contains($0) }
     }
@@ -259,7 +260,7 @@ extension JobSpecificationParser {
         return result.sorted { $0.key < $1.key }
     }
 
-    /// The pairs of a mapping whose keys are the user's own; each key once.
+    /// Reads a mapping with user-defined keys, and reports duplicates.
     mutating func pairs(
         _ node: DocumentNode,
         _ path: String,

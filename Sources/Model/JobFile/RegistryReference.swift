@@ -1,12 +1,12 @@
 package import JobModel
 
-/// What names an image that is not a file: a name as Docker reads it, or a reference with a transport of skopeo.
+/// Parses image references: Docker-style names, and references with a skopeo transport.
 ///
 /// The grammar of names is that of the distribution project (`reference/regexp.go`):
 /// `[HOST[:PORT]/]PATH[:TAG][@DIGEST]`. A name without a host means Docker Hub, and one without a folder there its
 /// official images: `python:3.12-slim` is `docker.io/library/python:3.12-slim`.
 enum RegistryReference {
-    /// Transports that lead to a file of the node; the others are followed by `://` or by a name.
+    /// The skopeo transports that refer to a file on the node.
     private static let fileTransports = ["dir", "docker-archive", "oci", "oci-archive"]
     private static let nameTransports = ["containers-storage", "docker-daemon"]
 
@@ -78,7 +78,7 @@ enum RegistryReference {
 }
 
 extension JobSpecification.ImageSource {
-    /// Whether a text names an image wherever it is read: in a registry, or by an absolute path.
+    /// Whether an image reference is independent of the working directory: a registry reference or an absolute path.
     package static func isAbsolute(_ text: String) -> Bool {
         text.utf8.count <= 1024 && !text.unicodeScalars.contains(where: \.isControl)
             && (text.hasPrefix("/") || RegistryReference.complete(text) != nil)

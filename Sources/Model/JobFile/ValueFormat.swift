@@ -16,7 +16,7 @@ extension ValueFormat<String> {
 
 extension ValueFormat<Bool> {
     static let flag = Self(read: { $0.reader.flag($1, path: $2) }, write: { .flag($0) })
-    /// For a field that is nil rather than false.
+    /// A flag for an optional field that stores false as nil.
     static let trueOrNil = Self(read: { $0.reader.flag($1, path: $2) == true ? true : nil }, write: { .flag($0) })
 }
 

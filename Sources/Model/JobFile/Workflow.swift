@@ -6,13 +6,13 @@ package struct Workflow: Sendable, Equatable {
     package var name: String
     /// The jobs in topological order; their names, also in `after`, have the form `WORKFLOW.JOB`.
     package private(set) var jobs: [JobSpecification] = []
-    /// When it runs, each time with all its jobs; nil runs it once.
+    /// The schedule on which the whole workflow runs, or nil to run it once.
     package private(set) var schedule: JobSpecification.Schedule?
 
     /// The maximum number of jobs, which must fit into one log entry.
     package static let jobLimit = 500
 
-    /// Reads a document as ``JobSpecificationParser`` does; nil when it is not that of a workflow.
+    /// Parses a document as ``JobSpecificationParser`` does, or returns nil if it does not describe a workflow.
     package init?(_ document: DocumentNode, folder: String, now: Timestamp) throws(DocumentProblems) {
         let keys = ["workflow", "jobs"]
         guard case .mapping(let pairs) = document.content, pairs.contains(where: { keys.contains($0.key.text) }) else {

@@ -1,6 +1,8 @@
 package import JobModel
 
-/// A template for work spaces: the file of a service with `workspace` in place of `service`, and four further keys.
+/// A template for work spaces, which are per-user interactive services such as notebooks.
+///
+/// It is a service file with `workspace` in place of `service`, and four additional keys.
 package struct WorkspaceFile: Sendable {
     private static let ownKeys = ["workspace", "description", "path", "home", "busy"]
 
@@ -12,9 +14,9 @@ package struct WorkspaceFile: Sendable {
         "update": "a work space is not updated", "after": "a work space starts when it is opened",
     ]
 
-    /// One line for those who choose a template.
+    /// A one-line description for users who are choosing a template.
     package private(set) var summary = ""
-    /// Where the owner's volume `home` is mounted; nil for nowhere.
+    /// The mount point of the owner's `home` volume, or nil if it is not mounted.
     package private(set) var home: String?
     private var settings = WorkspaceSettings(name: "", template: "")
     /// The document without the template's own keys, which makes it a service file.
@@ -87,7 +89,7 @@ package struct WorkspaceFile: Sendable {
         job.service?.update.surge = 0
         job.service?.update.unavailable = 1
         job.service?.update.readyFor = .zero
-        // Its node closes the connections; those from before a migration have no peer, and would never end.
+        // Drain only briefly. The node closes live connections, and those left from before a migration would never end.
         job.service?.update.drainTimeout = .seconds(3)
         if document["sleep"]?["after"] == nil { job.service?.sleep.after = .seconds(1800) }
         if document["checkpoint"]?["recovery"] == nil, job.checkpointObstacle == nil {

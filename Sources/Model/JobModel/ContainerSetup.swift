@@ -4,7 +4,7 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
     package static let standardGrace = Duration.seconds(10)
     /// The allowed grace periods, which are bounded because a drain waits for them.
     package static let graces = Duration.zero ... .seconds(3600)
-    /// The longest grace after a time limit; bounded, because that limit may be an administrator's.
+    /// The maximum grace period after a time limit, so that a job cannot use it to evade an administrator's limit.
     package static let longestOvertime = Duration.seconds(300)
 
     /// The container's host name, of at most 63 letters, digits and `-_.`.
@@ -13,33 +13,51 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
     package var sharedMemory: ByteCount?
     /// The disk space that is reserved on the node; also a limit if the job is isolated.
     package var disk: ByteCount?
-    /// Whether its program waits for a user's input and terminal; nil rather than false.
+    /// Whether the job is interactive, so that its program waits for a user to attach.
+    ///
+    /// False is stored as nil.
     package var isAttended: Bool?
-    /// The per-process limits, sorted by name; this list and the others are nil rather than empty.
+    /// The per-process limits, sorted by name.
+    ///
+    /// All lists in this type are nil when empty.
     package var ulimits: [Ulimit]?
     /// The number of the signal that asks the program to end.
     package var stopSignal: Int32?
     /// The grace period between the stop signal and SIGKILL.
     package var stopGrace: Duration?
-    /// Whether every process gets the stop signal and the grace; nil rather than false, as are the next two.
+    /// Whether the stop signal and grace period apply to every process.
+    ///
+    /// False is stored as nil.
     package var stopsAllProcesses: Bool?
-    /// Whether the time limit stops the job with signal and grace instead of killing it.
+    /// Whether the time limit stops the job gracefully instead of killing it.
+    ///
+    /// False is stored as nil.
     package var stopsAtTimeLimit: Bool?
-    /// Whether it runs only where `resources.cpus` are free for it.
+    /// Whether the job runs only on a node that has `resources.cpus` free.
+    ///
+    /// False is stored as nil.
     package var requiresCPUs: Bool?
-    /// Whether it runs without a seccomp filter, and CRIU without privileges; nil rather than false.
+    /// Whether the job runs without a seccomp filter, so that an unprivileged CRIU can checkpoint it.
+    ///
+    /// False is stored as nil.
     package var isPortable: Bool?
-    /// Where the program writes its messages, if not to the job's log.
+    /// The file to which the program writes its output, if it does not use the job's log.
     package var logFile: String?
     /// The capabilities to add, as sorted names of ``LinuxCapability/all``; they override the dropped ones.
     package var addedCapabilities: [String]?
     /// The capabilities to drop, as sorted names or `ALL`.
     package var droppedCapabilities: [String]?
-    /// Whether it is kept apart from its node and from other accounts; set by admission, not by a key; version 10.
+    /// Whether the job is isolated from its node and from other accounts.
+    ///
+    /// Admission sets this, not the job file. Stored since state format 10.
     package var isIsolated: Bool?
-    /// Whether no other job runs on its nodes; nil rather than false, as is the next; version 10.
+    /// Whether the job has its nodes to itself.
+    ///
+    /// False is stored as nil. Stored since state format 10.
     package var isExclusive: Bool?
-    /// Whether it asks for its node's own network.
+    /// Whether the job requests the host network.
+    ///
+    /// False is stored as nil.
     package var usesHostNetwork: Bool?
     /// The CDI names of the requested devices, sorted.
     package var devices: [String]?
@@ -132,7 +150,7 @@ extension JobSpecification {
         givenContainer?.requiresCPUs == true || type.requiresAllCPUs ? resources.cpus : nil
     }
 
-    /// How long it may take to end after its time limit; nil when the limit kills it.
+    /// The grace period after the job's time limit, or nil if the limit kills the job immediately.
     package var overtime: Duration? {
         container.stopsAtTimeLimit == true ? min(stopGrace, ContainerSetup.longestOvertime) : nil
     }

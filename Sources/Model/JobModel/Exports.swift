@@ -1,2 +1,2 @@
-// A job is described in the cluster's vocabulary, so whoever imports this module gets that too.
+// The job types use ClusterModel's types throughout, so this module re-exports it.
 @_exported public import ClusterModel

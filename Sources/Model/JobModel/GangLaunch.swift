@@ -1,10 +1,12 @@
-/// The names, files and environment variables by which the members of a gang find each other.
+/// The host names, files and environment variables by which a multi-node job's containers (members) find each other.
 package enum GangLaunch {
     /// The folder with a member's launch files; godwit-init has the same path built in.
     package static let folder = "/.godwit/gang"
     /// The folder that comes first in a member's `PATH`.
     package static let programFolder = folder + "/bin"
-    /// Where godwit-init listens in a member with its own address; the next port is `MASTER_PORT`.
+    /// The port of godwit-init in a member that has its own IP address.
+    ///
+    /// `MASTER_PORT` is one higher.
     package static let standardPort: UInt16 = 29499
 
     private static let shell = programFolder + "/ssh"
@@ -15,7 +17,7 @@ package enum GangLaunch {
     /// The comma-separated host names of all members.
     package static func hostnames(count: Int) -> String { (0..<count).map(hostname).joined(separator: ",") }
 
-    /// What `mpirun` needs in any container with several ranks.
+    /// The environment variables that `mpirun` needs to run several ranks in a container.
     package static let mpiVariables = [
         "OMPI_ALLOW_RUN_AS_ROOT": "1", "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM": "1",
         // Containers share all cores of their node, so every job would bind its first rank to the first core.
@@ -25,7 +27,8 @@ package enum GangLaunch {
         "PRTE_MCA_plm": "^slurm,tm", "HYDRA_RMK": "user", "HYDRA_LAUNCHER": "ssh",
     ]
 
-    /// The formats of host files: what stands between a name and its ranks, and the variables that name the file.
+    /// The MPI host files, each with the separator between host name and rank count, and the variables that hold its
+    /// path.
     package static let hostFiles = [
         (
             name: "hostfile", separator: " slots=",
@@ -40,7 +43,7 @@ package enum GangLaunch {
             "GODWIT_MEMBER": "\(member)", "GODWIT_MEMBER_COUNT": "\(job.memberCount)",
             "GODWIT_MEMBERS": hostnames(count: job.memberCount), "GODWIT_RANKS_PER_MEMBER": "\(job.ranksPerMember)",
             "OMPI_MCA_plm_rsh_agent": shell, "PRTE_MCA_plm_ssh_agent": shell, "HYDRA_LAUNCHER_EXEC": shell,
-            // A daemon that started others would pass its own variables on to them.
+            // Disable tree spawn, in which one member's daemon would pass its environment on to other members.
             "OMPI_MCA_plm_rsh_no_tree_spawn": "1", "PRTE_MCA_plm_ssh_no_tree_spawn": "1",
             "PET_NNODES": "\(job.memberCount)", "PET_NPROC_PER_NODE": "\(job.ranksPerMember)",
             "PET_NODE_RANK": "\(member)", "PET_MASTER_ADDR": hostname(of: 0), "MASTER_ADDR": hostname(of: 0),
@@ -51,9 +54,9 @@ package enum GangLaunch {
         return all
     }
 
-    /// Keeps Open MPI's TCP to the subnet of members on their nodes' network.
+    /// Restricts Open MPI's TCP traffic to the members' subnet, for jobs on the host network.
     ///
-    /// It would use every interface, and hang on bridges that have the same address on all nodes.
+    /// Otherwise Open MPI tries every interface, and hangs on bridges that have the same address on all nodes.
     package static func interfaceVariables(for addresses: [IPv4Address]) -> [String: String] {
         guard let first = addresses.first?.rawValue else { return [:] }
         let length = addresses.reduce(30) { min($0, ($1.rawValue ^ first).leadingZeroBitCount) }

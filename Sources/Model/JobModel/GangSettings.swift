@@ -1,6 +1,8 @@
-/// How a job runs on several nodes; each member is a container with the job's resources.
+/// The settings of a gang, which is a multi-node job.
+///
+/// Each member is a container with the job's resources.
 package struct GangSettings: Sendable, Codable, Equatable {
-    /// Where the command runs, and so whose exit ends the job.
+    /// The members that run the command, whose exit ends the job.
     package enum Launch: String, Sendable, Codable, CaseIterable {
         /// On every member; the job completes when all have.
         case all
@@ -13,14 +15,14 @@ package struct GangSettings: Sendable, Codable, Equatable {
 
     /// The number of members.
     package var count: Int
-    /// Processes for each member; nil leaves it to the member's resources.
+    /// The number of processes per member, or nil to derive it from the member's GPUs or vCPUs.
     package var ranks: Int?
     package var launch = Launch.all
     /// Whether members may run in different sites.
     package var spansSites = false
     /// How long the members may take from their placement until all are ready.
     package var startTimeout = Duration.seconds(1800)
-    /// The running time by which its deadline is admitted; nil without a deadline.
+    /// The declared run time, which admission control checks against the deadline; nil without a deadline.
     package var runTime: Duration?
 
     package init(count: Int) { self.count = count }
@@ -33,6 +35,8 @@ extension JobSpecification {
     /// Whether no other job runs on its nodes.
     package var isExclusive: Bool { givenContainer?.isExclusive == true }
 
-    /// Whether two members may run on one node; in the node's own network their ports would collide.
+    /// Whether two members may share a node.
+    ///
+    /// On the host network they cannot, because their ports would collide.
     package var membersMayShareNodes: Bool { network != nil && !isExclusive }
 }

@@ -11,7 +11,7 @@ package struct DatasetUse: Sendable, Codable, Equatable {
 }
 
 extension JobSpecification {
-    /// The data set of which its output becomes a version.
+    /// The data set that receives the job's output as a new version.
     package var outputDataset: DatasetID? {
         if hasFiles, case .dataset(let name) = files.output?.destination { name } else { nil }
     }

@@ -1,4 +1,4 @@
-/// What the client reports about a local file that a job refers to.
+/// The client's description of a local file that a job refers to.
 package enum FileAttachment: Sendable, Equatable {
     /// The file was uploaded; a folder is uploaded as a tar archive.
     case upload(digest: String, isFolder: Bool, isExecutable: Bool)
@@ -33,7 +33,9 @@ extension JobSpecification {
         return files.environmentFiles?.first
     }
 
-    /// Merges the client's attachments into the job; `env` overrides each `envFile`, and a later file an earlier one.
+    /// Merges the client's attachments into the job.
+    ///
+    /// Later environment files override earlier ones, and `env` overrides them all.
     package mutating func attach(_ attached: (Need, String) -> FileAttachment?) {
         var files = files
         var values = [String: String]()

@@ -12,16 +12,22 @@ package struct JobFiles: Sendable, Codable, Equatable {
         case missing
     }
 
-    /// The maximum number of `secrets` and of `output.paths`; for a leader of release 0.4.0 also of `files`.
+    /// The maximum number of entries in `secrets` and in `output.paths`.
+    ///
+    /// A 0.4.0 leader also applies it to `files`.
     package static let entryLimit = 64
     /// The maximum number of entries in `files` and in `stageOut`.
     package static let fileLimit = 4096
 
-    /// The input files, in the order in which they are staged; this list and the others are nil rather than empty.
+    /// The input files, in staging order.
+    ///
+    /// All lists in this type are nil when empty.
     package var inputs: [InputFile]?
     package var secrets: [SecretUse]?
     package var output: JobOutput?
-    /// Files with individual destinations, as an alternative to ``output``; version 10.
+    /// Output files with individual destinations, as an alternative to ``output``.
+    ///
+    /// Stored since state format 10.
     package var stageOut: [StagedOutput]?
     /// The pull policy; nil is `newer`.
     package var pull: Pull?
@@ -31,13 +37,21 @@ package struct JobFiles: Sendable, Codable, Equatable {
     package var imageDigest: String?
     /// The `envFile` paths on the submitting machine whose variables have not been merged into the environment yet.
     package var environmentFiles: [String]?
-    /// Whether the command and the arguments are templates; nil rather than false; version 10.
+    /// Whether `${NAME}` is expanded in the command and arguments.
+    ///
+    /// False is stored as nil. Stored since state format 10.
     package var expandsCommand: Bool?
-    /// The trigger of a function, which its calls inherit; version 10, as are the next two.
+    /// The trigger of a function, which its calls inherit.
+    ///
+    /// Stored since state format 10.
     package var trigger: FunctionTrigger?
-    /// Uploads that callers of a function may use as their input; each target is a plain file name.
+    /// Sample files that a function's callers may use as input.
+    ///
+    /// Each target is a plain file name. Stored since state format 10.
     package var samples: [InputFile]?
-    /// Set for a call of a function.
+    /// The inputs and caller, if the job is a function call.
+    ///
+    /// Stored since state format 10.
     package var call: FunctionCall?
 
     package init() {}
@@ -49,7 +63,7 @@ package struct JobFiles: Sendable, Codable, Equatable {
         return Set((secrets ?? []).map(\.name) + logins.compactMap(\.self) + staging).sorted()
     }
 
-    /// The digests of what was sent from the submitting machine.
+    /// The digests of the files uploaded from the submitting machine.
     package var uploads: [String] {
         (inputs ?? []).filter(\.isUpload).compactMap(\.digest) + otherUploads
     }
@@ -69,7 +83,7 @@ package struct JobFiles: Sendable, Codable, Equatable {
 
 /// A file or folder that is in the container before it starts.
 package struct InputFile: Sendable, Codable, Equatable {
-    /// Where it comes from.
+    /// The source of the content.
     package enum Source: Sendable, Codable, Equatable {
         /// An absolute path on the submitting machine.
         case upload(path: String)
@@ -79,15 +93,21 @@ package struct InputFile: Sendable, Codable, Equatable {
         case text(String)
         /// An empty folder.
         case folder
-        /// A file or folder of the job's node; version 10, as is the next.
+        /// A file or folder on the job's node.
+        ///
+        /// Stored since state format 10.
         case node(path: String)
-        /// All objects below a prefix.
+        /// All objects under an S3 prefix.
+        ///
+        /// Stored since state format 10.
         case storageFolder(StoragePlace)
     }
 
     /// The maximum bytes of `files[].text`, which is stored in the replicated state.
     package static let inlineLimit = 256 << 10
-    /// The maximum bytes of a template and of other inline texts; for a leader of release 0.4.0 also of `files[].text`.
+    /// The size limit in bytes of templates and other inline texts.
+    ///
+    /// A 0.4.0 leader also applies it to `files[].text`.
     package static let textLimit = 64 << 10
 
     package var source: Source
@@ -95,7 +115,7 @@ package struct InputFile: Sendable, Codable, Equatable {
     package var target: String
     /// SHA-256 of the content, as it is sent or fetched.
     package var digest: String?
-    /// The secret that lets a node fetch it.
+    /// The name of the secret with the download credentials.
     package var login: String?
     /// Whether it is an archive whose content goes into the folder `target`.
     package var unpacks = false
@@ -216,14 +236,16 @@ package struct SecretUse: Sendable, Codable, Equatable {
     }
 }
 
-/// What is stored when a container has ended: what it printed, and some of its files.
+/// The output to store when a container ends: its standard streams and selected files.
 package struct JobOutput: Sendable, Codable, Equatable {
     /// Where the output is stored.
     package enum Destination: Sendable, Codable, Equatable, CustomStringConvertible {
         /// An absolute path on the node.
         case folder(path: String)
         case storage(StoragePlace)
-        /// A new version of a data set; version 10.
+        /// A new version of a data set.
+        ///
+        /// Stored since state format 10.
         case dataset(DatasetID)
 
         /// The destination of a relative path below this one.
@@ -250,14 +272,14 @@ package struct JobOutput: Sendable, Codable, Equatable {
     package var destination: Destination
     /// Absolute paths in the container, or shell patterns; a plain path is stored under its base name.
     package var paths: [String] = []
-    /// Those of ``paths`` whose absence fails the job; nil rather than empty.
+    /// The entries of ``paths`` that must exist for the job to succeed, or nil if there are none.
     package var requiredPaths: [String]?
-    /// The secret that lets a node store it.
+    /// The name of the secret with the destination's credentials.
     package var login: String?
 
     package init(_ destination: Destination) { self.destination = destination }
 
-    /// Whether a path, or one name of it, has a wildcard.
+    /// Whether a path or path component contains a wildcard.
     package static func isPattern(_ path: some StringProtocol) -> Bool {
         path.utf8.contains(where: "*?[".utf8.contains)
     }
@@ -270,7 +292,7 @@ extension JobSpecification {
         set { givenFiles = newValue == JobFiles() ? nil : newValue }
     }
 
-    /// Whether the job sets any key of ``JobFiles``, which agents before version 9 would ignore.
+    /// Whether the job sets any key of ``JobFiles``, which agents older than state format 9 would ignore.
     package var hasFiles: Bool { givenFiles != nil }
 
     /// Whether the job runs on its node's root file system instead of an image.

@@ -1,6 +1,6 @@
 /// An entry of `stageOut`: a file, folder or pattern of the container, with a destination of its own.
 package struct StagedOutput: Sendable, Codable, Equatable {
-    /// Where it is copied to.
+    /// The location to which the output is copied.
     package enum Destination: Sendable, Codable, Equatable {
         /// An absolute path on the node.
         case node(path: String)
@@ -23,7 +23,7 @@ package struct StagedOutput: Sendable, Codable, Equatable {
     package var destination: Destination
     /// If set, the destination is a folder, and each match is stored there under its path without this prefix.
     package var prefix: String?
-    /// The secret that lets a node store it.
+    /// The name of the secret with the destination's credentials.
     package var login: String?
 
     package init(_ path: String, to destination: Destination) {
@@ -61,7 +61,7 @@ extension JobFiles {
         return all
     }
 
-    /// Whether it has a source or destination that version 10 introduced.
+    /// Whether any source or destination requires state format 10.
     var usesStaging: Bool {
         stageOut != nil
             || (inputs ?? []).contains {

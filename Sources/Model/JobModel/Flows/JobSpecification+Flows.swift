@@ -40,9 +40,13 @@ extension JobSpecification {
         /// The required outcome; a cancellation counts as a failure.
         package enum Condition: String, Sendable, Codable, CaseIterable {
             case success, failure, end
-            /// A service has a ready instance, or sleeps; state version 10.
+            /// The service has a ready instance or is asleep.
+            ///
+            /// Stored since state format 10.
             case ready
-            /// It has started, or ended without a start; state version 10.
+            /// The job has started, or has ended without starting.
+            ///
+            /// Stored since state format 10.
             case start
         }
 
@@ -67,7 +71,7 @@ extension JobSpecification {
     /// Whether a schedule or another job starts it, so that its inputs need not exist when it is submitted.
     package var startsOnEvent: Bool { schedule != nil || after != nil }
 
-    /// A copy without dependencies and start keys, which is the job of an exported checkpoint.
+    /// A copy without dependencies or start conditions, for an exported checkpoint.
     package var standalone: JobSpecification {
         var result = self
         result.name = nameAsLabel
@@ -83,7 +87,7 @@ extension JobSpecification {
     }
 }
 
-/// Splits `sweep[17]` into `sweep` and 17; nil for what does not end with an index.
+/// Splits `sweep[17]` into `sweep` and 17, or returns nil if the reference has no index.
 package func splitIndex(_ reference: String) -> (parent: String, index: Int)? {
     guard reference.last == "]", reference.utf8.count <= 200, let open = reference.lastIndex(of: "["),
         let index = UInt32(reference[open...].dropFirst().dropLast())
@@ -91,7 +95,7 @@ package func splitIndex(_ reference: String) -> (parent: String, index: Int)? {
     return (String(reference[..<open]), Int(index))
 }
 
-/// Splits `sweep[5-10]` into `sweep` and the indices; nil for one index, and for what does not end with brackets.
+/// Splits `sweep[5-10]` into `sweep` and the indices, or returns nil unless the reference ends with a range or list.
 package func splitRange(_ reference: String) throws(QuantityTextError) -> (parent: String, indices: TaskIndices)? {
     guard reference.last == "]", let open = reference.lastIndex(of: "["),
         reference[open...].contains(where: { "-,".contains($0) })
@@ -100,7 +104,9 @@ package func splitRange(_ reference: String) throws(QuantityTextError) -> (paren
 }
 
 extension JobSpecification {
-    /// Whether the tasks of its array share containers; kept outside ``array``, which a task does not have.
+    /// Whether the array's tasks reuse containers.
+    ///
+    /// This is stored outside ``array``, because a task's specification has no array.
     package var reusesContainer: Bool {
         get { extraKeys["array.reuse"] != nil }
         set { extraKeys["array.reuse"] = newValue ? ExtraKey("true", version: 10, isPrivate: false) : nil }

@@ -32,7 +32,7 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
             else {
                 throw QuantityTextError("'\(part)' is no index and no rising range; write 7, 1-100 or 0-90:10")
             }
-            // 10,000 would be the tasks 10 and 0.
+            // Refuse a thousands separator: "10,000" would be read as tasks 10 and 0.
             if !runs.isEmpty, part.count == 3, part.first == "0", ends.count == 1 {
                 throw QuantityTextError("a comma separates indices; write numbers without it and without leading 0")
             }

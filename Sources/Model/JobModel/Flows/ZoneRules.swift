@@ -33,7 +33,7 @@ package struct ZoneRules: Sendable, Codable, Equatable {
     /// A zone with a fixed offset.
     package init(offset: Int64 = 0) { firstOffset = offset }
 
-    /// Reads a file of the IANA database (RFC 8536, version 2 or later), without what was before 1970.
+    /// Parses an IANA time zone file (RFC 8536, version 2 or later), ignoring changes before 1970.
     package init?(file bytes: [UInt8]) {
         // The file has two blocks, with 32-bit and 64-bit times, and then a POSIX TZ string. A header ends with six
         // counts, which give the lengths of its block's arrays. Only the second block is read.
@@ -66,12 +66,12 @@ package struct ZoneRules: Sendable, Codable, Equatable {
             return nil
         }
         yearly = rule
-        // Searches look one day around a moment; with a larger offset a schedule would not advance.
+        // Refuse offsets of a day or more. Lookups search only one day either way, so a schedule would never advance.
         let offsets = [firstOffset] + changes.map(\.offset) + rule.map(\.offset)
         guard offsets.allSatisfy({ abs($0) < 86400 }) else { return nil }
     }
 
-    /// Reads `CET-1CEST,M3.5.0,M10.5.0/3`, whose offsets count to the west.
+    /// Parses a POSIX TZ string such as `CET-1CEST,M3.5.0,M10.5.0/3`, whose offsets are positive west of Greenwich.
     private static func yearly(_ footer: String) -> [Yearly]? {
         func seconds(_ text: Substring) -> Int64 {
             let parts = text.split(separator: ":").map { abs(Int64(Int16($0) ?? 0)) }

@@ -2,11 +2,15 @@
 package struct FunctionCall: Sendable, Codable, Equatable {
     /// One input file.
     package struct Input: Sendable, Codable, Equatable {
-        /// A relative path, or Orthanc's ID of a study; a record lacks it, as one of the job's private parts.
+        /// A relative path, or the ID of a study on an Orthanc DICOM server.
+        ///
+        /// The name is private, so a stored job has it only in encrypted form.
         package var name: String
         /// The file's size; 0 if it is unknown.
         package var size: ByteCount
-        /// The SHA-256 of an upload, which is stored as the owner's; nil for a file of the trigger's source.
+        /// The SHA-256 of an uploaded input, or nil for a file from the trigger.
+        ///
+        /// The upload is stored under the function's owner.
         package var digest: String?
 
         package init(name: String, size: ByteCount, digest: String? = nil) {
@@ -32,7 +36,7 @@ package struct FunctionCall: Sendable, Codable, Equatable {
 
     /// The input files; empty for a call of a job template.
     package var inputs: [Input]
-    /// Who made a direct call; nil for a call of the trigger.
+    /// The user who called the function directly, or nil if the trigger started the call.
     package var caller: UserID?
 
     package init(inputs: [Input], caller: UserID? = nil) {
@@ -42,7 +46,9 @@ package struct FunctionCall: Sendable, Codable, Equatable {
 }
 
 extension JobSpecification {
-    /// The path below `output.to` for the results of a call, once its private parts are decrypted; may be empty.
+    /// The possibly empty path under `output.to` for a call's results.
+    ///
+    /// The job's private values must be decrypted first.
     package var resultFolder: String { function?.results == .flat ? "" : files.call?.inputs.first?.name ?? "" }
 
     /// The job of one call of this function.
@@ -67,9 +73,11 @@ extension JobSpecification {
         return job
     }
 
-    /// The job that repeats an earlier call, whose private parts are decrypted, with this version of the function.
+    /// The job that repeats an earlier call with this version of the function.
+    ///
+    /// The private values of `earlier` must be decrypted.
     package func call(repeating earlier: JobSpecification) -> JobSpecification {
-        // The trigger's calls take the present defaults.
+        // Calls started by the trigger use the current parameter defaults.
         let given = earlier.files.call?.caller == nil ? [] : earlier.parameterValues
         let allowed = given.filter { value in
             function?.parameters.first { $0.name == value.name }?.expectation(unmetBy: value.value) == nil

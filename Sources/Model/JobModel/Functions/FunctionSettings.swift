@@ -1,6 +1,8 @@
-/// What a function has beyond the keys of a job; its trigger and samples are among the job's ``JobFiles``.
+/// The settings of a function, which runs a job for each call or new input file.
+///
+/// Its trigger and samples are stored in ``JobFiles``.
 package struct FunctionSettings: Sendable, Codable, Equatable {
-    /// Whether a direct call brings a file.
+    /// Whether a direct call must include an input file.
     package enum Input: String, Sendable, Codable, CaseIterable {
         case required, optional
         /// The function is a job template: a call has only parameters.
@@ -17,7 +19,7 @@ package struct FunctionSettings: Sendable, Codable, Equatable {
 
     /// The range of ``atOnce``.
     package static let atOnceRange = 1...1000
-    /// Among ``callers``, stands for all users who may submit jobs.
+    /// The entry in ``callers`` that allows all users who may submit jobs.
     package static let everyone = "*"
 
     /// The most calls that run at once.
@@ -30,9 +32,11 @@ package struct FunctionSettings: Sendable, Codable, Equatable {
     package var input = Input.required
     /// The accounts whose users may call it, beside its owner.
     package var callers: [String] = []
-    /// Set for a warm function: the owner's service that each file is posted to, instead of starting a container.
+    /// The owner's service to which each file is posted instead of starting a container.
+    ///
+    /// This makes it a warm function.
     package var service: String?
-    /// The path of that request.
+    /// The HTTP path to which a warm function posts its files.
     package var servicePath = "/"
     /// The heading in the catalogue; empty means the name.
     package var title = ""
@@ -44,7 +48,7 @@ package struct FunctionSettings: Sendable, Codable, Equatable {
 
 /// A value that a caller chooses, and that the program gets as an environment variable.
 package struct FunctionParameter: Sendable, Codable, Equatable {
-    /// Which values are allowed.
+    /// The type of a parameter's value.
     package enum Kind: String, Sendable, Codable, CaseIterable {
         case text, integer, number, boolean, choice
     }
@@ -64,7 +68,7 @@ package struct FunctionParameter: Sendable, Codable, Equatable {
 
     package init(name: String) { self.name = name }
 
-    /// What a value must be, as in "a number from 0 to 1"; nil when this one is allowed.
+    /// Validates a value, and returns nil if it is allowed or else a description such as "a number from 0 up to 1".
     package func expectation(unmetBy value: String) -> String? {
         switch kind {
         case .text: return value.utf8.count <= 4096 && !value.utf8.contains(0) ? nil : "a text of at most 4096 bytes"

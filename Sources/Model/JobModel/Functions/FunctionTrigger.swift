@@ -1,4 +1,4 @@
-/// The place whose new files start the calls of a function.
+/// A watched location in which new files start calls of a function.
 package struct FunctionTrigger: Sendable, Codable, Equatable {
     /// The location that is watched.
     package enum Source: Sendable, Codable, Equatable, CustomStringConvertible {
@@ -52,7 +52,7 @@ package struct FunctionTrigger: Sendable, Codable, Equatable {
 extension JobOutput.Destination {
     /// Whether a path or S3 URL is at, inside or above this destination.
     package func overlaps(_ place: String) -> Bool {
-        // Both are paths or both are S3 URLs, or else their first components differ.
+        // A path never matches an S3 URL, because their first components differ.
         func components(_ text: String) -> [Substring] { text.split(separator: "/") }
         let own = components(description)
         let other = components(place)
@@ -70,7 +70,9 @@ package struct SourceObject: Sendable, Equatable {
     package var size: ByteCount
     /// When this version appeared, by the clock of the source.
     package var arrived: Timestamp
-    /// When its file was created, if that is known and its modification time may have been copied from another file.
+    /// The file's creation time.
+    ///
+    /// It is set only if it is known and the modification time may have been copied from another file.
     package var created: Timestamp?
 
     package init(name: String, version: String, size: ByteCount, arrived: Timestamp) {

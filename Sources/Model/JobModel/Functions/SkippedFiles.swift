@@ -1,6 +1,6 @@
-/// The entries of a trigger's source that get no call, counted by cause and with some of their names.
+/// The files that a function's trigger skipped, with a count and a few names for each cause.
 package struct SkippedFiles: Sendable, Equatable {
-    /// Why an entry gets no call.
+    /// The reason why an entry was skipped.
     package enum Cause: String, Sendable, CaseIterable {
         case forgotten, suffixCase, name, unlistedFolder, sameVersion, existing, suffix, special, temporary
 
@@ -42,7 +42,9 @@ package struct SkippedFiles: Sendable, Equatable {
     /// The groups by cause, beginning with those that need attention.
     package var groups: [Group] { Cause.allCases.compactMap { byCause[$0] } }
 
-    /// Counts one entry; nil if its name is not known.
+    /// Counts one entry.
+    ///
+    /// Pass nil if its name is unknown.
     package mutating func add(_ name: String?, because cause: Cause) {
         add(count: 1, named: name.map { [$0] } ?? [], because: cause)
     }
@@ -55,7 +57,8 @@ package struct SkippedFiles: Sendable, Equatable {
         byCause[cause] = group
     }
 
-    /// How many entries cannot be inputs; those that count as handled, and temporary ones, are left out.
+    /// The number of entries that cannot be used as input, excluding temporary files and those treated as already
+    /// processed.
     package var unusableCount: Int {
         [Cause.suffixCase, .name, .unlistedFolder, .suffix, .special].reduce(0) { $0 + (byCause[$1]?.count ?? 0) }
     }
