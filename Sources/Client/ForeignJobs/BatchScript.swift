@@ -139,7 +139,9 @@ final class BatchScript {
 
     // MARK: Variables
 
-    /// Sets `A=1,B`, where a name alone takes the submitter's value.
+    /// Sets environment variables from a list such as `A=1,B`.
+    ///
+    /// A bare name takes the submitter's value.
     func export(_ list: String) {
         for (name, value) in (list.parts(between: ",").filter { !$0.isEmpty }.map { $0.cut(at: "=") }) {
             if let value = value ?? draft.submitter.environment(name) { draft.setVariable(name, value) }
@@ -159,7 +161,9 @@ final class BatchScript {
 
     // MARK: The start
 
-    /// Makes the script the job's command; with `exportsAll` the submitter's environment goes along.
+    /// Makes the script the job's command.
+    ///
+    /// With `exportsAll`, the job inherits the submitter's environment.
     func launch(exportsAll: Bool) {
         let submitter = draft.submitter
         if !submitter.userName.isEmpty { set("USER LOGNAME", to: submitter.userName) }

@@ -118,7 +118,7 @@ extension Draft {
 
     // MARK: Secrets
 
-    /// The name of the secret that stands for something which the other system keeps; a note says how to store it.
+    /// Returns the Godwit secret name for another system's secret, and adds a remark on how to store its value.
     func secret(_ written: String, holding content: String = "it", for field: Field) -> String? {
         let name = written.split { !$0.isOfName && $0 != "-" }.joined(separator: ".")
         guard SecretUse.isName(name) else {
@@ -184,7 +184,9 @@ extension Draft {
 
     // MARK: The document
 
-    /// Writes `files` and `secrets`; the mounts must be known, since nothing can be put below one.
+    /// Writes `files` and `secrets`.
+    ///
+    /// Call this after all mounts are added, because no file can be placed under a mount.
     func finishFiles() {
         var covers = mounts.map(\.target) + "/proc /sys /dev /etc/hosts /etc/hostname /etc/resolv.conf".fields
         covers = covers.map { absolute($0, from: "/") }

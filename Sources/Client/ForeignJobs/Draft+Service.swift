@@ -75,7 +75,9 @@ extension Draft {
 
     // MARK: Checks
 
-    /// Sets what `health` or `liveness` tries; false, with a remark, when there is no port to try.
+    /// Sets the probe of `health` or `liveness`.
+    ///
+    /// If it needs a port and none is known, adds a remark and returns false.
     func setProbe(_ key: String, _ probe: HealthCheck.Probe, port: Int? = nil, for field: Field) -> Bool {
         if case .command(let words) = probe {
             set("\(key).command", .list(words.map { .text($0) }, at: field.place))

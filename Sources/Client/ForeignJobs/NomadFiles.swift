@@ -110,7 +110,7 @@ struct NomadFiles {
 
     // MARK: Artifacts
 
-    /// As go-getter reads a source.
+    /// Converts an artifact, interpreting its source as Nomad's go-getter library does.
     private func artifact(_ field: Field) -> PlacedFile? {
         guard let source = field["source", "getter_source"].map(job.pieces) ?? field.reportInvalid("a source") else {
             return nil

@@ -51,7 +51,7 @@ final class WorkspaceProxy: Sendable {
 
     // MARK: Signing in and out
 
-    /// An address that signs one browser in at the work space's origin.
+    /// Creates a single-use URL that signs a browser in to the work space.
     func link(to workspace: WireWorkspace, _ call: APICall) throws -> String {
         guard let domain else {
             throw APIError(
@@ -96,7 +96,7 @@ final class WorkspaceProxy: Sendable {
 
     // MARK: Requests
 
-    /// Nil unless the request is for the host name of a work space.
+    /// Answers a request for a work space's host name, or returns nil for any other host.
     func respond(to request: Request) async -> Response? {
         let host = host(of: request)
         let port = port(of: request)
