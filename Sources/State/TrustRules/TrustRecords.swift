@@ -11,7 +11,9 @@ package struct TrustRecords: Sendable, Codable, Equatable {
 
     package init() {}
 
-    /// The records for a user's owned node: no keyring, no revocations of other users, and no authors or reasons.
+    /// The records that a user-owned node may see.
+    ///
+    /// They omit the keyring, the revocations of other users, and the author and reason of each revocation.
     package func restricted(to user: UserID) -> TrustRecords {
         var records = TrustRecords()
         records.clusterID = clusterID
@@ -28,7 +30,9 @@ package struct TrustRecords: Sendable, Codable, Equatable {
     }
 }
 
-/// Revocations in the order in which they came, each subject once; its stored form is the plain list.
+/// The revocations, oldest first, with at most one per subject.
+///
+/// Only the list is stored, without its index.
 package struct RevocationTable: Sendable, Codable, Equatable {
     package private(set) var all: [Revocation] = []
     /// An index, so that adding a revocation does not scan thousands of others.
@@ -51,7 +55,7 @@ package struct RevocationTable: Sendable, Codable, Equatable {
         subjects.contains(subject) ? all.first { $0.subject == subject } : nil
     }
 
-    /// Adds a revocation, or puts it in place of an older one about the same subject, at the end.
+    /// Appends a revocation, and removes any older revocation of the same subject.
     mutating func set(_ revocation: Revocation) {
         if !subjects.insert(revocation.subject).inserted { all.removeAll { $0.subject == revocation.subject } }
         all.append(revocation)
@@ -68,11 +72,13 @@ package struct RevocationTable: Sendable, Codable, Equatable {
 }
 
 extension TrustRecords {
-    /// The most additional CAs.
+    /// The maximum number of additional CAs.
     package static let authorityLimit = 256
-    /// The most revocations; each is removed when its certificates have expired.
+    /// The maximum number of revocations.
+    ///
+    /// A revocation is removed once its certificates have expired.
     package static let revocationLimit = 10_000
-    /// Bytes of a stored keyring.
+    /// The maximum size of a stored keyring in bytes.
     package static let keyringByteLimit = 65_536
 
     /// Applies a command, or refuses it and changes nothing.
@@ -141,7 +147,8 @@ extension TrustRecords {
         var acceptance = Acceptance()
         let known = revocations[revocation.subject]
         if let known {
-            // A certificate stays revoked; an identity may have been given new certificates since, which go now too.
+            // Revoking a certificate again changes nothing. Revoking an identity again also covers the certificates
+            // issued since.
             guard case .identity = revocation.subject, known.time < revocation.time else { return acceptance }
         }
         guard known != nil || revocations.all.count < Self.revocationLimit else {
@@ -165,7 +172,7 @@ extension TrustRecords {
         return acceptance
     }
 
-    /// Forgets revocations of what has expired.
+    /// Removes the revocations whose certificates have expired.
     package mutating func pruneRevocations(at time: Timestamp, into acceptance: inout Acceptance) {
         if revocations.prune(at: time) { acceptance.changedTrust = true }
     }

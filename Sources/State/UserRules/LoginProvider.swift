@@ -2,16 +2,16 @@ package import ClusterModel
 package import ShareRules
 import StateCore
 
-/// What the members of one group of a provider get.
+/// The role, account and quota that the members of one group at a login provider receive.
 package struct GroupMapping: Sendable, Codable, Equatable {
-    /// Compared with whole values of the provider's claim.
+    /// The group's name, which must exactly match a value of the provider's groups claim.
     package var group: String
     package var role: UserRole
     /// Members of the group are members of this account.
     package var account: AccountID?
     /// If set, the first login creates a personal account with this quota.
     package var quota: Quota?
-    /// The primary group of their Unix user; nil is the number of that user.
+    /// The primary GID of each member's Unix user; nil makes it equal to the UID.
     package var unixGroup: UInt32?
 
     /// Grants only a role.
@@ -36,17 +36,17 @@ package struct LoginProvider: Sendable, Codable, Equatable {
         }
     }
 
-    /// The last part of its users' names.
+    /// The provider's name, which is the suffix of its users' names.
     package var name: String
-    /// Compared exactly with the `iss` of ID tokens.
+    /// The issuer, which must exactly match the `iss` claim of ID tokens.
     package var issuer: String
     /// The cluster's name at the provider, and the audience of ID tokens.
     package var clientID: String
     /// The scopes that are requested in addition to `openid`.
     package var scopes = ["profile", "email"]
-    /// The CAs of its HTTPS certificate in PEM; nil trusts the system's.
+    /// The CAs for the provider's HTTPS certificate, in PEM; nil uses the system's trust store.
     package var authorities: String?
-    /// Whether ID tokens without a nonce are accepted, as the device flow gives them.
+    /// Whether ID tokens without a nonce are accepted, which the OAuth device flow requires.
     package var allowsDeviceFlow = true
     /// The loopback port that the provider allows in a redirect address; 0 when it allows any.
     package var redirectPort = 0
@@ -59,15 +59,17 @@ package struct LoginProvider: Sendable, Codable, Equatable {
     package var loginLifetime = Duration.seconds(12 * 3600)
     /// How long after a user's last login the membership lapses.
     package var membershipLifetime = Duration.seconds(30 * 86_400)
-    /// The IDs that new users get as Unix users; nil assigns none.
+    /// The range of Unix UIDs for new users; nil assigns no UID.
     package var unixUsers: ClosedRange<UInt32>?
-    /// The claim that holds the ID, which must be among those; nil takes the next free one.
+    /// The claim that holds the UID, which must be within ``unixUsers``; nil assigns the next free UID.
     package var uidClaim: String?
     package var setupJob: SetupJob?
-    /// In the order in which they were added; of several quotas or Unix groups the first counts.
+    /// The group mappings, oldest first.
+    ///
+    /// If several matching mappings set a quota or a Unix group, the first one wins.
     package var mappings: [GroupMapping] = []
 
-    /// Lets nobody in until it has a mapping.
+    /// Creates a provider without group mappings, through which nobody can log in yet.
     package init(name: String, issuer: String, clientID: String) {
         self.name = name
         self.issuer = issuer
@@ -80,7 +82,7 @@ package struct LoginProvider: Sendable, Codable, Equatable {
         mappings.filter { mapping in groups.contains { $0.utf8.elementsEqual(mapping.group.utf8) } }
     }
 
-    /// Names to try for a new user, in order, from what the provider calls the person.
+    /// The candidate user names, in order of preference, derived from the person's name at the provider.
     package func userNames(for wanted: String) -> some Sequence<UserID> {
         let words = wanted.lowercased().prefix { $0 != "@" }.split { !($0.isASCII && ($0.isLetter || $0.isNumber)) }
         let base = words.joined(separator: "-").prefix(24).split(separator: "-").joined(separator: "-")

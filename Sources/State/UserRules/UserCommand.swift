@@ -1,28 +1,36 @@
 package import ClusterModel
 package import StateCore
 
-/// Changes keys, providers and users; version 10.
+/// Changes users, their keys and login providers.
+///
+/// Needs state format 10.
 package enum UserCommand: SubsystemCommand {
-    /// Registers a token or a link; does nothing when it is there already.
+    /// Registers an API token or a login link, unless it is already registered.
     case createKey(UserKey)
     case revokeKey(id: String, by: UserID, time: Timestamp)
-    /// Replaces a link by a session.
+    /// Exchanges a one-time login link for a browser session.
     case openSession(link: String, keyHash: String, time: Timestamp)
     /// Replaces the provider of the same name.
     case setLoginProvider(LoginProvider, by: UserID, time: Timestamp)
     case removeLoginProvider(name: String, by: UserID, time: Timestamp)
-    /// Records what a provider says of a person, and registers the key if a group has a mapping.
+    /// Records a person's claims from a login provider, and registers the key if one of their groups has a mapping.
     case logIn(Login)
-    /// Ends the memberships that have not been confirmed in time.
+    /// Ends the memberships of users who have not logged in within the membership lifetime.
     case lapseMemberships(time: Timestamp)
     case disableUser(UserID, isDisabled: Bool, by: UserID, time: Timestamp)
     /// Records the ID of a user's set-up job, or why it was refused.
     case finishSetup(UserID, result: LoginMembership.Setup, time: Timestamp)
-    /// Gives the named data sets and volumes of a user to another, or all of them; version 11.
+    /// Transfers a user's data sets and volumes to another user: those in `only`, or all if it is empty.
+    ///
+    /// Needs state format 11.
     case transferData(of: UserID, to: UserID, only: [String], by: UserID, time: Timestamp)
-    /// Version 11.
+    /// Removes a disabled user.
+    ///
+    /// Needs state format 11.
     case removeUser(UserRemoval)
-    /// Adds requests that changed nothing to the audit log, as reported by the agent that was asked; version 11.
+    /// Adds requests that changed nothing to the audit log, as reported by the agent that received them.
+    ///
+    /// Needs state format 11.
     case recordRequests([RequestNote], node: NodeID)
 
     /// The stored names of the commands.
@@ -52,7 +60,7 @@ package enum UserCommand: SubsystemCommand {
         }
     }
 
-    /// Whether a known user asks for it, so that the audit log attributes it.
+    /// Whether the command comes from an authenticated user, to whom the audit log attributes it.
     package var isUserRequest: Bool {
         switch self {
         case .createKey, .revokeKey, .setLoginProvider, .removeLoginProvider, .disableUser, .transferData, .removeUser:
@@ -62,12 +70,12 @@ package enum UserCommand: SubsystemCommand {
     }
 }
 
-/// An administrator's order to remove a disabled user with all that the user owns.
+/// An administrator's request to remove a disabled user and everything that the user owns.
 package struct UserRemoval: Sendable, Codable, Equatable {
     package var user: UserID
-    /// Who gets the data sets and volumes.
+    /// The user who inherits the data sets and volumes.
     package var successor: UserID?
-    /// Whether they may be deleted when there is no successor.
+    /// Whether the data sets and volumes may be deleted if there is no successor.
     package var deletesData = false
     package var by: UserID
     package var time: Timestamp
@@ -79,27 +87,27 @@ package struct UserRemoval: Sendable, Codable, Equatable {
     }
 }
 
-/// What the leader has read from a valid ID token.
+/// A login, with the claims that the leader has read from a valid ID token.
 package struct Login: Sendable, Codable, Equatable {
     /// The `iss` claim.
     package var issuer: String
     /// The `sub` claim, which identifies the person together with the issuer.
     package var subject: String
-    /// What the provider calls the person; only the first login uses it.
+    /// The person's name at the provider, which is used only at the first login.
     package var name = ""
-    /// For administrators to read; it identifies nobody.
+    /// The email address, which is shown to administrators and never used for identification.
     package var email = ""
     /// The user's groups that have a mapping.
     package var groups: [String] = []
-    /// From the provider's `uidClaim`.
+    /// The Unix UID from the provider's `uidClaim`.
     package var uid: UInt32?
-    /// A hash of the ID token, which works once.
+    /// A hash of the ID token, which prevents the token from being used twice.
     package var tokenHash: String
     /// When the leader stops accepting that token.
     package var tokenExpires: Timestamp
     /// The hash of the key to register.
     package var keyHash: String
-    /// Whether that is the key of a browser.
+    /// Whether the key belongs to a browser session instead of the CLI.
     package var isSession = false
     /// The IP address of the client; empty when it is not known.
     package var address = ""
@@ -122,7 +130,7 @@ package struct Login: Sendable, Codable, Equatable {
     }
 }
 
-// What an audit entry records.
+// The codes of audit entries about users.
 extension Reason.Code {
     /// A user logged in, or opened a session with a link.
     package static let userLoggedIn = Self(rawValue: "userLoggedIn")

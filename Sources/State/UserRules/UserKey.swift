@@ -4,14 +4,14 @@ package import ClusterModel
 package enum UserRole: String, Sendable, Codable, CaseIterable {
     case read, submit, admin
 
-    /// The role of a member of several groups; nil without any.
+    /// The highest role that any of these mappings grants; nil if there are no mappings.
     package init?(mappings: [GroupMapping]) {
         let precedence: [Self] = [.admin, .submit, .read]
         guard let role = precedence.first(where: { mappings.map(\.role).contains($0) }) else { return nil }
         self = role
     }
 
-    /// What it allows.
+    /// The permissions that the role grants.
     package var permissions: UserPermissions {
         switch self {
         case .read: .read
@@ -27,7 +27,7 @@ package struct UserKey: Sendable, Codable, Equatable {
     package enum Kind: String, Sendable, Codable {
         /// An API token.
         case token
-        /// Gives no role; it can be exchanged once for a session.
+        /// A login link, which grants no permissions but can be exchanged once for a session.
         case link
         /// A browser session.
         case session
@@ -35,9 +35,11 @@ package struct UserKey: Sendable, Codable, Equatable {
         case login
     }
 
-    /// Something whose revocation ends a key.
+    /// A credential from which a key was created.
+    ///
+    /// Revoking it also revokes the key.
     package enum Origin: Sendable, Codable, Equatable {
-        /// By its serial number without leading zeros.
+        /// A certificate, identified by its serial number without leading zeros.
         case certificate(serial: String)
         case authority(fingerprint: String)
         case token(id: String)
@@ -55,7 +57,7 @@ package struct UserKey: Sendable, Codable, Equatable {
         }
     }
 
-    /// The longest that a token is valid.
+    /// The maximum lifetime of a token.
     package static let lifetimeLimit = Duration.seconds(366 * 86_400)
     /// How long a link can be opened.
     package static let linkLifetime = Duration.seconds(300)
@@ -63,7 +65,7 @@ package struct UserKey: Sendable, Codable, Equatable {
     /// SHA-256 of the public key, 64 hexadecimal digits.
     package var hash: String
     package var kind: Kind
-    /// What its owner uses it for; may be empty.
+    /// The owner's description of the key; may be empty.
     package var name = ""
     package var user: UserID
     package var role: UserRole
@@ -71,13 +73,19 @@ package struct UserKey: Sendable, Codable, Equatable {
     package var expires: Timestamp
     /// For a link, the expiry of the session that it opens.
     package var sessionExpires: Timestamp?
-    /// The latest expiry of keys that are made with this one; nil after a login, whose tokens outlive it.
+    /// The latest expiry of any key that is created with this key.
+    ///
+    /// It is nil for a login, because tokens may outlive the login that created them.
     package var grantLimit: Timestamp?
     /// The credentials that created it, directly or through other keys.
     package var origins: [Origin] = []
-    /// For a read-only token or link, whether its creating credential saw all users' work; version 11.
+    /// For a read-only token or link, whether the credential that created it could see all users' work.
+    ///
+    /// Stored since state format 11.
     package var makerSeesAll: Bool?
-    /// When the certificate or login behind this key was issued; only set from version 11.
+    /// When the certificate or login from which this key derives was issued.
+    ///
+    /// Stored since state format 11.
     package var authenticated: Timestamp?
 
     /// Does not validate the values; the table does.
@@ -90,7 +98,7 @@ package struct UserKey: Sendable, Codable, Equatable {
         self.expires = expires
     }
 
-    /// Its name in lists and in the audit log; it is no secret.
+    /// The key's ID in lists and in the audit log, which is not secret.
     package var id: String { Self.id(of: hash) }
 
     /// The ID of the key with a hash.

@@ -3,22 +3,28 @@ package import ClusterModel
 /// A user who has logged in at a provider, or whom an administrator has disabled or revoked.
 package struct UserRecord: Sendable, Codable, Equatable {
     package var name: UserID
-    /// Nil for a user who has only certificates.
+    /// The user's identity at a login provider; nil for a user who has only certificates.
     package var membership: LoginMembership?
-    /// Agents refuse the certificates of a disabled user too.
+    /// Whether the user is disabled, in which case agents refuse the user's certificates as well as keys.
     package var isDisabled = false
-    /// The ID of the Unix user that the first login assigned; nobody else gets it.
+    /// The Unix UID that was assigned at the first login, which is never given to another user.
     package var assignedUID: UInt32?
-    /// The schedules and functions that were held when the user lost access; they are released when it comes back.
+    /// The schedules and functions that were held when the user lost access.
+    ///
+    /// They are released when access is restored.
     package var heldSchedules: [JobID] = []
-    /// When the identity was revoked; work from before is locked until the user is enabled; version 11.
+    /// When the user's identity was revoked.
+    ///
+    /// Jobs submitted before then are locked until the user is enabled again. Stored since state format 11.
     package var revoked: Timestamp?
-    /// The record of a removed user only keeps that person out, and the name from being used again; version 11.
+    /// Whether the user was removed.
+    ///
+    /// The record remains only to block that person's logins and to reserve the name. Stored since state format 11.
     package var isRemoved: Bool?
 
     package init(name: UserID) { self.name = name }
 
-    /// Forgets all but the name, the Unix ID and who the person is at the provider.
+    /// Erases the user's personal data, except for the name, the Unix UID and the identity at the login provider.
     package mutating func markRemoved() {
         isRemoved = true
         heldSchedules = []
@@ -31,11 +37,11 @@ package struct UserRecord: Sendable, Codable, Equatable {
 
 /// A user's identity and groups at a login provider.
 package struct LoginMembership: Sendable, Codable, Equatable {
-    /// What became of the set-up job.
+    /// The status of the set-up job that runs after the first login.
     package enum Setup: Sendable, Codable, Equatable {
         case pending
         case submitted(JobID)
-        /// It is tried again at the next login.
+        /// The job was refused, and is submitted again at the next login.
         case refused(String)
     }
 
@@ -43,18 +49,18 @@ package struct LoginMembership: Sendable, Codable, Equatable {
     package var issuer: String
     /// The `sub` claim, which identifies the person together with the issuer.
     package var subject: String
-    /// For administrators to read; it identifies nobody.
+    /// The email address, which is shown to administrators and never used for identification.
     package var email = ""
     /// The user's groups that had a mapping at the last login.
     package var groups: [String] = []
-    /// The accounts that the user was added to because of them.
+    /// The accounts that the user was added to because of those groups.
     package var accounts: [AccountID] = []
     package var created: Timestamp
     /// The last login.
     package var confirmed: Timestamp
-    /// Whether the leader has found the last login too long ago.
+    /// Whether the membership has expired because the user has not logged in for too long.
     package var isLapsed = false
-    /// Nil when the provider had no set-up job at the first login.
+    /// The status of the set-up job; nil if the provider had no such job at the first login.
     package var setup: Setup?
 
     /// Creates the membership at a first login.

@@ -5,7 +5,7 @@ package import StateCore
 package struct RemovedUserAuthority: Sendable, Codable, Equatable {
     /// The fingerprint of its certificate.
     package let fingerprint: String
-    /// By then every agent's handshakes refuse it.
+    /// The time by which every agent refuses this CA in TLS handshakes.
     package let until: Timestamp
 
     package init(fingerprint: String, at time: Timestamp) {
@@ -16,24 +16,26 @@ package struct RemovedUserAuthority: Sendable, Codable, Equatable {
 
 /// Login providers, users and their keys.
 package struct UserTable: Sendable, Codable, Equatable {
-    /// The most users.
+    /// The maximum number of users.
     package static let userLimit = 10_000
-    /// The most keys of all users together.
+    /// The maximum number of keys of all users together.
     package static let keyLimit = 50_000
-    /// The most keys of one kind that a user has.
+    /// The maximum number of keys of each kind per user.
     package static let keyLimitPerUser = 64
     private static let providerLimit = 8
     private static let originLimit = 8
 
-    /// By name.
+    /// The login providers, sorted by name.
     package private(set) var providers: [LoginProvider] = []
-    /// By name.
+    /// The users by name.
     package private(set) var records: [String: UserRecord] = [:]
-    /// By ID; expired ones stay until they are pruned.
+    /// The keys by ID, including expired keys that are not pruned yet.
     private var keys: [String: UserKey] = [:]
     /// The hashes of ID tokens that were used, until they expire.
     private var usedTokens: [String: Timestamp] = [:]
-    /// The CA that was removed last, for requests that were checked just before; version 11.
+    /// The most recently removed CA, kept to refuse requests that were authenticated just before its removal.
+    ///
+    /// Stored since state format 11.
     package var removedAuthority: RemovedUserAuthority?
 
     package init() {}
@@ -46,7 +48,7 @@ package struct UserTable: Sendable, Codable, Equatable {
         set { records[user.rawValue] = newValue }
     }
 
-    /// The keys of one user, by which that user's own agent knows them.
+    /// The table with only one user's record and keys, with which that user's own nodes authenticate the user.
     package func restricted(to user: UserID) -> UserTable {
         var table = UserTable()
         table[user] = self[user]
@@ -82,7 +84,7 @@ package struct UserTable: Sendable, Codable, Equatable {
         !record.isDisabled && record.membership.map { !$0.isLapsed && role(of: $0) != nil } ?? true
     }
 
-    /// The users whose memberships are to lapse at a time, by name.
+    /// The users whose memberships have expired by this time but are not yet marked as lapsed, sorted by name.
     package func lapsing(at time: Timestamp) -> [UserID] {
         records.values.filter { record in
             guard let membership = record.membership, !membership.isLapsed else { return false }
@@ -128,7 +130,9 @@ package struct UserTable: Sendable, Codable, Equatable {
     /// A key with its role and expiry limited by its owner's membership; nil if it has ended permanently.
     package func current(_ id: String) -> UserKey? { keys[id].flatMap(limited) }
 
-    /// Limits a key by its owner's membership; jobs' tokens, which are stored elsewhere, use this too.
+    /// Caps a key's role and expiry at those of its owner's membership.
+    ///
+    /// This also applies to job tokens, which are stored in job records.
     package func limited(_ key: UserKey) -> UserKey? {
         var key = key
         guard let membership = self[key.user]?.membership else { return key }
@@ -138,7 +142,7 @@ package struct UserTable: Sendable, Codable, Equatable {
         return key
     }
 
-    /// The limited key with a hash, if it is valid at a time.
+    /// The key with this hash, capped by ``limited(_:)``; nil unless it is valid at the given time.
     package func key(hash: String, at time: Timestamp) -> UserKey? {
         current(UserKey.id(of: hash)).flatMap { $0.hash == hash && time < $0.expires ? $0 : nil }
     }
@@ -146,10 +150,10 @@ package struct UserTable: Sendable, Codable, Equatable {
     /// The keys that are valid at a time, in no order.
     package func keys(at time: Timestamp) -> [UserKey] { keys.keys.compactMap(current).filter { time < $0.expires } }
 
-    /// The given tokens of jobs and then the table's keys, as far as they are valid, with what their holders may do.
+    /// All valid keys with their effective permissions: first the given job tokens, then the table's own keys.
     ///
-    /// Every token, link, session and login gets its permissions here: those that its role, the credential that made it
-    /// and its user's present role all allow.
+    /// The permissions of every token, link, session and login are computed here. They are the intersection of the
+    /// key's role, the credential that created it, and its user's current role.
     package func credentials(
         at time: Timestamp,
         jobTokens: [UserKey] = []
@@ -162,7 +166,9 @@ package struct UserTable: Sendable, Codable, Equatable {
         }
     }
 
-    /// The most that a user may pass on now; only a membership sets a limit, as certificates are not in the state.
+    /// The maximum permissions that a user's keys may currently have.
+    ///
+    /// Only a login membership sets a limit, because certificates are not stored in the state.
     package func permissionLimit(of user: UserID) -> UserPermissions {
         guard let membership = self[user]?.membership else { return .admin }
         return membership.isLapsed ? [] : role(of: membership)?.permissions ?? []
@@ -172,11 +178,13 @@ package struct UserTable: Sendable, Codable, Equatable {
         if let recorded = key.makerSeesAll { return recorded }
         var makers: [UserRole?] = []
         for case .token(let id) in key.origins { makers.append(keys[id]?.role) }
-        // Before version 11 the role of a certificate was not recorded, so it may have been a submitter's.
+        // Before state format 11 the creating certificate's role was not recorded, so assume that it was only `submit`.
         return !makers.contains(.submit) && (makers.contains(.admin) || self[key.user]?.membership != nil)
     }
 
-    /// Registers a key; the oldest link, session or login makes room when its user has too many.
+    /// Registers a key.
+    ///
+    /// If the user has too many links, sessions or logins, the oldest of that kind is deleted.
     ///
     /// - Returns: false when it was there already.
     @discardableResult
@@ -231,7 +239,7 @@ package struct UserTable: Sendable, Codable, Equatable {
         }
     }
 
-    /// Replaces a link by a session, and returns that.
+    /// Exchanges a login link for a session, and returns the session's key.
     package mutating func openSession(link: String, keyHash: String, at time: Timestamp) throws(Refusal) -> UserKey {
         guard var session = key(hash: link, at: time), let expires = session.sessionExpires, time < expires else {
             throw Refusal(.conflict, "This link has been used or has expired. Ask for a new one.")
@@ -246,14 +254,14 @@ package struct UserTable: Sendable, Codable, Equatable {
         return session
     }
 
-    /// Deletes a key with those that were made with it, and returns it; nil when there is none.
+    /// Deletes a key and all keys derived from it, and returns the key; nil if it does not exist.
     package mutating func revoke(_ id: String) -> UserKey? {
         guard let key = keys.removeValue(forKey: id) else { return nil }
         removeKeys(madeWith: .token(id: id))
         return key
     }
 
-    /// Deletes the keys that go back to something that was revoked.
+    /// Deletes the keys that were derived from a revoked credential.
     package mutating func removeKeys(madeWith origin: UserKey.Origin) { removeKeys { $0.origins.contains(origin) } }
 
     /// Deletes the keys that fulfil a condition.

@@ -4,7 +4,7 @@ import JobModel
 import LinuxSystem
 
 extension AgentProgram {
-    /// Runs as the child that calls the CUDA driver and never returns, if the arguments ask for that.
+    /// If this process was started as the CUDA helper, serves driver calls and never returns.
     package static func serveCUDAIfAsked() {
         if CommandLine.arguments.dropFirst() == [CUDAHelper.argument] { CUDAHelper.serve() }
     }
@@ -24,7 +24,7 @@ extension AgentProgram {
         if failed > 0 { throw Failure("the GPU test failed; the report names the remedies") }
     }
 
-    /// The line of `doctor` about GPU checkpoints; none without NVIDIA's driver.
+    /// The `godwitd doctor` row about GPU checkpoints; empty if no NVIDIA driver is installed.
     static func gpuCheckpointCapability() async -> [CapabilityReport] {
         let inventory = GPUInventory()
         _ = try? await inventory.devices()

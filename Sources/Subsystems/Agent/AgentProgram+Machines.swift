@@ -8,7 +8,9 @@ import YAML
 
 // The providers through which an agent starts and stops machines.
 extension AgentProgram {
-    /// The batch system of `batch.*` and its shared folder; touches neither.
+    /// The batch system and shared folder that the `batch.*` settings describe.
+    ///
+    /// Neither is accessed here.
     static func batchSystem(_ configuration: AgentConfiguration) throws -> (queue: BatchQueue, folder: String) {
         let batch = configuration.batch
         let file = BatchQueue.siteIntervalFile

@@ -12,10 +12,10 @@ import Transport
 
 // `godwitd recover`: recovery from a permanent loss of quorum.
 extension AgentProgram {
-    /// Makes this node's log a new cluster of one.
+    /// Creates a new single-node cluster from this node's log.
     ///
-    /// Nothing is changed unless everything can be read, no agent runs on the state, none of the old cluster answers,
-    /// and the administrator has confirmed it: by typing the node's name, or beforehand (`isConfirmed`).
+    /// Nothing is changed unless the state is readable and not in use, no agent of the old cluster answers, and the
+    /// administrator confirms. Confirmation means typing the node's name, unless `isConfirmed` is set.
     package static func recover(configurationPath: String, isConfirmed: Bool) async throws {
         let configuration = try readConfiguration(path: configurationPath, role: .worker)
         let folder = configuration.folders.state
@@ -111,7 +111,7 @@ extension AgentProgram {
         guard readLine() == node.rawValue else { throw Failure("not confirmed; nothing was changed") }
     }
 
-    /// Which of these agents take connections.
+    /// The agents among these that accept TCP connections.
     static func agents(
         answeringAmong others: [(node: NodeID, address: String)]
     ) async -> [(node: NodeID, address: String)] {

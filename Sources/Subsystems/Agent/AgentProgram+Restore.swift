@@ -16,7 +16,7 @@ import Transport
 
 // `godwitd restore`: a recovery from a lost quorum that starts from a backup instead of a surviving log.
 extension AgentProgram {
-    /// Makes this node a new cluster of one with the state and keys of a backup.
+    /// Creates a new single-node cluster on this node from the state and keys of a backup.
     package static func restore(
         path: String,
         passphrasePath: String?,
@@ -41,7 +41,9 @@ extension AgentProgram {
         }
     }
 
-    /// Writes the state and the key, unless `approve` throws; it gets the address of every node in the backup.
+    /// Writes the backup's state and key, unless `approve` throws.
+    ///
+    /// `approve` receives the address of every node in the backup.
     static func restore(
         _ backup: WireClusterBackup,
         as identity: PeerIdentity,
@@ -79,11 +81,11 @@ extension AgentProgram {
                 "Jobs that have ended since the backup will run again. Check volumes that have received restricted "
                     + "data since then: they lose their restriction to sites.\n"
             )
-            // Its own address too: this machine may be the replacement for one that still runs.
+            // Check this node's old address too, since this machine may be replacing one that is still running.
             let own = recovery.state.node(node).map { [(node: node, address: $0.address)] } ?? []
             try await approve(recovery, own + recovery.others)
 
-            // The key first: after a crash between the two, the restore can be repeated.
+            // The key is written before the state, so that the restore can be repeated after a crash in between.
             try OwnKeys.keep(backupKey: [UInt8](backup.privateKey), in: folder)
             for page in content.recordPages { try await store.records.write(RecordPage(packed: [UInt8](page))) }
             _ = try await store.upgrade(to: ClusterState.newestVersion, keepsCopy: false)

@@ -4,18 +4,20 @@ import Containers
 import Jobs
 import LinuxSystem
 
-// What the agent can do on this machine as root, and as an ordinary user.
+// Detects which features the agent has on this machine, as root or as an ordinary user.
 extension AgentProgram {
-    /// The configuration file of commands that name none.
+    /// The configuration file that is used if the command line specifies none.
     package static var defaultConfigurationPath: String {
         let system = "/etc/godwit/agent.yaml"
         let own = UserFolders.configuration + "/agent.yaml"
         return Privileges.current.isRoot || !FileSystem.exists(own) && FileSystem.exists(system) ? system : own
     }
 
-    /// Has an ordinary user's agent enter the namespace of its containers; the process must still have one thread.
+    /// Moves a rootless agent into the user namespace of its containers.
     ///
-    /// The command reports what is wrong with the configuration.
+    /// The process must still be single-threaded.
+    ///
+    /// Configuration errors are ignored here, because the command that runs next reports them.
     package static func enterNamespace(configurationPath: String?, settings: [String]) {
         guard !Privileges.current.isRoot,
             let configuration = try? readConfiguration(path: configurationPath, role: .worker, settings: settings),
@@ -26,7 +28,7 @@ extension AgentProgram {
         Privileges.enterNamespace(of: containers.shims, trial: configuration.folders.state)
     }
 
-    /// What runs containers, and the state of each ``NodeFeature``.
+    /// The node's container engine, and the availability of each ``NodeFeature``.
     struct Features {
         var engine = ContainersConfiguration.Engine.runc
         var reports: [CapabilityReport] = []
@@ -122,7 +124,7 @@ extension AgentProgram {
         return features
     }
 
-    /// Why a process cannot get these namespaces; nil when it can.
+    /// Tries `unshare` with these options, and returns the error message; nil if it succeeds.
     private static func attempt(_ options: [String]) async -> String? {
         let command = ProgramCommand.tool("unshare", options + [BundledPrograms.shell, "-c", ":"])
         do {
@@ -145,7 +147,7 @@ extension AgentProgram {
 }
 
 extension NodeFeature {
-    /// Its name in `godwitd doctor`.
+    /// The feature's name in `godwitd doctor`.
     var reportName: String { "feature." + rawValue }
 
     /// The features that a probe has not found.

@@ -22,7 +22,7 @@ import Telemetry
 extension AgentProgram {
     /// Runs the agent until it is told to stop.
     ///
-    /// `settings` are words of the form `section.key=value`, which override the file and the environment.
+    /// `settings` are arguments of the form `section.key=value`, which override the file and the environment.
     package static func run(configurationPath: String, settings: [String] = []) async throws {
         let (configuration, first) = try readIdentity(configurationPath: configurationPath, settings: settings)
         let watchdog = PilotWatchdog(configuration.machines)
@@ -114,7 +114,9 @@ extension AgentProgram {
         logger.notice("agent.stopped")
     }
 
-    /// Opens the store; a single node writes new formats at once, so a copy is made here for rolling back an upgrade.
+    /// Opens and upgrades the state store.
+    ///
+    /// A single node may write the new format immediately, so its old state is copied first to allow a rollback.
     private static func openStore(_ configuration: AgentConfiguration, logger: Logger) async throws -> StateStore {
         let (store, stored) = try await StateStore.open(folder: configuration.folders.state + "/state")
         if let objection = ClusterTraces(configuration).objection(toStartingWith: stored) {
@@ -127,7 +129,10 @@ extension AgentProgram {
         return store
     }
 
-    /// Reads the configuration twice: its defaults depend on the role, and the certificate that it names says the role.
+    /// Reads the configuration and the node's certificate.
+    ///
+    /// The configuration may be read twice, because it gives the certificate's path, and its defaults depend on the
+    /// role in that certificate.
     static func readIdentity(
         configurationPath: String,
         settings: [String]

@@ -131,7 +131,7 @@ extension AgentProgram {
         )
     }
 
-    /// Where other agents reach this one.
+    /// The address at which other agents reach this agent.
     static func advertisedAddress(_ configuration: AgentConfiguration, port: Int) throws -> PeerAddress {
         if let configured = configuration.cluster.advertise { return configured.with(port: configured.port ?? port) }
         if let own = try? PeerAddress(configuration.listen.address) { return own.with(port: port) }
@@ -142,7 +142,9 @@ extension AgentProgram {
         return address.with(port: port)
     }
 
-    /// The addresses that other sites may dial; only they can find out which one works.
+    /// The candidate addresses at which other sites may reach this agent.
+    ///
+    /// All are advertised, because only the other sites can test which one works.
     static func linkAddresses(
         _ configuration: AgentConfiguration,
         advertised: PeerAddress,

@@ -79,7 +79,9 @@ extension AgentProgram {
         try await setup.finish()
     }
 
-    /// Under `sudo -E` the home is that of another user, who could not read what root writes there.
+    /// Runs `body` as the owner of the home folder.
+    ///
+    /// Under `sudo -E` that is not root, and the owner could not read files that root writes there.
     private static func asOwner(of home: String, _ contexts: Contexts, _ body: () throws -> Void) throws {
         guard geteuid() == 0, contexts.folder.hasPrefix(home + "/"),
             let owner = FileSystem.status(home, followingLinks: true), owner.user != 0
@@ -92,7 +94,9 @@ extension AgentProgram {
         try body()
     }
 
-    /// Makes this machine a node with a token, which is an argument, `-` for standard input, or in a file.
+    /// Joins this machine to a cluster with an invitation token.
+    ///
+    /// The token comes from the argument, from standard input if the argument is `-`, or from a file.
     package static func join(token argument: String?, file: String?, options: SetupOptions) async throws {
         let token: InvitationToken
         do { token = try InvitationToken.read(argument: argument, file: file) } catch {
@@ -125,7 +129,9 @@ extension AgentProgram {
         try await setup.finish()
     }
 
-    /// Exchanges the certificate of a newcomer for that of its node; any other stays as it is.
+    /// Exchanges an autoscaled machine's bootstrap certificate for a node certificate.
+    ///
+    /// Any other certificate is returned unchanged.
     static func enrol(_ bundle: IdentityBundle, _ configuration: AgentConfiguration) async throws -> IdentityBundle {
         let file = configuration.identity.bundle
         guard let enrolment = Enrolment(newcomer: bundle, file: file) else { return bundle }

@@ -11,14 +11,14 @@ import YAML
 
 /// The commands of `godwitd`.
 package enum AgentProgram {
-    /// Something that ends the program: one line for people, and the exit code (sysexits.h where it fits).
+    /// A fatal error, with a one-line message and an exit code, which follows sysexits.h where possible.
     package struct Failure: Error, CustomStringConvertible {
         /// What failed, why, and what to do next, without the program's name.
         package var description: String
         /// The exit status of the program, from 1 to 255.
         package var exitCode: Int32
 
-        /// A failure with its sentence; 78 (EX_CONFIG) for what the configuration must change.
+        /// Creates a failure; use exit code 78 (EX_CONFIG) for configuration errors.
         package init(_ description: String, exitCode: Int32 = 1) {
             self.description = description
             self.exitCode = exitCode
@@ -47,7 +47,7 @@ package enum AgentProgram {
         write(AgentConfiguration.defaultDocument(role: role))
     }
 
-    /// Says what is wrong with a configuration file, or that nothing is.
+    /// Validates a configuration file, and prints the result.
     package static func checkConfiguration(path: String) async throws {
         let worker = try readConfiguration(path: path, role: .worker)
         _ = try providers(worker, batch: batchSystem(worker))
@@ -71,7 +71,7 @@ package enum AgentProgram {
         return await Privileges.current.isRoot ? own + NetworkPrograms.capabilities() + [ProxyProcess.capability] : own
     }
 
-    /// What this machine can do, with the programs that the configuration names.
+    /// Probes this machine's capabilities, using the programs in the configuration.
     static func probe(
         _ configuration: AgentConfiguration
     ) async -> (result: NodeProbe.Result, engine: ContainersConfiguration.Engine) {
@@ -93,13 +93,13 @@ package enum AgentProgram {
         return (result, features.engine)
     }
 
-    /// Where CRIU may be; the first that works is taken.
+    /// The candidate paths of CRIU; the first one that works is used.
     static func criuCandidates(_ configuration: AgentConfiguration) -> [String] {
         let name = configuration.programs.criu
         return name == "criu" ? NodeProbe.Configuration().criu : [name]
     }
 
-    /// Reads file, environment and the words of `--set`.
+    /// Reads the configuration from the file, the environment and the `--set` arguments.
     static func readConfiguration(
         path: String?,
         role: NodeRole,

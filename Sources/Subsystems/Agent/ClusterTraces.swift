@@ -5,16 +5,17 @@ import Storage
 
 /// The files that show that a node has been in a cluster, even if its database is lost.
 ///
-/// Such a node must not found a cluster by itself: it would report no jobs as healthy, perhaps beside the real cluster.
+/// Such a node must not create a new cluster automatically. That cluster would look healthy but have no jobs, and might
+/// run alongside the real one.
 struct ClusterTraces {
     private let configuration: AgentConfiguration
 
     init(_ configuration: AgentConfiguration) { self.configuration = configuration }
 
-    /// Beside the certificate, so that it outlasts a state disk that is replaced or not mounted.
+    /// The marker file, which is kept next to the certificate so that it survives a replaced or unmounted state disk.
     var marker: String { configuration.identity.bundle + ".started" }
 
-    /// Why the agent must not start with this database, and what to do; nil if it may.
+    /// An error message if the agent must not start with this database; otherwise nil.
     func objection(toStartingWith stored: StoredState) -> String? {
         guard stored.hardState == nil, stored.nextIndex == 1, configuration.cluster.join.isEmpty else { return nil }
         let folder = configuration.folders.state

@@ -1,8 +1,11 @@
 import JobModel
 
-/// `godwitd doctor` for people and for programs.
+/// Formats the output of `godwitd doctor` as text or JSON.
 enum DoctorReport {
-    /// One capability a line; what is missing has one of the two marks, and is followed by its cost and remedy.
+    /// Formats one capability per line.
+    ///
+    /// A missing capability is marked with the text `required` or `optional`, and is followed by its consequence and
+    /// remedy.
     static func rows(_ reports: [CapabilityReport], required: String, optional: String) -> String {
         let width = reports.map(\.name.count).max() ?? 0
         var text = ""

@@ -17,7 +17,7 @@ struct GPUSelfTest {
         init(_ reason: String) { self.reason = reason }
     }
 
-    /// Enough for a CUDA context and the kernel's array.
+    /// The GPU memory limit for the tests, which is enough for a CUDA context and the test kernel's array.
     private static let limit = ByteCount.gibibytes(1)
 
     private let configuration: AgentConfiguration
@@ -38,7 +38,8 @@ struct GPUSelfTest {
         var all: [DeviceSample] = []
         await check("gpu", "Install NVIDIA's driver; nvidia-smi must list a device.") { test in
             all = try await test.inventory.devices().filter { $0.vendor == .nvidia && $0.problem == nil }
-            // Whole cards can do more than MIG slices, and the emptiest disturbs the fewest jobs.
+            // Prefer whole cards, which support more tests than MIG slices, and then the emptiest, to disturb the
+            // fewest jobs.
             all.sort { ($0.slice == nil ? 1 : 0, $0.free) > ($1.slice == nil ? 1 : 0, $1.free) }
             guard let first = all.first else { throw CUDAError("no usable NVIDIA device") }
             return "tests GPU \(first.index), \(first.name), with driver \(test.inventory.driverVersion ?? "unknown")"
@@ -117,7 +118,7 @@ struct GPUSelfTest {
         guard device.hasMemoryLimits, let cgroups else {
             throw Skipped("needs driver 615, cgroup v2, root and a whole card")
         }
-        // Directly below the root, it needs nothing of a running agent.
+        // The test cgroup is directly below the root, so that it does not depend on a running agent.
         let cgroup = try CgroupSlice(in: CgroupHierarchy.detect(), path: "/godwit-gpu-test-\(ProcessControl.id)")
         let folder = cgroups + cgroup.path
         let worker = try CUDAHelper()
@@ -178,7 +179,7 @@ struct GPUSelfTest {
     private func remap(_ device: DeviceSample, among all: [DeviceSample]) async throws -> String {
         guard let other = all.first(where: { $0.name == device.name && $0.uuid != device.uuid && $0.free > Self.limit })
         else { throw Skipped("needs a second \(device.name) with 1 GiB free") }
-        // The driver wants every GPU that the process can see.
+        // The driver requires a mapping for every GPU that the process can see.
         var mapping: [String: String] = [:]
         for card in all where card.slice == nil { mapping[card.uuid] = card.uuid }
         mapping[device.uuid] = other.uuid
@@ -215,7 +216,7 @@ struct GPUSelfTest {
             throw failure("dump")
         }
         _ = try await CUDAHelper.waitForExit(of: worker.process, within: timeout)
-        // CRIU stays as its parent, and gives it the new socket.
+        // CRIU remains the parent of the restored process, and passes it the new socket.
         let restored = try CUDAHelper(.tool(criu, ["restore", "--inherit-fd", "fd[0]:\(socket)"] + options))
         do { try await restored.call(.initialize, within: .seconds(60)) } catch { throw failure("restore") }
         try await take(pid, to: .running(devices: [:]), with: driver)

@@ -6,11 +6,11 @@ import TLS
 
 /// The options of `godwitd init` and `godwitd join`.
 package struct SetupOptions: Sendable {
-    /// Nil takes the host name.
+    /// The node's name; nil uses the host name.
     package var name: String?
-    /// Holds all files of the node; nil uses the package's places.
+    /// The folder for all files of the node; nil uses the standard paths.
     package var folder: String?
-    /// Words `section.key=value` for the configuration.
+    /// Configuration overrides of the form `section.key=value`.
     package var settings: [String]
     /// Whether the systemd service is started, where there is one.
     package var startsService: Bool
@@ -28,19 +28,21 @@ struct NodeSetup {
     private typealias Failure = AgentProgram.Failure
 
     let node: NodeID
-    /// Holds `agent.yaml`.
+    /// The folder that contains `agent.yaml`.
     let folder: String
     let configuration: AgentConfiguration
     private let role: NodeRole
     private let startsService: Bool
-    /// The file that is there, and whether somebody has changed its values.
+    /// The existing configuration file, and whether it differs from the defaults.
     private let old: (bytes: [UInt8], isEdited: Bool)?
 
     private static var standardFolder: String { Privileges.current.isRoot ? "/etc/godwit" : UserFolders.configuration }
     var configurationFile: String { folder + "/agent.yaml" }
     private var backupFile: String { configurationFile + ".before-setup" }
 
-    /// `defaults` makes the command's own settings from the folder; those of the options override them.
+    /// Prepares and checks the setup.
+    ///
+    /// `defaults` returns the command's default settings for the node's folder, which `options` can override.
     init(_ options: SetupOptions, cluster: ClusterID, role: NodeRole, defaults: (String) -> [String]) throws {
         guard let name = options.name ?? Machine.nodeName, isLabel(name) else {
             throw Failure(
@@ -58,7 +60,7 @@ struct NodeSetup {
         // The package ships a worker's defaults, which must not override those of a gateway.
         let isEdited = try isThere && Self.read(file, .worker, []) != Self.read(nil, .worker, [])
         old = isThere ? (try FileSystem.read(file), isEdited) : nil
-        // Other users of the machine may run agents too.
+        // A rootless agent takes any free metrics port, because other users of the machine may run agents too.
         let standard = Privileges.current.isRoot || isEdited ? [] : ["metrics.port=0"]
         let places = options.folder == nil ? standard : Self.places(in: folder, name: "\(cluster)-\(name)")
         configuration = try Self.read(isEdited ? file : nil, role, places + defaults(folder) + options.settings)
@@ -114,7 +116,8 @@ struct NodeSetup {
             }
             return try await body()
         } catch {
-            // A key that the cluster may have granted stays for the next try.
+            // Remove only empty folders. A key that the cluster may already have accepted is needed for the next
+            // attempt.
             for folder in made.reversed() where (try? FileSystem.list(folder)) == [] {
                 bestEffort("remove a new folder") { try FileSystem.removeAll(folder) }
             }
@@ -122,7 +125,9 @@ struct NodeSetup {
         }
     }
 
-    /// Writes the configuration and then the identity, with which the node is set up; a failure changes neither.
+    /// Writes the configuration, and then the identity, which completes the setup.
+    ///
+    /// After a failure, both files are as they were before.
     func write(_ identity: IdentityBundle) throws {
         do {
             if let old, old.isEdited { try FileSystem.writeAtomically(old.bytes, to: backupFile, mode: 0o600) }
@@ -150,7 +155,7 @@ struct NodeSetup {
         }
     }
 
-    /// Tells what was written, and starts the service or says how to start the agent.
+    /// Prints which files were written, and starts the service or explains how to start the agent.
     func finish() async throws {
         AgentProgram.write("Wrote \(configuration.identity.bundle) and \(configurationFile).\n")
         if old?.isEdited == true {

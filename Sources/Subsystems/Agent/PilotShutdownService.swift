@@ -8,11 +8,16 @@ import Waiting
 
 /// Saves a pilot's jobs and their output when the batch system ends its allocation early.
 ///
-/// It stops first, since it needs all other services.
+/// A pilot is an agent that runs inside a batch allocation. This service stops first, since it needs all other
+/// services.
 struct PilotShutdownService: Service {
+    /// The time allowed for saving jobs.
+    ///
     /// By default Slurm sends SIGKILL 30 s after SIGTERM.
     private static let limit = Duration.seconds(25)
-    /// For a pilot that was already drained: most likely the leader has ended it, and it hears no more.
+    /// The shorter wait for a pilot that is already drained.
+    ///
+    /// The leader has most likely stopped such a pilot itself, so no further updates will arrive.
     private static let drainedLimit = Duration.seconds(2)
 
     let node: NodeID
@@ -25,7 +30,8 @@ struct PilotShutdownService: Service {
         let state = await replica.state
         let isDrained = state.machines[node]?.power == .draining && state.jobsLeft(on: node).isEmpty
         let end = ContinuousClock.now + (isDrained ? Self.drainedLimit : Self.limit)
-        // The jobs must not come back here, and their checkpoints must not wait for the answer.
+        // Tell the leader not to place the jobs here again. This runs in the background, so that it does not delay
+        // their checkpoints.
         let notice = Task(name: "pilot.reclaim") {
             await bestEffort("report the end of the allocation") {
                 try await replica.propose(.machine(.reclaim(node, time: WallClock.now())))

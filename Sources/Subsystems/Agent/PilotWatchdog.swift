@@ -3,11 +3,15 @@ import ClusterModel
 import Glibc
 import Synchronization
 
-/// Ends a pilot's agent when it is cut off from its cluster, since nobody else may be able to cancel its batch job.
+/// Exits an agent that runs inside a batch allocation (a pilot) when it is cut off from its cluster.
+///
+/// The cluster may then be unable to cancel the batch job itself.
 final class PilotWatchdog: Sendable {
     private let hasLease = Mutex<(@Sendable () -> Bool)?>(nil)
 
-    /// Begins to watch at once, so that a pilot which never reaches the cluster ends too; nil for other agents.
+    /// Starts watching immediately, so that a pilot also exits if it never reaches the cluster.
+    ///
+    /// Returns nil if the agent is not a pilot.
     init?(_ configuration: MachineConfiguration) {
         guard configuration.allocationEnd != nil else { return nil }
         let timeout = configuration.cutOffTimeout
@@ -17,7 +21,7 @@ final class PilotWatchdog: Sendable {
                 try await Task.sleep(for: .seconds(1))
                 if hasLease.withLock({ $0 })?() == true { lastContact = .now }
             }
-            // Without a lease no container runs, and an orderly stop would wait for the cluster.
+            // Exit immediately: no container runs without a lease, and a graceful shutdown would wait for the cluster.
             let line = "godwitd: this pilot ends, since it has not reached its cluster for \(timeout.text)\n"
             _ = unsafe write(STDERR_FILENO, line, line.utf8.count)
             _exit(69)

@@ -3,12 +3,11 @@ import LinuxSystem
 
 /// A folder that only this process's user can look into.
 enum PrivateFolder {
-    /// Refuses a folder that someone else has made, or can enter, or that is a link to elsewhere.
+    /// Refuses a folder that another user owns or can access, or that is a symbolic link.
     ///
-    /// Above it may be a folder in which everyone can make names, as /dev/shm is: whoever comes first chooses what is
-    /// under the name.
+    /// The parent may be world-writable, as /dev/shm is, so another user could have created the path first.
     static func require(_ path: String, setting: String, because reason: String) throws(AgentProgram.Failure) {
-        // With a slash at its end, a link would be followed.
+        // Remove trailing slashes, which would cause a symbolic link to be followed.
         var path = path[...]
         while path.count > 1, path.hasSuffix("/") { path.removeLast() }
         let status = FileSystem.status(String(path))

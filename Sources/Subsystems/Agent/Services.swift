@@ -43,20 +43,22 @@ struct MaintenanceService: Service {
     let host: any ContainerHost
     let logger: Logger
     let now: @Sendable () -> Timestamp
-    /// Jobs that the archive holds at most.
+    /// The maximum number of jobs in the archive.
     var archivedJobs = Int.max
-    /// The jobs that the state has never had, whose logs are kept; nil while that is unknown.
+    /// Returns the jobs that have files here but are missing from the state, as after a recovery.
+    ///
+    /// Their logs are kept. The result is nil until these jobs have been determined.
     var unknownJobs: @Sendable () async -> Set<JobID>? = { [] }
 
     func run() async throws {
         await cancelWhenGracefulShutdown {
-            // By then everything has started.
+            // Wait until startup has finished, and then release the memory that only startup needed.
             try? await Task.sleep(for: .seconds(2))
             ProcessMemory.releaseStartPages()
             for minute in 0... {
                 try? await Task.sleep(for: .seconds(60))
                 if Task.isCancelled { return }
-                // With an archive there may be the output of very many jobs to look through.
+                // Sweep only hourly if the archive is large, because a sweep checks the output of every job.
                 let isSmall = await replica.isView ? false : replica.state.lastArchived < 1000
                 await pass(sweeps: isSmall || minute.isMultiple(of: 60))
             }
@@ -96,12 +98,12 @@ struct MaintenanceService: Service {
         let holders = host.jobsWithImages()
         let state = await replica.state
         let absent = holders.filter { state.job($0) == nil }
-        // A job that neither state nor archive has may be one that this replica has yet to hear of.
+        // Keep the images of a job that is in neither the state nor the archive, since this replica may be lagging.
         let archived = absent.isEmpty ? [] : Set(absent).subtracting(try await replica.forgotten(among: absent))
         await host.releaseImages(of: holders.filter { state.job($0)?.state.isFinal ?? archived.contains($0) })
     }
 
-    /// False for a job that this replica has yet to hear of.
+    /// Whether a job has ended; false for a job that this replica does not know yet.
     private func hasEnded(_ job: JobID) async -> Bool {
         if let record = await replica.state.job(job) { return record.state.isFinal }
         return (try? await replica.forgotten(among: [job]))?.isEmpty == true
@@ -126,7 +128,8 @@ struct MaintenanceService: Service {
     /// Deletes the output of jobs that another agent pruned, or that a crash or a failed deletion left.
     private func sweep() async throws {
         guard let unknown = await unknownJobs() else { return }
-        // Listed before the state is read: a job that comes meanwhile is known by then.
+        // List the output before reading the state, so that a job submitted in between is not mistaken for a deleted
+        // one.
         let kept = try await host.archivedJobs().filter { !unknown.contains($0) }
         let state = await replica.state
         // Jobs that are still to be fetched into the archive must not be mistaken for deleted ones.
@@ -143,7 +146,7 @@ struct MaintenanceService: Service {
 
 /// Sends readiness, watchdog, status and stopping notifications to systemd.
 struct NotifierService: Service {
-    /// nil when no service manager listens.
+    /// Sends a message to systemd; nil if no service manager is listening.
     private let send: (@Sendable (ServiceNotifier.Message) -> Void)?
     private let watchdogInterval: Duration?
     private let status: @Sendable () async -> String
@@ -184,8 +187,8 @@ struct NotifierService: Service {
 
     /// Reports to systemd while the agent looks for its cluster, until cancelled.
     ///
-    /// It reports readiness after one `period` at the latest, because whoever starts the service must not wait for
-    /// other machines. That one `period` lets a node rejoin during a rolling restart before the next one stops.
+    /// It reports readiness after one `period` at the latest, because `systemctl start` must not block on other
+    /// machines. That delay gives a node time to rejoin during a rolling restart, before the next node stops.
     func reportWaiting() async {
         send?(.status(await status()))
         try? await Task.sleep(for: period)
@@ -208,7 +211,7 @@ struct NotifierService: Service {
 }
 
 extension ReplicaStatus {
-    /// What keeps this agent from its cluster, to be said after "waits for"; nil when nothing does.
+    /// The text that completes the status "waits for ..."; nil once the agent has joined and knows a leader.
     func awaited(from seeds: [PeerAddress]) -> String? {
         if membership.isEmpty {
             return "the cluster to let it join, through \(seeds.map { $0.text() }.joined(separator: " or "))"

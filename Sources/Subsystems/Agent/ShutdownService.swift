@@ -6,10 +6,10 @@ import ServiceLifecycle
 ///
 /// It stops first, since it needs all other services.
 struct ShutdownService: Service {
-    /// What the rest of the agent may take to stop; the unit's `TimeoutStopSec`.
+    /// The time that the rest of the agent may take to stop, which is the unit's `TimeoutStopSec`.
     private static let stopTime = Duration.seconds(60)
 
-    /// nil when no service manager runs the agent.
+    /// The connection to systemd; nil if no service manager runs the agent.
     let notifier: ServiceNotifier?
     let controller: NodeController
     let limit: Duration

@@ -9,8 +9,9 @@ import Transport
 
 /// The text that `godwitd doctor --bundle` writes for a bug report.
 ///
-/// It is built from a fixed list of sources, none of which is meant to hold a secret: it copies no file of the state
-/// directory, no environment and no job. Redaction is a second defence. A source that fails leaves its error.
+/// It is built from a fixed list of sources, none of which should contain a secret. It includes no state files,
+/// environment variables or jobs. Redaction is a second line of defence. If a source fails, its error appears in its
+/// place.
 struct SupportBundle {
     private static let logLineCount = "2000"
     private static let timeout = Duration.seconds(10)
@@ -40,7 +41,7 @@ struct SupportBundle {
             await add("state directory") { try Self.listing(of: configuration.folders.state) }
             await add("agent") { try await Self.status(configuration) }
         } else {
-            // Its errors quote the values.
+            // The configuration errors are omitted, because they quote values that may be secret.
             await add("configuration") { "cannot be used; `godwitd config check FILE` says why" }
         }
         await add("log") { try await log() }
@@ -96,7 +97,7 @@ struct SupportBundle {
 
     private static let mask = "[redacted]"
 
-    /// Removes all of a URL but its host, the values of names such as `token`, and anything as long as a key.
+    /// Masks everything in a URL but its scheme and host, the values of names such as `token`, and key-length strings.
     static func redacted(_ text: String) -> String {
         var result = ""
         var masksNext = false

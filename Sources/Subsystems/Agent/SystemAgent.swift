@@ -41,7 +41,7 @@ struct SystemAgent: Sendable {
     private let peers: PeerConnections
     private let assembly: Assembly
     private let server: RPCServer
-    /// Nil while the HTTPS port is off.
+    /// The TLS settings of the HTTPS port; nil if that port is disabled.
     private let https: HTTPListener.Security?
 
     init(
@@ -174,7 +174,9 @@ struct SystemAgent: Sendable {
         lateServer.connect(server)
     }
 
-    /// Listens, finds its cluster and works until it is told to stop; says why if its node has left permanently.
+    /// Listens, joins the cluster and runs until shutdown.
+    ///
+    /// Returns the reason if the node has left the cluster permanently.
     func run() async throws -> String? {
         let address = try await server.start(host: configuration.listen.address, port: configuration.listen.port)
         let reachable = try AgentProgram.advertisedAddress(
@@ -247,14 +249,14 @@ struct SystemAgent: Sendable {
         }
     }
 
-    /// Nil unless this is a gateway whose configuration names no address.
+    /// The automatic address selection; nil unless this is a gateway without a configured address.
     private var gatewayAddress: GatewayAddress? {
         guard base.settings.facts.role == .gateway, choosesAddress else { return nil }
         let isIPv4Only = configuration.listen.address == "0.0.0.0"
         return GatewayAddress { isIPv4Only && $0.contains(":") ? nil : Machine.address(toward: $0) }
     }
 
-    /// Opens the second port, and keeps links until the task is cancelled.
+    /// Opens `listen.secondPort`, and maintains the links to other sites until the returned task is cancelled.
     private func startLinks(_ reachable: PeerAddress, port: Int) async throws -> Task<Void, Never> {
         var ports = [port]
         if ![0, port].contains(configuration.listen.secondPort) {
@@ -268,8 +270,9 @@ struct SystemAgent: Sendable {
         }
     }
 
-    /// Finds the other agents, takes over the node's containers and lets users in; false when the node was removed
-    /// meanwhile.
+    /// Joins the cluster, adopts the node's containers and starts accepting users' requests.
+    ///
+    /// Returns false if the node was removed from the cluster in the meantime.
     private func enter(telling notifier: NotifierService) async throws -> Bool {
         if base.isAlone { return true }
         let waiting = Task(name: "service.notify") { await notifier.reportWaiting() }
@@ -289,7 +292,7 @@ struct SystemAgent: Sendable {
         return isMember
     }
 
-    /// Whether the cluster has renewed this node's lease lately.
+    /// Whether this node holds a valid lease.
     var hasLease: Bool { assembly.fence.mayRun }
 
     /// Saves the jobs when the machine or the allocation ends.
@@ -301,7 +304,9 @@ struct SystemAgent: Sendable {
         return ShutdownService(notifier: ServiceNotifier(), controller: assembly.controller, limit: limit)
     }
 
-    /// The last of these is the first to stop.
+    /// All services in start order.
+    ///
+    /// They stop in reverse order.
     private var services: [any Service] {
         var services = assembly.services
         services.append(

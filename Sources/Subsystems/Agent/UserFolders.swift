@@ -3,12 +3,12 @@ import ClusterModel
 import Glibc
 import LinuxSystem
 
-/// Where the agent of an ordinary user keeps its files (XDG Base Directory Specification).
+/// The folders of a rootless agent, which follow the XDG Base Directory Specification.
 enum UserFolders {
-    /// Holds the configuration and the node's key.
+    /// The folder for the configuration and the node's key.
     static var configuration: String { base("XDG_CONFIG_HOME", ".config") + "/godwitd" }
 
-    /// On the machine's own disk, for a user whose home is on a network file system.
+    /// A folder on the local disk, which is used if the user's home is on a network file system.
     static var local: String { "/var/tmp/godwit-\(Privileges.current.user)" }
 
     private static func base(_ variable: String, _ standard: String) -> String {
@@ -18,7 +18,7 @@ enum UserFolders {
         return values[0] ?? values[1].map { "\($0)/\(standard)" } ?? "\(local)/\(standard)"
     }
 
-    /// Replaces root's default places by the user's, but for those that the user may write.
+    /// Replaces each default system path that the user cannot write to with a per-user path.
     static func apply(to configuration: inout AgentConfiguration) {
         let privileges = Privileges.current
         guard !privileges.isRoot else { return }

@@ -6,7 +6,7 @@ package import Transport
 
 /// Finds out from a request's signature which certificate or key its caller holds.
 package struct CallerCredentials: Sendable {
-    /// What a credential passes on to the keys that are made with it.
+    /// The limits and origins that new keys inherit from the credential that creates them.
     package struct Grant: Sendable {
         /// When the credential itself ends.
         package let expires: Timestamp
@@ -41,10 +41,10 @@ package struct CallerCredentials: Sendable {
         return found
     }
 
-    /// What the caller's credential passes on.
+    /// The limits and origins that new keys inherit from the caller's credential.
     package func grant(of call: RPCCall, at time: Timestamp) async throws -> Grant {
         let (own, authority) = try certificate(of: call)
-        // Older agents would store the key without this time.
+        // Set `authenticated` only if all agents support it, because older agents would store the key without it.
         let isStored = await replica.state.has(.credentialOrigins)
         guard own.isSelfIssued else {
             let issuer = authority.map { [UserKey.Origin.authority(fingerprint: $0.fingerprintDigits)] } ?? []
@@ -75,7 +75,9 @@ package struct CallerCredentials: Sendable {
         )
     }
 
-    /// The token of a job that the caller submits; it ends when one made by `godwit token create` would at the latest.
+    /// Creates the token for a job that the caller submits.
+    ///
+    /// It gets the longest lifetime that `godwit token create` would allow the caller.
     package func jobToken(hash: String, for call: RPCCall, at time: Timestamp) async throws -> UserKey {
         guard hash.utf8.count == 64, hash.allSatisfy("0123456789abcdef".contains) else {
             throw RPCFailure(.invalid, "the hash of a key has 64 hexadecimal digits")
@@ -91,7 +93,7 @@ package struct CallerCredentials: Sendable {
 }
 
 extension JobSpecification {
-    /// Puts a new key for the job's token where `sbatch` puts the first one, and returns its hash.
+    /// Generates a new key for the job's token, stores it in `GODWIT_JOB_KEY` as `sbatch` does, and returns its hash.
     package mutating func replaceJobKey(for owner: PeerIdentity, trusting authorities: [Certificate]) throws -> String {
         let name = "GODWIT_JOB_KEY"
         let key = try TokenKey.random()

@@ -12,7 +12,7 @@ import Transport
 package struct CertificateIssuer: Sendable {
     /// The node that signs.
     package let node: NodeID
-    /// Where `ca.crt` and `ca.key` are.
+    /// The folder that contains `ca.crt` and `ca.key`.
     package let folder: String
     package let replica: Replica
     package let revocations: RevocationList
@@ -35,10 +35,12 @@ package struct CertificateIssuer: Sendable {
         self.now = now
     }
 
-    /// The fraction of a certificate's lifetime before which renewal is refused; nodes ask at one half.
+    /// The fraction of a certificate's lifetime before which renewal is refused.
+    ///
+    /// Nodes request renewal halfway through the lifetime.
     private static let earliest = 0.4
 
-    /// The next certificate and those above it, in PEM.
+    /// Signs a renewal request, and returns the new certificate with its chain in PEM.
     ///
     /// - Throws: `RPCFailure`; nothing was signed then that anybody has seen.
     func answer(
@@ -68,8 +70,8 @@ package struct CertificateIssuer: Sendable {
         let signed: (pem: [UInt8], certificate: Certificate)
         do {
             let authority = try CertificateAuthority.load(from: folder)
-            // Otherwise a site could exchange its own certificate for the cluster's, which would outlast the trust in
-            // that site.
+            // Otherwise a node could exchange a certificate from its site's CA for one from the cluster's CA, which
+            // would stay valid after the site's CA is removed.
             if let site = revocations.site(of: certificate.authority),
                 authority.root.fingerprintDigits != certificate.authority
             {
@@ -97,7 +99,7 @@ package struct CertificateIssuer: Sendable {
         return signed.pem
     }
 
-    /// Why a node's certificate is not renewed; nil when it is.
+    /// The reason to refuse a node's renewal; nil if it is allowed.
     ///
     /// `record` is the node as the cluster knows it; a single agent that could not register yet has none.
     static func objection(
@@ -148,7 +150,7 @@ package struct CertificateIssuer: Sendable {
                     )
                 )
             )
-            // While some node runs a version without this entry, the log alone has it.
+            // While some node is too old for this audit command, the renewal appears only in the agent's own log.
             if let refusal = outcome.refusal {
                 logger.info("certificate.renewal.unaudited", metadata: ["reason": "\(refusal)"])
             }

@@ -18,7 +18,7 @@ extension Certifier {
         var identity: PeerIdentity
         var lifetime: Duration
         var issued: Timestamp
-        /// The fingerprint of the root CA that must vouch for it; nil allows any.
+        /// The fingerprint of the root CA that the certificate must chain to; nil allows any CA.
         var authority: String?
     }
 
@@ -109,7 +109,7 @@ extension Certifier {
         guard let invitation = state.invitations[id], let use = invitation.use(by: name, key: key) else {
             throw RPCFailure(.conflict, "invitation \(id) has not been redeemed")
         }
-        // Else a repeated request would outlive a revocation.
+        // Check the redemption again, or a repeated request would still get a certificate after a revocation.
         var trial = state
         if let refusal = trial.apply(.invitation(.redeemInvitation(id: id, use: use))).refusal { throw refusal }
         let identity = try invitation.grant.identity(named: name, in: facts.cluster)
@@ -123,14 +123,16 @@ extension Certifier {
 }
 
 extension ClusterState {
-    /// A revocation covers what was issued up to its second, so a new holder of the name gets a later date.
+    /// The earliest issue time at which a new certificate for this identity is not revoked.
+    ///
+    /// A revocation covers everything issued up to and including its second.
     fileprivate func firstValidTime(of identity: PeerIdentity, from time: Timestamp) -> Timestamp {
         max(time, revocation(of: .identity(identity.uri)).map { $0.time + .seconds(1) } ?? .epoch)
     }
 }
 
 extension Invitation.Grant {
-    /// The site of nodes; nil for a user.
+    /// The site of the invited nodes; nil for a user's invitation.
     var site: SiteID? {
         switch self {
         case .nodes(let site, _), .ownedNodes(let site): site
@@ -138,7 +140,7 @@ extension Invitation.Grant {
         }
     }
 
-    /// Whom a certificate names; `name` counts for nodes only.
+    /// The identity to put into the certificate; `name` is used only for nodes.
     func identity(named name: String, in cluster: ClusterID) throws -> PeerIdentity {
         switch self {
         case .nodes(let site, let role):

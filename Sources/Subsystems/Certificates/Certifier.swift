@@ -12,9 +12,10 @@ import SwiftProtobuf
 package import TLS
 import Transport
 
-/// Gets the first certificates of autoscaled machines and of those who hold an invitation.
+/// Obtains the first certificates for autoscaled machines and for invited nodes and users.
 ///
-/// The leader decides and an issuer signs, so the leader needs no key of a CA.
+/// The leader authorizes each request, and an agent with a CA key (an issuer) signs it. So the leader needs no CA key
+/// itself.
 package struct Certifier: Sendable {
     let facts: OwnNode
     let replica: Replica
@@ -22,7 +23,7 @@ package struct Certifier: Sendable {
     let signer: any Signer
     let logger: Logger
     let now: @Sendable () -> Timestamp
-    /// Nil on a network in memory, where no machine gets a certificate.
+    /// This agent's TLS identity; nil on an in-memory network, where no certificates are issued.
     package var tls: ReloadableTLSContext?
     /// The folder of `identity.issuer`; nil on most agents.
     package var issuerFolder: String?
@@ -44,7 +45,7 @@ package struct Certifier: Sendable {
         self.now = now
     }
 
-    /// The identity file for a machine that is to be started, with its private key.
+    /// Creates the bootstrap identity file, including its private key, for a machine that is about to be started.
     package func newcomer(_ record: MachineRecord, of settings: ClassSettings) async throws -> String {
         guard let tls else { return "" }
         let pending = try PendingCertificate(of: tls.bundle, for: identity(record, settings, isNewcomer: true))
@@ -62,7 +63,9 @@ package struct Certifier: Sendable {
         ).pem
     }
 
-    /// Answers a newcomer or the holder of an invitation, as often as it asks with the same key.
+    /// Issues the first certificate of a new autoscaled machine or an invitation's holder.
+    ///
+    /// The request can be repeated with the same key.
     func enrol(_ request: WireEnrolRequest, _ call: RPCCall) async throws -> WireCertifyReply {
         let pem = [UInt8](request.request)
         let key: String
@@ -105,7 +108,7 @@ package struct Certifier: Sendable {
         }
     }
 
-    /// Keeps a command out of the log when it would be refused, or has had its effect.
+    /// Commits a command, but keeps it out of the log if it would be refused or has already taken effect.
     func commitIfNew(_ command: Command, isDone: (ClusterState) -> Bool) async throws {
         guard await replica.isUpToDate() else {
             throw RPCFailure(.unavailable, "the leader is not confirmed by a quorum; try again", wasNotBegun: true)
@@ -116,7 +119,7 @@ package struct Certifier: Sendable {
         if !isDone(state), let refusal = try await replica.propose(command).refusal { throw refusal }
     }
 
-    /// Asks the issuers in turn, those of a site first.
+    /// Asks the issuers in turn to sign a request, starting with those at the given site.
     func ask(_ order: WireCertifyRequest, near site: SiteID?) async throws -> WireCertifyReply {
         var failure = "no agent has an issuer"
         for issuer in await replica.state.issuers(near: site ?? facts.site).prefix(16) {
@@ -156,6 +159,6 @@ extension Subsystem {
 }
 
 extension Method<WireCertifyRequest, WireCertifyReply> {
-    /// Has an issuer sign a first certificate.
+    /// Asks an issuer to sign a first certificate.
     static let certify = Self(.certify, place: .here, right: .node, on: .byVoters, lane: .cluster)
 }

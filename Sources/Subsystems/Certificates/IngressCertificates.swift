@@ -27,7 +27,9 @@ package struct IngressCertificates: Sendable {
         self.secret = secret
     }
 
-    /// The chain and then the key for a host name of a service; the text holds nothing but those PEM blocks.
+    /// Fetches the certificate chain and private key for a service's host name.
+    ///
+    /// The result contains only those PEM blocks, with the key last.
     package func fetch(service: JobID, host: String) async throws -> (pem: String, notAfter: Timestamp) {
         let request = WireRouteCertificateRequest.with { ($0.service, $0.host) = (service.rawValue, host) }
         let replica = certifier.replica
@@ -47,7 +49,7 @@ package struct IngressCertificates: Sendable {
 
     /// Refuses a node that neither votes nor is approved, since any node can call itself an ingress node.
     static func requireTrust(in node: NodeID, isVoter: Bool, shares: ShareTable) throws(RPCFailure) {
-        // Not the labels of the node's record, which include those from its own configuration.
+        // Check only the labels that administrators assigned, because a node can put any label into its own record.
         guard !isVoter, !shares.labels(of: node).contains(approval) else { return }
         let command = "godwit node label \(node) \(approval.key)=\(approval.value)"
         throw RPCFailure(.forbidden, "node \(node) is not approved for TLS keys; an administrator can run `\(command)`")
@@ -75,7 +77,7 @@ package struct IngressCertificates: Sendable {
             let pem = try await certifier.ask(order, near: node.site).certificates
             return .with { $0.pem = pem }
         case .secret(let name):
-            // Nothing else of the secret leaves the leader.
+            // Re-encode the certificate and key, so that no other content of the secret leaves the leader.
             do {
                 let certificate = try await HostCertificate(pem: secret(name, service.record.submitter))
                 return .with { $0.pem = Data(certificate.pem.utf8) }
@@ -87,7 +89,7 @@ package struct IngressCertificates: Sendable {
 }
 
 extension ServiceView {
-    /// Where the certificate of one of its host names comes from; nil when it has no HTTPS there.
+    /// The source of the certificate for a host name; nil if the service has no HTTPS route for that host.
     func certificate(for host: String) -> ServiceRoute.Certificate? {
         for case .http(host, _, let source?) in settings.routes { return source }
         return nil

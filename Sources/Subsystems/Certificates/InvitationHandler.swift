@@ -8,7 +8,9 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-/// Creates, lists and revokes invitations: an administrator all, another user those of their own nodes.
+/// Creates, lists and revokes invitations.
+///
+/// Administrators manage all invitations, and other users only those for their own nodes.
 struct InvitationHandler: Sendable {
     let certifier: Certifier
     private var replica: Replica { certifier.replica }
@@ -17,7 +19,8 @@ struct InvitationHandler: Sendable {
         let id = InvitationID(keyHash: request.keyHash)
         if !request.user.isEmpty || request.role != PeerIdentity.ownedUnit { try call.require(.admin) }
         let callers = CallerCredentials(replica: replica, signer: certifier.signer, tls: certifier.tls)
-        // Certificates have a serial number; an administrator who holds one need not sign.
+        // An administrator with a certificate need not sign the request. Unlike a token, a certificate has a serial
+        // number.
         let isExempt =
             call.peer.right == .admin && SignedRequest(call.request) == nil && call.request.certificate?.serial != ""
         let maker = certifier.tls == nil || isExempt ? nil : try await callers.grant(of: call, at: certifier.now())
@@ -54,7 +57,10 @@ struct InvitationHandler: Sendable {
         }
     }
 
-    /// A single node raises its version only for a token, so that older agents can still be invited.
+    /// The origins to store with an invitation; nil if the state format cannot hold them.
+    ///
+    /// A single node upgrades its format for this only if a token is among them, so that older agents can otherwise
+    /// still be invited.
     private func storedNames(of origins: [UserKey.Origin]) async -> [String]? {
         let state = await replica.state
         let mayRaise = origins.contains(where: \.isToken) && state.mayUse(.credentialOrigins)

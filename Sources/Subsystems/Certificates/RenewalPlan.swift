@@ -18,7 +18,7 @@ struct RenewalPlan: Sendable, Equatable {
     static let spread = 0.05
     static let backoff = Backoff(first: .seconds(60), maximum: .seconds(3600))
 
-    /// This node's jitter in 0..<1; drawn once.
+    /// This node's jitter in 0..<1, which is chosen randomly once.
     let share: Double
     /// Consecutive failed attempts.
     private(set) var failureCount = 0
@@ -31,7 +31,7 @@ struct RenewalPlan: Sendable, Equatable {
         certificate.issued + certificate.lifetime * (0.5 + Self.spread * share)
     }
 
-    /// What to do now.
+    /// The next action for this certificate.
     ///
     /// `issuers` are the nodes that have said that they renew certificates; their order does not matter.
     func next(_ certificate: CertificateSummary, issuers: [NodeID], now: Timestamp) -> Step {
@@ -58,11 +58,11 @@ struct RenewalPlan: Sendable, Equatable {
         pausedUntil = nil
     }
 
-    /// What an administrator should know, with the remedy; nil while all is well.
+    /// A warning that the certificate needs renewal, with the remedy; nil if no action is needed.
     ///
-    /// Without an issuer that is half-way through the certificate's life; with one only when less than a quarter is
-    /// left, because until then the agents try by themselves. `failure` is why the last attempt did not succeed, `file`
-    /// where the agent reads its identity.
+    /// Without an issuer, the warning appears halfway through the certificate's lifetime. With an issuer it appears
+    /// only in the last quarter, because the agent retries automatically. `failure` is the error of the last attempt,
+    /// and `file` is the agent's identity file.
     static func problem(
         _ certificate: CertificateSummary,
         hasIssuer: Bool,
@@ -81,6 +81,6 @@ struct RenewalPlan: Sendable, Equatable {
 }
 
 extension Timestamp {
-    /// Before every time that a plan can name.
+    /// The earliest representable time.
     fileprivate static let distantPast = Timestamp(rawValue: .min)
 }

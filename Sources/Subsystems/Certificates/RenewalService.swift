@@ -11,7 +11,7 @@ package import TLS
 package import Telemetry
 import Transport
 
-/// Renews this node's certificate half-way through its life, with the help of an agent that was given an issuer.
+/// Renews this node's certificate halfway through its lifetime, at an agent that has an issuing CA.
 package final class RenewalService: Service {
     private let node: NodeID
     private let replica: Replica
@@ -33,7 +33,7 @@ package final class RenewalService: Service {
     }
     private let state: Mutex<State>
 
-    /// `chance` draws numbers in 0..<1.
+    /// Creates the service; `chance` returns random numbers in 0..<1.
     package init(
         node: NodeID,
         replica: Replica,
@@ -57,7 +57,7 @@ package final class RenewalService: Service {
         state = Mutex(State(plan: RenewalPlan(share: chance())))
     }
 
-    /// What is wrong with this agent's certificate, with the remedy; nil when nothing is.
+    /// A message about a problem with this agent's certificate, with the remedy; nil if there is none.
     var problem: String? {
         if let problem = tls.problem { return problem }
         let (hasIssuer, failure) = state.withLock { ($0.hasIssuer, $0.lastFailure) }
@@ -89,7 +89,7 @@ package final class RenewalService: Service {
         if case .ask(let issuer) = step { await renew(certificate, from: issuer) }
     }
 
-    /// Nodes that renew certificates, as they have told the cluster.
+    /// The live nodes that report having an issuing CA.
     private func issuers() async -> [NodeID] {
         let records = await replica.state.nodes
         var nodes = state.withLock { state in

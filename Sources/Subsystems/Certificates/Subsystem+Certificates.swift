@@ -8,8 +8,9 @@ import SwiftProtobuf
 import Transport
 
 extension Subsystem {
-    /// Puts CAs and revocations in force, and renews certificates: this node's, and with an issuer those of
-    /// others.
+    /// Applies trusted CAs and revocations, and renews this node's certificate.
+    ///
+    /// With an `issuer`, it also signs the renewals of other nodes.
     package static func certificates(
         of node: NodeID,
         trust: TrustService,
@@ -39,7 +40,7 @@ extension Method<WireRenewRequest, WireRenewReply> {
 }
 
 extension PeerLink {
-    /// Gives this node's next certificate and those above it in PEM, for a request in PEM.
+    /// Sends a PEM signing request to an issuer, and returns the new certificate with its chain in PEM.
     func renew(_ request: [UInt8], from node: NodeID, timeout: Duration) async throws -> [UInt8] {
         [UInt8](try await call(.renew, .with { $0.request = Data(request) }, on: node, timeout: timeout).certificates)
     }

@@ -6,20 +6,22 @@ import TLS
 
 /// The cluster's trusted CAs and revocations as of one log entry.
 struct Trust: Equatable {
-    /// A CA besides those in identity files.
+    /// A CA that is trusted in addition to those in the agents' identity files.
     struct Authority: Equatable {
         var pem: String
         var site: SiteID?
     }
 
     var authorities: [Authority] = []
-    /// Oldest first.
+    /// The revocations, oldest first.
     var revocations: [TLS::Revocation] = []
 
-    /// Revocations in one reply; the older ones come with the log.
+    /// The maximum number of revocations in one reply.
+    ///
+    /// Older revocations arrive later through the Raft log.
     private static let replyLimit = 1000
 
-    /// Fingerprints of the CAs of sites that were removed once.
+    /// The fingerprints of all site CAs that have ever been removed.
     var removed: Set<String> {
         Set(
             revocations.compactMap { revocation in

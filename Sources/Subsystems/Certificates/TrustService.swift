@@ -29,7 +29,7 @@ package actor TrustService: Service {
     private var sites: [NodeID: SiteID] = [:]
     /// The records from which `sites` was made.
     private var records: [NodeRecord] = []
-    /// The users whose keys the handshakes know, and when the first of those keys expires.
+    /// The users whose keys TLS currently accepts, and when the first of those keys expires.
     private var bound: (users: UserTable, until: Timestamp?) = (UserTable(), nil)
     /// The tokens of jobs that have containers, and whether TLS has yet to learn of a change.
     private var jobTokens: (all: [JobID: UserKey], hasChanged: Bool) = ([:], false)
@@ -39,7 +39,7 @@ package actor TrustService: Service {
     private var applied: LogIndex = 0
     /// The trust settings from another agent, which apply until the local log reaches their index.
     private var fetchedTrust: (trust: Trust, index: LogIndex, isOfSeed: Bool)?
-    /// All fingerprints that were trusted at the last pass, those of the file too.
+    /// The fingerprints of all CAs that were trusted at the last pass, including those in the identity file.
     private let trusted = Mutex<Set<String>>([])
 
     package init(
@@ -78,7 +78,7 @@ package actor TrustService: Service {
             group.addTask(name: "trust.glance") {
                 while (try? await Ticker.wait(self.period)) != nil { await self.checkFileAndExpiry() }
             }
-            // A new token is used at once, and a revoked one must not be.
+            // Follow changes immediately, because a new token must work at once and a revoked token must stop working.
             if let subscription = hub?.subscribe(toAll: true) {
                 group.addTask(name: "trust.users") {
                     defer { subscription.end() }
@@ -99,7 +99,7 @@ package actor TrustService: Service {
 
     private var hasKeyExpired: Bool { bound.until.map { $0 <= now() } ?? false }
 
-    /// Nil stands for all jobs.
+    /// Updates TLS after a change to users, invitations or these jobs' tokens; nil checks all jobs.
     private func followUsers(andJobs jobs: [JobID]?) async {
         let tokens = await replica.activeTokens(of: jobs)
         for id in jobs ?? Array(tokens.keys) where jobTokens.all[id] != tokens[id] {
@@ -116,7 +116,8 @@ package actor TrustService: Service {
         jobTokens.hasChanged = false
         let moment = now()
         let cluster = tls.identity.cluster
-        // Of two keys with one hash the last in this list counts, so a job cannot displace a key that was there.
+        // If two keys have the same hash, the later one in this list wins, so a job's token cannot displace an existing
+        // key.
         let keys = users.credentials(at: moment, jobTokens: jobTokens.all.values.sorted { $0.created > $1.created })
         var registered = RegisteredUsers()
         for (key, permissions) in keys {
@@ -140,8 +141,8 @@ package actor TrustService: Service {
         self.applied = applied
         takeOverIdentity()
         if let fetched = fetchedTrust {
-            // A seed may not be a voter, so its answer is dropped once the log knows this node, whatever index it
-            // named.
+            // A seed might not be a voter, so its answer is trusted only until this node appears in the local log,
+            // whatever index the seed claimed.
             let isKnown = tls.identity.node.flatMap(state.node)?.member == replica.member.rawValue
             if fetched.index <= applied || fetched.isOfSeed && isKnown { fetchedTrust = nil }
         }
@@ -158,7 +159,7 @@ package actor TrustService: Service {
         if trusted.withLock({ exchange(&$0, with: present) }) != present || hasChanged {
             await closeUntrustedConnections()
         }
-        // A handshake cannot know what expires while the connection is open.
+        // TLS checks expiry only during the handshake, so open connections are checked here.
         server.disconnect(expiredAt: now())
     }
 
@@ -172,7 +173,7 @@ package actor TrustService: Service {
         return exchange(&self.sites, with: sites) != sites
     }
 
-    /// Asks another agent whom the cluster trusts, if no leader is heard.
+    /// Fetches the trusted CAs and revocations from another agent, if this agent has no contact with a leader.
     func ask(turn: Int) async {
         let status = await replica.status
         guard !status.hearsLeader(at: replica.clock()),
@@ -240,7 +241,7 @@ package actor TrustService: Service {
 /// The CAs of this agent and of its connected peers, for the control plane.
 package struct TrustView: Sendable {
     package let tls: ReloadableTLSContext
-    /// Certificates of those who are connected to this agent.
+    /// Returns the certificates of the peers that are connected to this agent.
     let connected: @Sendable () -> [CertificateSummary]
 
     package init(tls: ReloadableTLSContext, connected: @escaping @Sendable () -> [CertificateSummary]) {
@@ -248,7 +249,7 @@ package struct TrustView: Sendable {
         self.connected = connected
     }
 
-    /// The node that is connected with a certificate, however its number is written; nil when none is.
+    /// The connected node whose certificate has this serial number, in any notation; nil if there is none.
     package func node(ofSerial serial: String) -> NodeID? {
         let wanted = TLS::Revocation(serial: serial)
         return connected().first { TLS::Revocation(serial: $0.serial) == wanted }?.identity.node
@@ -291,10 +292,10 @@ package final class LateServer: Sendable {
 
     package init() {}
 
-    /// Makes the server known; until then nobody is connected.
+    /// Sets the server; until then, no connections are reported.
     package func connect(_ server: RPCServer) { self.server.withLock { $0 = server } }
 
-    /// Serves a connection that came another way than through a port.
+    /// Serves a connection that did not arrive at the listening port, such as a tunnel.
     package func accept(_ channel: any Channel) -> EventLoopFuture<Void> {
         server.withLock { $0 }?.accept(channel) ?? channel.close()
     }
@@ -310,7 +311,8 @@ package final class LateServer: Sendable {
 
     /// Ends the connections that were opened with certificates which have expired since.
     ///
-    /// A node has its next one by then, and the calls that it passes on are of users who have done nothing wrong.
+    /// Connections from nodes get a retryable error, because the node has a new certificate by then, and the users
+    /// whose calls it forwards are not at fault.
     func disconnect(expiredAt moment: Timestamp) {
         guard let server = server.withLock({ $0 }) else { return }
         let outdated = RPCFailure(.unavailable, "a connection between agents was older than its certificate; try again")

@@ -61,6 +61,8 @@ package struct TrustSources: Sendable {
 }
 
 extension Method<WireTrustFetchRequest, WireTrustFetchReply> {
-    /// Asks whom the cluster trusts; a newcomer does so before it is a member.
+    /// Fetches the trusted CAs and revocations.
+    ///
+    /// A new node may call this before it is a member.
     static let trustFetch = Self(.trustFetch, place: .here, right: .node, on: .cluster, lane: .cluster)
 }

@@ -8,8 +8,8 @@ import SubsystemCore
 
 /// Tells the voters this agent's address while it hears no leader, since the address in the log may be out of date.
 ///
-/// An agent that is told answers with the addresses that it knows of the voters. So if all addresses have changed, it
-/// is enough that the agents have one voter as a common seed.
+/// Each recipient replies with the voters' addresses that it knows. So even if all addresses have changed, the agents
+/// find each other as long as they share one voter as a seed.
 struct AddressAnnouncer: Sendable {
     let seeds: [PeerAddress]
     let replica: Replica
@@ -18,7 +18,7 @@ struct AddressAnnouncer: Sendable {
 
     private static let timeout = Duration.seconds(3)
     private static let longestPause = Duration.seconds(5)
-    /// Addresses from answers that are tried in one round.
+    /// The maximum number of addresses from replies that are tried in one round.
     private static let hintLimit = 16
 
     /// Runs until it is cancelled.
@@ -35,12 +35,13 @@ struct AddressAnnouncer: Sendable {
         }
     }
 
-    /// Tells the voters, the seeds, and then the addresses that they have answered with.
+    /// Announces this agent's address to the voters and seeds, and then to the addresses in their replies.
     func announce() async {
         let membership = await replica.status.membership
         guard let own = directory.ownAddress, !membership.isEmpty else { return }
         let voters = membership.voters.filter { $0 != replica.member }.compactMap(directory.node(of:))
-        // A seed costs a handshake each time, which an overloaded leader should be spared.
+        // Contact the seeds only if the address has changed. Each contact costs a TLS handshake, and the leader may be
+        // silent because it is overloaded.
         let hasMoved = await replica.state.node(withMember: replica.member.rawValue)?.address != own.text()
         let seeds = hasMoved ? seeds : []
         let hints = await announce(own, to: voters, at: seeds)
@@ -63,7 +64,7 @@ struct AddressAnnouncer: Sendable {
 }
 
 extension ClusterNode {
-    /// Reports that this node has a new address and no leader, which announcing may not be enough to mend.
+    /// Reports that this node has a new address and no leader, which announcements alone may not fix.
     func addressProblem() async -> Problem? {
         guard let current = advertised?.text(), let record = await replica.state.node(facts.node), record.owner == nil,
             record.address != current, await leaderlessTime() != nil

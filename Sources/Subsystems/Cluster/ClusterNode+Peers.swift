@@ -43,7 +43,8 @@ extension ClusterNode: PeerDelegate {
             throw RPCFailure(.forbidden, "only a node can join a cluster")
         }
         guard await replica.isUpToDate() else { throw RPCFailure(.unavailable, "this agent does not lead; try again") }
-        // The member ID of a voter that has just left still has its vote.
+        // Refuse a member ID that is still in the Raft group, because the ID of a voter that has just left still has a
+        // vote.
         if await replica.status.membership.contains(request.member),
             await replica.state.node(node)?.member != request.member.rawValue
         {
@@ -52,7 +53,8 @@ extension ClusterNode: PeerDelegate {
                 "member \(request.member) is another node; remove the state folder of node \(node) and join again"
             )
         }
-        // The state would turn privacy off for such a node, and must keep doing so when it replays recorded logs.
+        // Registering such an old node would turn privacy off. It is refused here and not in the state machine, which
+        // must replay existing logs unchanged.
         if !StateFeature.privacy.exists(in: request.speaks), await request.speaks >= replica.state.version,
             await replica.state.access.isEnforced(.privacy)
         {
@@ -62,10 +64,10 @@ extension ClusterNode: PeerDelegate {
                     + "\(productVersion) there"
             )
         }
-        // A new node's silence counts from now, not from the start of the term: over a slow link its first request is
-        // late.
+        // Start a new node's loss timer now instead of at the start of the term, because its first lease request may be
+        // late over a slow link.
         if await replica.state.node(node)?.state.isLive != true { _ = await leadership.renew(node) }
-        // The newcomer needs this node's record, which a full disk may have kept back.
+        // The joining node needs this node's record, which may be missing if a full disk blocked its registration.
         if await replica.state.node(facts.node) == nil { await register() }
         guard await replica.state.node(facts.node) != nil else {
             throw RPCFailure(.unavailable, "this agent has not registered yet; try again")
@@ -92,8 +94,8 @@ extension ClusterNode: PeerDelegate {
                 )
             )
         )
-        // No longer a single node, this one now says which version it knows. A gateway may also change its address
-        // for the newcomer, which can learn that only from the answer.
+        // Register again: now that it is not alone, this node must report which state format it supports. A gateway may
+        // also change its address for the joining node, which can learn that only from the reply.
         await register()
         directory.learn(node, member: request.member, address: request.address, from: .joined)
         view.withLock { $0.isAdmittingSecondMember = true }
@@ -125,7 +127,9 @@ extension ClusterNode: PeerDelegate {
         if let refusal = try await replica.propose(command).refusal { throw RPCFailure(refusal) }
     }
 
-    /// Adds a learner, in one change with all others that are joining; retries while another change is in progress.
+    /// Adds a Raft learner, batched with all other nodes that are joining.
+    ///
+    /// Retries while another membership change is in progress.
     private func makeMember(_ member: RaftMemberID) async throws {
         view.withLock { _ = $0.entering.insert(member) }
         defer { view.withLock { _ = $0.entering.remove(member) } }

@@ -26,7 +26,7 @@ package final class ClusterNode: CallRouting, Service {
     let peers: any PeerLink
     let gossip: GossipService
     private let offer: NodeOffer
-    /// Nil unless this node is owned.
+    /// The source of the state on a user-owned node, which has no Raft log; nil on other nodes.
     private let follower: ViewFollower?
     private let witnesses: VoterWitnesses
     private let logger: Logger
@@ -51,7 +51,7 @@ package final class ClusterNode: CallRouting, Service {
         /// The values last written to the directory.
         var learned: (nodes: [NodeRecord], membership: Raft.Membership)?
         var left = Derived<NodeRecord, [(NodeID, RaftMemberID)]>()
-        /// Nodes that left, whose members are out of the group.
+        /// The nodes that have left the cluster and have been removed from the Raft group.
         var departed: [NodeID: RaftMemberID] = [:]
     }
 
@@ -92,14 +92,16 @@ package final class ClusterNode: CallRouting, Service {
 
     // MARK: A life among others
 
-    /// Sets the address at which others reach this agent; with `choice` it follows the site's workers from then on.
+    /// Sets the address at which other agents reach this one.
+    ///
+    /// With `choice`, a gateway later switches to whichever address faces its site's workers.
     package func isReached(at address: PeerAddress, choice: GatewayAddress? = nil) {
         view.withLock { $0.gatewayAddress = choice }
         directory.ownAddress = address
         gossip.isReached(at: address)
     }
 
-    /// Advertises another address from now on.
+    /// Advertises a different address from now on.
     package func changeAddress(to address: PeerAddress) {
         guard address != advertised else { return }
         directory.ownAddress = address
@@ -177,8 +179,9 @@ package final class ClusterNode: CallRouting, Service {
         return try? await peers.ping(leader, timeout: .seconds(2)).applied
     }
 
-    /// Becomes a member of the cluster whose agents are at the seeds, unless it is one already; tries until it is
-    /// cancelled.
+    /// Joins the cluster through the seeds, unless this agent is already a member.
+    ///
+    /// Retries until it succeeds or is cancelled.
     func join() async throws {
         guard follower == nil, await replica.status.membership.isEmpty else { return }
         guard let address = advertised else { preconditionFailure("an agent joins after it listens") }
@@ -232,7 +235,8 @@ package final class ClusterNode: CallRouting, Service {
     }
 
     package func run() async throws {
-        // An owned node is known only from the state, and a job may end on it before the next periodic pass.
+        // Update the directory after every change. The route to a user-owned node comes only from the state, and a job
+        // may end there before the next periodic pass.
         let subscription = hub.subscribe(toAll: true)
         defer { subscription.end() }
         Task(name: "cluster.changes") {
@@ -288,14 +292,17 @@ package final class ClusterNode: CallRouting, Service {
         return answer != nil && pause > .zero
     }
 
-    /// A registration can wait for longer than a lease lasts, if this node or the leader cannot write its log.
+    /// Updates this node's record without delaying the lease renewal.
+    ///
+    /// A registration can block for longer than a lease lasts, if this node or the leader cannot write its log.
     package func registerInBackground() async {
         guard await dueRegistration() != nil, !view.withLock({ exchange(&$0.isRegistering, with: true) }) else {
             return
         }
         Task(name: "node.register") {
             await register()
-            // A node that cannot write its log never sees it applied, and would fill the others' logs with repeats.
+            // Back off: a node that cannot write its log never sees its registration applied, and would flood the other
+            // nodes' logs with retries.
             if await replica.lastFailure != nil { try? await Task.sleep(for: .seconds(30)) }
             view.withLock { $0.isRegistering = false }
         }
@@ -321,15 +328,16 @@ package final class ClusterNode: CallRouting, Service {
     /// Updates the directory from the state; it must run before the port opens, or any node could claim any member ID.
     package func learn() async {
         let voters = await replica.status.membership
-        // A member keeps the lineage of its start or its join: its state has none until the first snapshot is applied.
+        // Only a user-owned node updates its lineage here. A Raft member keeps the lineage from its start or join,
+        // because its state has none until the first snapshot is applied.
         if follower != nil, let lineage = await replica.lineage { directory.lineage = lineage }
-        // Until a node that leaves is out of the group, its vote is needed.
+        // Nodes that have left are included, because their votes are needed until they are removed from the Raft group.
         let known = await replica.state.nodes
         // This runs after every change, but comparing an unchanged list is cheap.
         view.withLock { view in
             guard view.learned.map({ $0.nodes != known || $0.membership != voters }) ?? true else { return }
             view.learned = (known, voters)
-            // Under the lock: else the older of two callers could write last, and that would never be noticed.
+            // This must happen under the lock, or a caller with older data could write last and go unnoticed.
             fillDirectory(with: known, voters)
         }
     }
@@ -370,7 +378,9 @@ package final class ClusterNode: CallRouting, Service {
         }
     }
 
-    /// Registers an agent that is the whole cluster before it listens; a write that fails is repeated by ``run()``.
+    /// Registers a single-node agent before it starts listening.
+    ///
+    /// If the write fails, ``run()`` retries it.
     ///
     /// - Parameter expected: where it is going to listen; a port that the kernel chooses is registered later.
     package func registerAlone(at expected: PeerAddress) async {
@@ -395,7 +405,7 @@ package final class ClusterNode: CallRouting, Service {
         {
             return nil
         }
-        // A node that left does not come back as the same member: the agent ends.
+        // A node that has left must not register again with the same member ID. Its agent exits instead.
         if let record = state.node(facts.node), record.state == .left, record.member == wanted.member { return nil }
         return wanted
     }
@@ -417,8 +427,8 @@ package final class ClusterNode: CallRouting, Service {
 
     /// This node's registration, without the fields that the oldest member could not read.
     func registration(in state: ClusterState) -> NodeRegistration {
-        // A standalone node never reports itself full: its jobs have no other node, and it tells them what its disk
-        // lacks.
+        // A standalone node never reports itself full. Its jobs have no other node to go to, and it reports the lack of
+        // disk space on each job instead.
         let isFull = !state.isStandalone && !offer.hasRoom()
         var registration = NodeRegistration(
             node: facts.node,
@@ -437,7 +447,7 @@ package final class ClusterNode: CallRouting, Service {
             time: now()
         )
         registration.gpus = offer.gpus
-        // Below version 10 the node itself chooses among the devices that it started with.
+        // Before state format 10 the node assigns GPUs itself, from the devices that it found at startup.
         if state.mayUse(.gpuDevices), let devices = offer.gpuDevices() {
             registration.deviceCount = devices.count
             registration.gpuDevices = devices.isEmpty ? nil : devices
@@ -491,7 +501,8 @@ package final class ClusterNode: CallRouting, Service {
     package func holder(ofJob reference: String, for viewer: Viewer) async -> JobHolder {
         guard let record = try? await replica.resolve(reference, for: viewer) else { return .unknown }
         guard record.state.mayHaveContainer, let holder = record.node else { return .nobody }
-        // An owned node lacks the job's history, and may not ask other nodes; the leader asks it for what it has.
+        // A user-owned node lacks the job's history and may not query other nodes, so the leader handles the call and
+        // fetches what it needs from that node.
         guard await replica.state.node(holder)?.owner == nil else { return .nobody }
         return holder == facts.node ? .here : .at(holder)
     }

@@ -4,8 +4,8 @@ import JobModel
 extension Command {
     /// Whether all numbers in the command are in a plausible range.
     ///
-    /// Every member adds up and converts what a command says, and an overflow would stop them all at the same entry.
-    /// This goes by the types, so that it covers new commands too.
+    /// Every member does arithmetic on a command's numbers, so an overflow would crash them all at the same log entry.
+    /// The check uses reflection, so that it covers new commands too.
     var hasPlausibleNumbers: Bool {
         if case .node(.registerNode(let registration)) = self {
             // These numbers are encoded in labels.

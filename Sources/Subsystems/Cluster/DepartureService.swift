@@ -31,13 +31,13 @@ package final class DepartureService: Service {
     private let silenceLimit: Duration = .seconds(10)
     /// Passes before the connections to a departed node are closed, so that its last replies still arrive.
     private let passesUntilForgotten = 30
-    /// How long an agent that leaves waits until the others go on without it.
+    /// How long a leaving agent waits for the leadership transfer, and for the removal of its vote.
     private let timeout: Duration
 
     private struct State {
         var reason: String?
         var stop: (@Sendable () -> Void)?
-        /// In how many passes each member was seen as departed.
+        /// For each departed member, the number of reconcile passes since its departure was first seen.
         var departed: [RaftMemberID: Int] = [:]
         var lastQuestion: ContinuousClock.Instant?
         var left = Derived<NodeRecord, [NodeRecord]>()
@@ -66,7 +66,7 @@ package final class DepartureService: Service {
         self.now = now
     }
 
-    /// Why the agent ends permanently; nil when it does not.
+    /// The reason why this node has left the cluster; nil while it is a member.
     package var reason: String? { state.withLock(\.reason) }
 
     /// Sets the function that stops the agent.
@@ -82,7 +82,7 @@ package final class DepartureService: Service {
 
     /// Takes this node out of the cluster: transfers leadership, marks it as left, and waits until its vote is removed.
     ///
-    /// The agent itself ends with `end`, when whoever asked has the answer.
+    /// The caller then stops the agent with ``end(because:)``.
     ///
     /// - Throws: `RPCFailure` or `Refusal`; the node is a member as before then.
     package func leave(by user: UserID, abandonsCheckpoints: Bool) async throws -> NodeRecord {
@@ -106,7 +106,8 @@ package final class DepartureService: Service {
                     + "show \(node) --watch` shows when none is left"
             )
         }
-        // No job may come while the lead is handed over; any other node leaves in one step, and may not cordon.
+        // A leader cordons itself so that it gets no job during the leadership transfer. Any other node leaves in one
+        // step, and is not authorized to cordon.
         let cordons = await replica.status.isLeader && !record.isCordoned
         if cordons { try await accepted(.node(.cordon(node: node, by: user, time: now()))) }
         do {
@@ -115,7 +116,7 @@ package final class DepartureService: Service {
                 .node(.nodeLeft(NodeDeparture(node: node, abandonsCheckpoints: abandonsCheckpoints, time: now())))
             )
         } catch let error as ReplicationError where error.isUnknown {
-            // The others may have gone on without this member before it heard of its own leaving.
+            // The other nodes may have removed this member before it learned that its departure was committed.
             guard await isOut(of: others) else {
                 throw RPCFailure(.unavailable, "whether node \(node) has left is not known: \(error)")
             }
@@ -143,7 +144,9 @@ package final class DepartureService: Service {
         if let refusal = try await replica.propose(command).refusal { throw refusal }
     }
 
-    /// Lets another node lead; with a single voter another one gets a vote first.
+    /// Transfers leadership.
+    ///
+    /// If this is the only voter, another node is promoted to voter first.
     private func handOver(to others: [NodeRecord]) async throws {
         let deadline = replica.clock() + timeout
         while await replica.status.isLeader {
@@ -183,7 +186,9 @@ package final class DepartureService: Service {
         return false
     }
 
-    /// Waits until another node says that this member is out of the group: until then its vote is needed.
+    /// Waits until another node confirms that this member was removed from the Raft group; false after the timeout.
+    ///
+    /// Until then, this member's vote may be needed.
     private func isOut(of others: [NodeRecord]) async -> Bool {
         let deadline = replica.clock() + timeout
         while replica.clock() < deadline, !Task.isCancelled {
@@ -200,7 +205,9 @@ package final class DepartureService: Service {
         return false
     }
 
-    /// Ends the agent permanently; the first reason counts.
+    /// Stops the agent permanently.
+    ///
+    /// Only the first call has an effect.
     package func end(because reason: String) {
         let stop = state.withLock { state -> (@Sendable () -> Void)? in
             guard state.reason == nil else { return nil }
@@ -249,7 +256,7 @@ package final class DepartureService: Service {
         let left = state.withLock { $0.left.value(of: known.nodes) { $0.filter { $0.state == .left } } }
         for record in left where record.node != node {
             let member = RaftMemberID(rawValue: record.member)
-            // Until it is out of the group its vote is needed.
+            // Stay connected until the node is removed from the Raft group, because its vote may be needed.
             guard !status.membership.contains(member) else { continue }
             let count = state.withLock { state in
                 state.departed[member, default: 0] += 1
@@ -293,7 +300,7 @@ package struct DepartureMark {
     /// The reason in the marker; nil if the node has not left.
     var sentence: String? { try? FileSystem.readText(path) }
 
-    /// Why the agent does not start, and what to do; nil when it may.
+    /// An error message if the marker forbids the agent to start; otherwise nil.
     package var objection: String? {
         sentence.map {
             "\($0.split(separator: "\n").joined(separator: " ")) To use this machine again, remove \(path): the agent begins with a new state then "

@@ -5,7 +5,7 @@ import Replication
 
 /// Chooses the address of a gateway with several interfaces: the one that faces the workers of its site.
 ///
-/// Other sites do not depend on it, since a gateway's advert lists its other addresses too.
+/// Other sites do not depend on this choice, because a gateway advertises its other addresses to them too.
 package struct GatewayAddress: Sendable {
     /// How many workers' routes are looked up.
     private static let workerLimit = 16

@@ -5,7 +5,7 @@ package import Logging
 import Raft
 import Synchronization
 
-/// Tracks this node's lease from the leader, and writes its expiry to the file that the shims read.
+/// Tracks this node's lease from the leader, and writes its expiry to the file that the container shims read.
 ///
 /// A single node has an unlimited lease, because no other node could start its jobs a second time.
 package final class LeaderFence: Fence {

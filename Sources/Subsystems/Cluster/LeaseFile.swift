@@ -2,24 +2,24 @@ import ClusterModel
 import LinuxSystem
 import Synchronization
 
-/// The file from which the shims read this node's lease, so that fencing works without the agent.
+/// The file from which each container's supervisor (shim) reads the node's lease, so that fencing needs no agent.
 ///
-/// A shim freezes its container when the lease has expired, whether the agent is stopped, hangs or is gone. So whoever
-/// extends it promises that nobody else starts the node's jobs before that end. The end is counted by the clock that
-/// goes on while the machine is suspended.
+/// A shim freezes its container when the lease has expired, even if the agent hangs or has exited. So a caller that
+/// extends the lease must be sure that no other node starts these jobs before the new expiry. The expiry uses the boot
+/// clock, which keeps running while the machine is suspended.
 package final class LeaseFile: Sendable {
-    /// What the file says.
+    /// The content of the file.
     enum Lease: Sendable, Equatable {
         /// The lease never expires, because the node is a cluster of its own.
         case unlimited
-        /// In nanoseconds of `BootClock`; containers are frozen then.
+        /// The lease expires at this `BootClock` time, and containers are then frozen.
         case until(nanoseconds: Int64)
         /// Written before the last reboot, and so expired.
         case otherBoot
     }
 
     let path: String
-    /// The latest end that this object has written; nil when it has written none since the lease was unlimited.
+    /// The latest expiry that this object has written; nil if it has written none since the lease was unlimited.
     private let written = Mutex<Int64?>(nil)
 
     /// `path` is the file that the node's shims read.
@@ -38,7 +38,7 @@ package final class LeaseFile: Sendable {
         try extend(untilNanoseconds: now + clock().duration(to: moment).nanoseconds)
     }
 
-    /// As ``extend(until:by:)``, by `BootClock`.
+    /// Like ``extend(until:by:)``, with a `BootClock` time.
     func extend(untilNanoseconds end: Int64) throws(SystemError) {
         try written.withLock { written throws(SystemError) in
             if let written, end <= written { return }
@@ -53,7 +53,7 @@ package final class LeaseFile: Sendable {
         try extend(until: moment, by: clock)
     }
 
-    /// Lets containers run whatever happens: for a cluster of one.
+    /// Makes the lease unlimited, which is safe only in a single-node cluster.
     func setUnlimited() throws(SystemError) {
         try written.withLock { written throws(SystemError) in
             // This runs at every pass, and reading is far cheaper than writing.

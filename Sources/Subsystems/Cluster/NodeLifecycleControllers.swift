@@ -2,7 +2,7 @@ import ClusterModel
 import SubsystemCore
 import ClusterState
 
-/// Tells the audit log once per term who leads, unless there is only one node.
+/// Records each new leader in the audit log, once per term, unless the cluster has only one node.
 struct AnnouncementController: LeaderController {
     let name = "leader.announcement"
     private var isTold = false

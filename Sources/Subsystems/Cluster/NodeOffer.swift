@@ -9,7 +9,7 @@ package struct NodeOffer: Sendable {
     var deviceCount: Int
     /// The kind of each GPU.
     package var gpus: [GPUKind]?
-    /// The devices as they are now, which take the place of `gpus`; nil where nothing watches them.
+    /// Returns the current GPU devices, which override `gpus`; nil if the GPUs are not monitored.
     package var gpuDevices: @Sendable () -> [GPUDevice]? = { nil }
     var takesJobs: Bool
     /// The network of containers that have their own address.
@@ -49,7 +49,7 @@ package struct NodeOffer: Sendable {
         self.transientLabels = transientLabels
     }
 
-    /// The offer as node labels, sorted by key.
+    /// The offer as node labels.
     func labels(isFull: Bool) -> [Label] {
         transientLabels() + (isFull ? [UnschedulableReason.fullDiskLabel] : [])
             + Self.labels(isIssuer: isIssuer, mayVote: mayVote)
@@ -60,6 +60,6 @@ package struct NodeOffer: Sendable {
         (isIssuer ? [NodeRecord.issuerLabel] : []) + (mayVote ? [] : [noVote])
     }
 
-    /// The label by which the others know that a node wants no vote.
+    /// The label of a node that must never become a voter.
     package static let noVote = Label(key: "godwit-voter", value: "never")
 }

@@ -11,13 +11,13 @@ import TLS
 import Transport
 
 extension Subsystem {
-    /// Keeps what administrators set for sites, and tells the jobs of a site that is cut off.
+    /// Stores administrators' site settings, and notes in jobs' histories when their site is cut off.
     package static func siteSettings(_ node: ClusterNode) -> Subsystem {
         Subsystem("settings", routes: [Route(.siteSet, node.setSite)], controllers: [SiteController()])
     }
 }
 
-/// Proposes what `SitePlan` concludes.
+/// Proposes the commands that `SitePlan` computes.
 struct SiteController: LeaderController {
     let name = "sites"
     private var plan = SitePlan()
@@ -53,7 +53,7 @@ extension ClusterNode {
         }
         change.policy = try SitePolicy(request)
         if let refusal = try await replica.propose(.site(.setSite(change))).refusal { throw RPCFailure(refusal) }
-        // Nodes that answer have confirmed it after two requests.
+        // A short wait is enough, because a reachable node confirms the new timeout within two lease requests.
         if change.partitionTimeout != nil {
             try await replica.wait(within: .seconds(5), every: .milliseconds(50)) {
                 $0.sites[site].partitionTimeout.isSettled
@@ -73,7 +73,7 @@ extension ClusterNode {
 }
 
 extension SitePolicy {
-    /// Nil if the request changes none of it.
+    /// The policy changes in a request; nil if it has none.
     fileprivate init?(_ request: WireSiteSetRequest) throws {
         guard request.hasPreference || request.hasPrice || request.hasStorageNetworks else { return nil }
         guard request.price.isFinite else { throw RPCFailure(.invalid, "write the price as a number, such as 0.04") }

@@ -12,19 +12,22 @@ import SwiftProtobuf
 import Synchronization
 import Transport
 
-/// Keeps an owned node's replica in step with the view that the leader sends, and forwards its commands.
+/// Keeps the state of a user-owned node up to date, and forwards the node's commands to the leader.
+///
+/// Such a node is not trusted with the Raft log, so the leader sends it a *view*: the part of the state that it may
+/// see.
 package final class ViewFollower: ViewSource {
     private struct State {
         /// The node that sends the view now.
         var leader: NodeID?
-        /// Why no node sends the view.
+        /// The reason why no updates are arriving, if any.
         var problem: String?
         /// The bytes of the next update received so far.
         var parts: [UInt8] = []
     }
 
     private let link: any PeerLink
-    /// The agent to which this one has its link.
+    /// Returns the agent through which this node is connected to the cluster.
     let uplink: @Sendable () -> NodeID?
     private let logger: Logger
     private let state = Mutex(State())
@@ -35,10 +38,10 @@ package final class ViewFollower: ViewSource {
         self.logger = logger
     }
 
-    /// Why no view comes; nil when one does.
+    /// The reason why no updates are arriving; nil while they arrive.
     var problem: String? { state.withLock(\.problem) }
 
-    /// Follows whoever leads until it is cancelled; `learn` is called after each update.
+    /// Follows the current leader until cancelled, and calls `learn` after each update.
     func follow(into replica: Replica, learn: @escaping @Sendable () async -> Void) async {
         var pause = Duration.milliseconds(20)
         while !Task.isCancelled {
@@ -55,7 +58,7 @@ package final class ViewFollower: ViewSource {
             await replica.loseLeader()
             let problem = "It gets no word from the leader: \(failure?.message ?? "the stream has ended")"
             let before = state.withLock { exchange(&$0, with: State(problem: problem)) }
-            // At its start the link takes a moment.
+            // The first failure is not logged, because the link takes a moment to come up at startup.
             if before.problem != problem, before.problem != nil || before.leader != nil, !Task.isCancelled {
                 logger.warning("view.missing", metadata: ["reason": "\(problem)"])
             }

@@ -12,7 +12,9 @@ import Synchronization
 import TLS
 import Transport
 
-/// Runs on the leader: sends each owned node its view of the state, and accepts its commands.
+/// Runs on the leader, sends each user-owned node its view, and accepts that node's commands.
+///
+/// A *view* is the part of the state that such a node may see, since it is not trusted with the Raft log.
 package final class ViewServer: Sendable {
     /// The stream to one node.
     private struct Feed {
@@ -45,7 +47,7 @@ package final class ViewServer: Sendable {
 
     private static let notLeading = RPCFailure(.unavailable, "this agent does not lead; try again", wasNotBegun: true)
 
-    /// The owned node that calls, once this agent is sure that it leads.
+    /// Identifies the calling user-owned node; throws unless this agent is confirmed as the leader.
     private func caller(of call: RPCCall) async throws -> (node: NodeID, site: SiteID, owner: UserID) {
         guard case .owned(_, let site, let node) = call.peer, let owner = node.owner else {
             throw RPCFailure(.forbidden, "\(call.peer) is no owned node, and has the log instead of a view")
@@ -89,7 +91,7 @@ package final class ViewServer: Sendable {
                 try await send(bytes, replies)
                 sent = (index, began)
             }
-            // One node takes a fifth of a processor at most, however fast its jobs change.
+            // Limit each node's stream to a fifth of a CPU, however fast its jobs change.
             try await Task.sleep(for: min(work * 4, .seconds(1)))
         }
     }
@@ -170,7 +172,7 @@ package final class ViewServer: Sendable {
             throw refusal
         }
         if case .node(.registerNode) = command {
-            // It is repeated every second for as long as it is refused.
+            // Keep a refused registration out of the log, because the node retries it every second.
             if let refusal = state.apply(command).refusal { throw refusal }
         } else if state.node(node).map({ $0.owner != nil && $0.state != .left }) != true {
             throw Refusal(.stale, "Node \(node) is not registered.")
@@ -180,7 +182,7 @@ package final class ViewServer: Sendable {
 }
 
 extension Method<WireViewFollowRequest, WireViewFollowReply> {
-    /// What an owned node may know of the state, and its changes.
+    /// Streams the part of the state that a user-owned node may see, and its changes.
     static let viewFollow = Self(
         .viewFollow,
         place: .here,
@@ -205,6 +207,6 @@ extension Method<WireViewProposeRequest, WireViewProposeReply> {
 }
 
 extension Method<WireViewArchiveRequest, WireViewArchiveReply> {
-    /// Records that have left an owned node's view.
+    /// Fetches the records of jobs that are no longer in a user-owned node's view.
     static let viewArchive = Self(.viewArchive, place: .here, right: .node, on: .heldJob, lane: .cluster)
 }

@@ -14,12 +14,12 @@ struct VoterController: LeaderController {
     private let cluster: ClusterID
     private let plan: VoterPlan
     private var timing: TimingPlan
-    /// Since when members have answered without a break, as this leader saw it.
+    /// For each member, the time since which it has answered this leader without interruption.
     private var seen: [RaftMemberID: ContinuousClock.Instant] = [:]
     /// A member counts as unresponsive after this long, which is four heartbeats of a learner.
     private let answerLimit: Duration = .seconds(2)
 
-    /// Nothing is accepted during a handover, so one that fails is not tried again at once.
+    /// The delay before a failed leadership transfer is retried, because no commands are accepted during a transfer.
     private let handOverPause: Duration = .seconds(10)
     private var lastHandOver: ContinuousClock.Instant?
     private let keys: OwnKeys
@@ -92,7 +92,7 @@ struct VoterController: LeaderController {
         }
         let change: MembershipChange =
             switch step {
-            // Several at once go through a joint membership, which the leader leaves by itself.
+            // Changing several voters at once uses joint consensus, which the leader completes automatically.
             case .promote(let members): MembershipChange(members.map { .voter(RaftMemberID(rawValue: $0)) })
             case .demote(let members): MembershipChange(members.map { .learner(RaftMemberID(rawValue: $0)) })
             case .remove(let member): MembershipChange([.remove(RaftMemberID(rawValue: member))])
@@ -110,7 +110,7 @@ struct VoterController: LeaderController {
         .node(cluster: cluster, site: record.site, node: record.node, role: record.role)
     }
 
-    /// How long a member has answered without a break, or has not.
+    /// A member's health: how long it has been responsive or silent, or whether it has left or was revoked.
     private mutating func standing(
         of member: RaftMemberID,
         _ peer: PeerStatus?,
@@ -126,7 +126,8 @@ struct VoterController: LeaderController {
         let silence = peer.heardUntil.duration(to: moment)
         guard silence < answerLimit else {
             seen[member] = nil
-            // Its node has joined again with an empty state, so this member never answers again.
+            // The node has rejoined with an empty state and a new member ID, so this old member will never answer
+            // again.
             if record == nil { return .left }
             // A member that is heard well after a revocation has a new certificate, since old connections end within
             // seconds.

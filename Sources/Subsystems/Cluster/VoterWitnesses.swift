@@ -8,7 +8,7 @@ import Synchronization
 
 /// Verifies a member that acts as leader or candidate although this agent's log does not list it as a voter.
 ///
-/// Either the log is behind or the member lies, and the voters that the log does know can tell which.
+/// Either the local log is behind, or the member is lying. This agent finds out by asking the voters that it does know.
 final class VoterWitnesses: Sendable {
     /// How long a confirmation is valid; if the log still lags then, the voters are asked again.
     private static let lifetime: Duration = .seconds(10)
@@ -18,7 +18,8 @@ final class VoterWitnesses: Sendable {
     private struct State {
         var vouched: [RaftMemberID: ContinuousClock.Instant] = [:]
         var asking: Set<NodeID> = []
-        /// The voters of the answer to joining: the first entries of the log may name only nodes that are long gone.
+        /// The voters in the join reply, which are needed because early log entries may list only nodes that are long
+        /// gone.
         var atJoin: (voters: [NodeID], index: LogIndex) = ([], 0)
     }
 
@@ -73,7 +74,7 @@ final class VoterWitnesses: Sendable {
     private func votes(_ member: RaftMemberID, on node: NodeID) async -> Bool {
         let (status, allowed) = await (replica.status, replica.state.access.voters)
         if allowed.contains(node) { return true }
-        // A leader's log is not behind.
+        // A confirmed leader's log is up to date, so the member's claim must be false.
         if status.isLeader, await replica.isUpToDate() { return false }
         let voters = (status.membership.voters + status.membership.outgoingVoters).filter { $0 != status.member }
         let atJoin = state.withLock { status.applied < $0.atJoin.index ? $0.atJoin.voters : [] }
@@ -87,7 +88,8 @@ final class VoterWitnesses: Sendable {
                 if reply.voters.isEmpty || reply.voters.contains(member) { return true }
                 isDenied = true
             }
-            // No voter has confirmed it. If any node may vote, a surviving quorum must still be able to elect a leader.
+            // No voter has confirmed the member. Accept it if none denied it and voting is unrestricted, so that a
+            // surviving quorum can still elect a leader.
             return !isDenied && allowed.isEmpty
         }
     }

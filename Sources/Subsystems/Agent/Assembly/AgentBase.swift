@@ -32,7 +32,7 @@ struct AgentBase: Sendable {
 
     var node: NodeID { settings.facts.node }
 
-    /// The secrets of jobs, as far as this node may have them.
+    /// Provides the job secrets that this node is allowed to read.
     func secrets(over link: any PeerLink) -> SecretKeeper {
         SecretKeeper(node: node, keys: keys, replica: replica, link: link, directory: directory)
     }
@@ -73,8 +73,9 @@ struct AgentBase: Sendable {
         await replica.listen { [hub] jobs in hub.publish(jobs) }
         directory.lineage = await replica.lineage
         guard isAlone else { return }
-        // Before any other command, so that a crash leaves the cluster secured or still new; earlier releases stored a
-        // key at once.
+        // A new cluster enforces its security settings with its very first command, so that after a crash it is either
+        // secured or still empty. The state of an earlier release is never empty, because those stored a key
+        // immediately.
         if await replica.state == ClusterState() {
             let gates = SecuritySetting.allCases.filter { $0 != .privacy }
             try await replica.propose(
@@ -95,7 +96,7 @@ struct AgentBase: Sendable {
 }
 
 extension ClusterState {
-    /// Refuses a node that comes with its disk from a site whose restricted data it may hold.
+    /// Refuses to move a node to another site if its disk may hold data that is restricted to its old site.
     func requireResidency(of name: NodeID, at site: SiteID) throws {
         guard let old = node(name)?.site, old != site,
             datasets.all.contains(where: { $0.sites.map { $0.contains(old) && !$0.contains(site) } == true })

@@ -39,28 +39,30 @@ struct AgentDependencies: Sendable {
     var userDomain: @Sendable (UserID) throws -> String = { "\($0).user.godwit" }
     /// Whether the disk of the checkpoints is mounted.
     var hasCheckpointDisk: @Sendable () -> Bool = { true }
-    /// What is known of a job's container before it is dumped.
+    /// Returns the facts about a job's container that a migration needs before the dump.
     var migrationFacts: @Sendable (JobID) -> MigrationFacts = { _ in MigrationFacts() }
-    /// What users reach with `forward` and `job exec`.
+    /// Access to running containers for `forward` and `job exec`.
     var containers = JobContainers()
     /// The TLS contexts and the connections that use them; nil on an in-memory network.
     var tls: (context: ReloadableTLSContext, server: LateServer, peers: PeerConnections)?
     /// The autoscaling providers that this agent can call, by name.
     var providers: [String: any Provider] = [:]
-    /// Where the machines that it starts may reach it, as `HOST:PORT`.
+    /// The `HOST:PORT` addresses at which the machines that this agent starts can reach it.
     var addresses: @Sendable () -> [String] = { [] }
-    /// When the allocation ends in which it runs as a pilot.
+    /// The end of the batch allocation, if this agent runs inside one as a pilot.
     var allocationEnd: Timestamp?
-    /// Returns whether the provider is reclaiming this machine; nil if it never does.
+    /// Returns whether the provider is reclaiming this machine; nil if the machine gets no such notices.
     var reclaimNotice: (@Sendable () async throws -> Bool)?
-    /// Where the output of ended containers lies; nil in memory.
+    /// The folders with the output of ended containers; nil in in-memory tests.
     var outputFolders: OutputFolders?
-    /// The same as `host` if that is the real one, which alone has GPUs and log quotas.
+    /// The same object as `host`, unless that is simulated.
+    ///
+    /// Only the real host has GPUs and log quotas.
     var systemHost: SystemContainerHost?
-    /// Where and on which ports HAProxy runs; nil in memory.
+    /// HAProxy's folder, address and ports; nil in in-memory tests.
     var proxy: ProxySettings?
-    /// The agent to which an owned node has its link.
+    /// On a user-owned node, returns the agent through which it is connected to the cluster.
     var uplink: @Sendable () -> NodeID? = { nil }
-    /// The links between sites; nil on a network in memory.
+    /// The links between sites; nil on an in-memory network.
     var relay: Relay?
 }

@@ -25,7 +25,7 @@ import Triggers
 
 /// An agent assembled from its subsystems, for `godwitd run` and for test clusters.
 struct Assembly: Sendable {
-    /// In the order in which their services start.
+    /// The subsystems, in the order in which their services start.
     let subsystems: [Subsystem]
     let leader: LeaderLoop
     let routes: RouteTable
@@ -71,7 +71,7 @@ struct Assembly: Sendable {
         let networking = parts.network(cluster)
         network = networking.service
         trust = parts.trust()
-        // Before any port opens.
+        // Load the trusted CAs and revocations before any port opens.
         await trust?.reconcile()
 
         let triggers = TriggerLister(
@@ -99,7 +99,7 @@ struct Assembly: Sendable {
         )
         let auditor = RequestAuditor(node: base.node, replica: base.replica, logger: base.logger, now: base.now)
         let listed: [Subsystem?] = [
-            // Before placement, which then finds a woken instance in the same pass.
+            // Services come before jobs, so that a woken instance is placed in the same reconcile pass.
             onMembers(.services(loads: serviceLoads, reporter: serviceReporter)),
             .jobs(controller: controller),
             .migrations(endpoint: endpoint),

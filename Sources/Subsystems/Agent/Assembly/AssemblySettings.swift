@@ -12,7 +12,9 @@ import Raft
 /// The settings of an agent's parts, derived from its configuration and its machine.
 struct AssemblySettings: Sendable {
     var facts: OwnNode
-    /// Agents to join through; without any, an empty log founds a cluster.
+    /// The agents to join through.
+    ///
+    /// If there are none, an agent with an empty log creates a new cluster.
     var seeds: [PeerAddress]
     var controller: NodeControllerSettings
     var raft = RaftConfiguration()
@@ -22,11 +24,13 @@ struct AssemblySettings: Sendable {
     var proposalTimeout = Duration.seconds(15)
     /// How long a call waits for a leader.
     var leaderTimeout = Duration.seconds(2)
-    /// How long an answer to a user waits for what only another node knows.
+    /// How long a user's request waits for information from another node.
     var nodeTimeout = Duration.seconds(2)
-    /// In force when the agent starts alone; in a cluster see `ArchiveController`.
+    /// The job limits that a single agent applies at startup.
+    ///
+    /// In a cluster, `ArchiveController` applies them.
     var limits = StateLimits()
-    /// Jobs that this agent's archive holds at most.
+    /// The maximum number of jobs in this agent's archive.
     var archivedJobs = Int.max
     var fencing = FencingConfiguration()
     var voters = VoterPlan()

@@ -10,9 +10,9 @@ import Services
 ///
 /// They are made before the other parts of an agent, because the container host calls them.
 struct FileServices: Sendable {
-    /// Nil in an agent with simulated containers.
+    /// The job files on this node's disk; nil in an agent with simulated containers.
     let nodeFiles: NodeFiles?
-    /// Posts the inputs of warm function calls to services.
+    /// Posts a function call's input to the running service that handles it.
     let caller: ServiceCaller
     let files: FileService
     let content: ContentService

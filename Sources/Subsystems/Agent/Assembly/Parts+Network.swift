@@ -33,7 +33,7 @@ extension Parts {
             keyFile: configuration.folders.state + "/guests.key",
             outside: (outside.flatMap { IPAddress($0.host) }, UInt16(outside?.port ?? port))
         )
-        // A name is resolved once, but a gateway may change its address.
+        // The resolved address is cached with its host name, because a gateway may later advertise a different host.
         let resolved = Mutex<(host: String, address: IPAddress?)?>(nil)
         let service = NetworkService(
             context,
@@ -54,15 +54,15 @@ extension Parts {
             resolved.withLock { $0 = (host, address) }
             return address
         }
-        // The tunnels stop last: until then this gateway may hold the address of its site.
+        // The tunnels stop last, because until then this gateway may hold its site's floating address.
         return (service, [.paths(paths), .network(service), .networkPolicy(replica: base.replica, now: base.now)])
     }
 }
 
-/// The address that other nodes send a node's packets to, by the host that it advertises.
+/// Resolves a node's advertised host to the physical address that other nodes send its packets to.
 func underlay(of host: String) throws -> IPAddress? {
     let found = try SocketAddress.makeAddressResolvingHost(host, port: 0).ipAddress.flatMap { IPAddress($0) }
-    // Debian's /etc/hosts gives a machine's own name a loopback address, which is another machine to each node.
+    // Debian's /etc/hosts maps a machine's own name to a loopback address, which other nodes cannot use.
     if IPAddress(host) == nil, let found, found.ipv4?.isUnicastHost == false || found == IPAddress("::1") {
         throw LoopbackName(description: "\(host) is \(found) on this machine, where no other node finds it")
     }

@@ -5,7 +5,7 @@ import Jobs
 import SubsystemCore
 
 extension Parts {
-    /// Reports this node's unknown data, and answers administrators about that of all nodes.
+    /// The subsystems that report data on disk which the cluster state does not list, as after a recovery.
     func unknownData(_ keeper: CopyKeeper, _ content: ContentService) -> [Subsystem] {
         let node = base.node
         // The checkpoints come before the logs, since listing them finds the unknown jobs.

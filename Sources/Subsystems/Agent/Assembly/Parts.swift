@@ -170,13 +170,13 @@ struct Parts: Sendable {
         )
     }
 
-    /// What the leader must know of this node to start machines, and to wake it in time if it is one.
+    /// The labels for autoscaling: this node's providers, the end of its allocation, and when to wake it for renewal.
     private var machineLabels: [Label] {
         let offered =
             dependencies.providers.keys.map { NodeRecord.label(provider: $0) }
             + (dependencies.allocationEnd.map { [NodeRecord.label(allocationEnd: $0)] } ?? [])
         guard !settings.mayVote, let certificate = dependencies.tls?.context.certificate else { return offered }
-        // Every node has started to request its renewal by then.
+        // Every node has begun to renew its certificate by 60 % of the certificate's lifetime.
         return offered + [NodeRecord.label(renewal: certificate.issued + certificate.lifetime * 0.6)]
     }
 
@@ -240,7 +240,7 @@ struct Parts: Sendable {
         )
     }
 
-    /// Makes the replica of an owned node a view; nil on a member.
+    /// Makes a user-owned node follow a filtered view of the state instead of the Raft log; nil on other nodes.
     func follower() async -> ViewFollower? {
         guard settings.facts.owner != nil else { return nil }
         let follower = ViewFollower(link: dependencies.link, uplink: dependencies.uplink, logger: base.logger)
@@ -248,7 +248,7 @@ struct Parts: Sendable {
         return follower
     }
 
-    /// Serves owned nodes: their views, and the tunnels to and from them.
+    /// The subsystem that serves user-owned nodes with their filtered views of the state and their tunnels.
     func owners() -> Subsystem {
         let tunnel = dependencies.tls.map { tls in tls.peers.tunnelRoute(serve: tls.server.accept) } ?? .withoutTunnels
         return Subsystem(

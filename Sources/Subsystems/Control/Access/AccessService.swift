@@ -89,7 +89,7 @@ struct AccessService: Sendable {
         guard request.gates.allSatisfy(names.contains), !(request.open && request.gates.isEmpty) else {
             throw RPCFailure(.invalid, "name a security setting: \(names.joined(separator: " or "))")
         }
-        // "All" keeps working in a cluster with older nodes, and leaves out what they do not know.
+        // An empty list means all settings, but omits `privacy` while some nodes are too old to support it.
         let isUpgraded = await replica.state.mayUse(.privacy)
         let gates = SecuritySetting.allCases.filter {
             request.gates.isEmpty ? $0 != .privacy || isUpgraded : request.gates.contains($0.name)

@@ -40,7 +40,7 @@ struct CheckpointArchiveHandler: Sendable {
         guard JobSecrets.showsSecrets(of: job, to: replies.call.request.peer) else {
             throw RPCFailure(.forbidden, "a node may not export a checkpoint; ask the job's owner or an administrator")
         }
-        // The tar would not keep the restriction.
+        // An exported archive could be copied anywhere, which would bypass the job's restriction to sites.
         if let sites = job.specification.allowedSites {
             throw RPCFailure(
                 .forbidden,
@@ -217,7 +217,9 @@ struct CheckpointArchiveHandler: Sendable {
         }
     }
 
-    /// A restore needs the files that the checkpoint was taken with, and creates no volume.
+    /// Refuses an import unless the job's volumes exist and have been used.
+    ///
+    /// A restore needs the files that the checkpoint was taken with, and does not create volumes.
     private func requireUsedVolumes(of job: JobSpecification, owner: UserID) async throws {
         let volumes = await replica.state.volumes
         for mount in job.volumes where volumes.volume(mount.name, of: owner)?.measurement == nil {
@@ -258,7 +260,8 @@ struct CheckpointArchiveHandler: Sendable {
         do {
             _ = try await replica.commit(.checkpoint(.importCheckpoint(imported)))
         } catch let refusal as Refusal {
-            // Only a refusal proves that the import failed. After other errors, garbage collection decides.
+            // Only a refusal proves that the import failed. After any other error the files are left to garbage
+            // collection.
             await bestEffort("remove a refused checkpoint import", of: imported.job) {
                 try await checkpoints?.images.remove(job: imported.job, generation: imported.entry.generation)
             }

@@ -11,7 +11,7 @@ import SwiftProtobuf
 import Synchronization
 import Transport
 
-/// What the control plane needs of this node's checkpoints.
+/// The control plane's access to this node's checkpoints.
 package struct CheckpointAccess: Sendable {
     let images: any CheckpointStore
     let link: any PeerLink

@@ -64,7 +64,7 @@ struct RestoreHandler: Sendable {
         )
         await deadlines.withdrawGuarantees(of: [record.id])
         if request.noWait { return WireJobRestoreReply() }
-        // A restore that was under way already is the one that was asked for.
+        // If a restore is already in progress, it satisfies this request.
         let next = record.state == .restoring ? record.incarnation : record.nextIncarnation
         let after = try await lookup.wait(for: record.id) { Self.isRestoreDecided($0, from: next) }
         let decisions = try await replica.decisions(of: record.id, after: lastDecision, limit: 100)
@@ -100,7 +100,7 @@ struct RestoreHandler: Sendable {
         // A lazy restore adds a second `restored` entry about memory, which has no generation.
         let restored = decisions.last { $0.kind == .restored && number($0) != nil }
         let begun = fromBeginning ? decisions.last { $0.kind == .restarted } : nil
-        // A short job may have ended before anybody looked.
+        // A short job may already have completed by now.
         guard job.state == .running || job.state == .completed, let decision = restored ?? begun else {
             guard job.state.isFinal else {
                 throw RPCFailure(.conflict, "'\(name)' was not restored yet. \(job.message)")

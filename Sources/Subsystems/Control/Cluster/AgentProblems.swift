@@ -25,7 +25,7 @@ package struct AgentProblems: Sendable {
         self.reported = reported
     }
 
-    /// What is wrong with this agent and its jobs.
+    /// The current problems of this agent and its jobs.
     package func all() async -> [Problem] {
         var problems: [Problem] = []
         func add(_ code: Reason.Code, _ message: String?) {
@@ -52,7 +52,7 @@ package struct AgentProblems: Sendable {
         }
         for record in state.activeJobs + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit) {
             let name = record.specification.name
-            // The first retries often succeed.
+            // Report a blocked restore only after several attempts, because the first retries often succeed.
             if let obstacle = record.restoreObstacle, obstacle.tries > 2 {
                 let names = ["jobName": name, "detail": obstacle.reason]
                 problems.append(Problem(Reason(.restoreStuck, job: record.id, names: names)))

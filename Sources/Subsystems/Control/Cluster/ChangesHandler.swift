@@ -21,9 +21,9 @@ struct ChangesHandler: Sendable {
     /// If more jobs than this have changed, the message lists none of them.
     private static let jobLimit = 200
 
-    /// What a page shows besides jobs.
+    /// The data other than jobs that web pages show.
     ///
-    /// Copies share their storage, so what has not changed is compared at once.
+    /// Unchanged arrays share their storage, so comparing them is cheap.
     private struct Shown {
         var nodes: [NodeRecord]
         var leader: RaftMemberID?
@@ -65,7 +65,10 @@ struct ChangesHandler: Sendable {
         )
     }
 
-    /// Other people's jobs change the counts and the queue, but are not named.
+    /// Builds the message about changed jobs.
+    ///
+    /// Jobs that the viewer may not see still trigger a refresh, because they affect counts and the queue, but their
+    /// IDs are omitted.
     private static func message(_ changed: [JobID], in state: ClusterState, for visible: Visibility) -> WireChangesReply
     {
         guard changed.count <= jobLimit else { return .with { $0.topics = ["jobs", "services"] } }

@@ -17,7 +17,7 @@ struct EventsHandler: Sendable {
         [Route(streaming: .clusterEvents, clusterEvents)]
     }
 
-    /// The most events in one message; the whole log would not fit into a frame.
+    /// The maximum number of events in one message, because the whole log would not fit into a frame.
     private static let eventsAtOnce = 500
 
     func clusterEvents(_ request: WireClusterEventsRequest, _ replies: Replies<WireClusterEventsReply>) async throws {

@@ -50,7 +50,7 @@ struct NodeAdminHandler: Sendable {
         return reply
     }
 
-    /// Only an administrator may act on other nodes than their own.
+    /// Requires the admin role, unless the caller owns the node.
     private func requireOwner(of id: NodeID, _ call: RPCCall) async throws {
         if await replica.state.node(id)?.owner?.user != call.user { try call.require(.admin) }
     }
@@ -69,10 +69,10 @@ struct NodeAdminHandler: Sendable {
     func remove(_ request: WireNodeRemoveRequest, _ call: RPCCall) async throws -> WireNodeRemoveReply {
         let id = NodeID(rawValue: request.node)
         try await requireOwner(of: id, call)
-        // The list of revocations is bounded, and a user could fill it with names.
+        // Only administrators may revoke, because a user could otherwise fill the limited list of revocations.
         if request.revoke { try call.require(.admin) }
         let state = await replica.state
-        // An owned node has no vote to hand over, and ends when it sees that it was removed.
+        // A user-owned node may be removed while it runs: it has no vote, and exits when it sees that it was removed.
         if let record = state.node(id), record.state.isLive, record.owner == nil {
             let isAnswering = await leader?.isAsking(id) ?? false
             if id == node.node {
@@ -129,7 +129,7 @@ struct NodeAdminHandler: Sendable {
         let record = try await departure.leave(by: call.user, abandonsCheckpoints: request.abandonCheckpoints)
         var reply = WireNodeLeaveReply()
         reply.node = record.wire(await replica.state, now: now())
-        // A stopping agent lets open calls end, so the reply still leaves.
+        // The reply is still sent, because a stopping agent lets open calls finish.
         departure.end(because: "Node \(node.node) has left the cluster, because \(call.user) told it to.")
         return reply
     }

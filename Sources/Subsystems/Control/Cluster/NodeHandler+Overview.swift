@@ -11,7 +11,9 @@ import Transport
 extension NodeHandler {
     private static let deadlineLimit = 50
 
-    /// Sums up the cluster from the state and gossip; only the nodes of the jobs that it lists are asked.
+    /// Summarises the cluster from the state and gossip.
+    ///
+    /// Only the nodes that run the listed jobs are queried.
     func overview(_ request: WireOverviewRequest, _ call: RPCCall) async throws -> WireOverviewReply {
         var reply = WireOverviewReply()
         reply.ageSeconds = await replica.age(on: node)
