@@ -37,7 +37,7 @@ extension Method<WireFileUploadRequest, WireFileUploadReply> {
 }
 
 extension Method<WireImageFindRequest, WireImageFindReply> {
-    /// Checks whether the cluster already has an image, so that its upload can be skipped.
+    /// Checks whether the leader already has an image at a path, so that its upload can be skipped.
     package static let imageFind = Self(
         .imageFind,
         place: .leader,

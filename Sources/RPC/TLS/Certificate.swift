@@ -5,8 +5,8 @@ import Glibc
 
 /// An X.509 certificate.
 ///
-/// libcrypto counts the references and never changes a certificate that was finished, so instances may be shared by
-/// threads.
+/// Instances can be shared between threads, because libcrypto reference-counts certificates and never modifies a
+/// finished one.
 @safe
 package final class Certificate: @unchecked Sendable {
     let pointer: OpaquePointer
@@ -32,7 +32,7 @@ package final class Certificate: @unchecked Sendable {
     /// The subject as RFC 2253 writes it, for example `CN=ada,OU=submit,O=flock`.
     package var subject: String { unsafe name(X509_get_subject_name(pointer)) }
 
-    /// The issuer, written as `subject` is.
+    /// The issuer, in the same format as `subject`.
     package var issuer: String { unsafe name(X509_get_issuer_name(pointer)) }
 
     /// First moment at which it is valid.
@@ -61,7 +61,7 @@ package final class Certificate: @unchecked Sendable {
         return unsafe String(cString: text).lowercased()
     }
 
-    /// Who the certificate is for.
+    /// The identity that the certificate was issued to.
     ///
     /// - Throws: `TLSError` with code `identityInvalid` when the certificate does not say it in exactly the form that
     ///   `PeerIdentity` reads.
@@ -105,7 +105,7 @@ package final class Certificate: @unchecked Sendable {
         return Delegation(uri: uri)
     }
 
-    /// The one URI name; nil when there is none.
+    /// The certificate's only URI subject alternative name; nil if it has none.
     private var uriName: String? {
         get throws {
             var text = [CChar](repeating: 0, count: 1024)
@@ -123,7 +123,7 @@ package final class Certificate: @unchecked Sendable {
         }
     }
 
-    /// The only entry of a kind in the subject; nil when there is none or more than one.
+    /// The subject attribute with this NID; nil unless it occurs exactly once.
     private func entry(_ kind: Int32) -> String? {
         guard let subject = unsafe X509_get_subject_name(pointer) else { return nil }
         let first = unsafe X509_NAME_get_index_by_NID(subject, kind, -1)
@@ -145,7 +145,8 @@ package final class Certificate: @unchecked Sendable {
     private func timestamp(_ time: UnsafePointer<ASN1_TIME>?) -> Timestamp {
         var parts = unsafe tm()
         guard unsafe ASN1_TIME_to_tm(time, &parts) == 1 else { return .epoch }
-        // "No expiry" is written as the year 9999 (RFC 5280, section 4.1.2.5), beyond what nanoseconds can count.
+        // Clamp the time, because "no expiry" is the year 9999 (RFC 5280, section 4.1.2.5), which overflows 64-bit
+        // nanoseconds.
         let seconds = unsafe Int64(timegm(&parts))
         return Timestamp(rawValue: min(max(seconds, -4_000_000_000), 9_000_000_000) * 1_000_000_000)
     }
@@ -161,8 +162,9 @@ final class PrivateKey: @unchecked Sendable {
 
     deinit { unsafe EVP_PKEY_free(pointer) }
 
-    /// A new ECDSA key on P-256: the curve whose signatures libcrypto makes fastest, which is most of a handshake's
-    /// cost.
+    /// Generates an ECDSA P-256 key.
+    ///
+    /// Signing is most of a handshake's cost, and libcrypto signs fastest on this curve.
     static func random() throws -> PrivateKey {
         LibSSL.enter()
         guard let pointer = unsafe godwit_new_p256_key() else { throw TLSError.library("making a P-256 key") }
@@ -179,14 +181,14 @@ final class PrivateKey: @unchecked Sendable {
     }
 }
 
-/// What a PEM text holds: at most one private key, and certificates in their order.
+/// The contents of a PEM text: at most one private key, and the certificates in order.
 struct PEMContents {
     var key: PrivateKey?
     var certificates: [Certificate]
 
-    /// Reads all blocks of the text; other kinds of blocks are skipped.
+    /// Parses the key and certificate blocks, and skips all others.
     ///
-    /// An encrypted key is refused like a missing one: an agent starts without anybody to type a passphrase.
+    /// An encrypted key is treated as missing, because agents start unattended and cannot ask for a passphrase.
     init(_ text: [UInt8]) throws {
         LibSSL.enter()
         key = nil
@@ -208,7 +210,9 @@ struct PEMContents {
         ERR_clear_error()
     }
 
-    /// Tries our own kind of key first: libcrypto 3.0 takes twice as long to set up its decoders for every kind.
+    /// Reads the first private key.
+    ///
+    /// It tries EC first, because libcrypto 3.0 takes twice as long to set up the decoders for all key types.
     private static func firstKey(in text: OpaquePointer) -> OpaquePointer? {
         let refusePassphrase:
             @convention(c) (UnsafeMutablePointer<CChar>?, Int32, Int32, UnsafeMutableRawPointer?) -> Int32 =

@@ -4,8 +4,8 @@ package import ClusterModel
 
 /// A cluster's certificate authority (CA), which issues the certificates of nodes and users.
 ///
-/// Keys are ECDSA on P-256. The private key is in `ca.key`, mode 0600, and agents never see it. An agent that renews
-/// certificates gets an intermediate CA (`delegate`), which is valid only for nodes and can be revoked by its serial
+/// Keys are ECDSA on P-256. The private key is in `ca.key`, mode 0600. An agent that renews certificates does not need
+/// that key: it can use an intermediate CA (`delegate`), which is valid only for nodes and can be revoked by its serial
 /// number.
 package struct CertificateAuthority: Sendable {
     /// Ten years.
@@ -14,8 +14,7 @@ package struct CertificateAuthority: Sendable {
     package static let defaultDelegateLifetime = Duration.seconds(5 * 365 * 86_400)
     /// One year, for the certificates of nodes and users.
     package static let defaultIssuedLifetime = Duration.seconds(365 * 86_400)
-    /// Certificates are valid from this long before they were made, so that a clock that lags a little does not refuse
-    /// them.
+    /// Certificates are backdated by this much, so that a peer with a slow clock accepts them.
     static let clockTolerance = Duration.seconds(300)
 
     package let cluster: ClusterID
@@ -27,7 +26,7 @@ package struct CertificateAuthority: Sendable {
     /// The root CA of the chains that it issues.
     package var root: Certificate { above.last ?? certificate }
 
-    /// Its scope; nil if it may issue for any identity of its cluster.
+    /// An intermediate CA's scope; nil if this CA may issue for any identity of its cluster.
     package var delegation: Delegation? { above.isEmpty ? nil : certificate.delegation }
 
     /// Makes a new CA for a cluster.
@@ -57,7 +56,7 @@ package struct CertificateAuthority: Sendable {
 
     /// Issues an intermediate CA with which an agent renews the certificates of nodes, of one site or of all.
     ///
-    /// It never outlives this one.
+    /// The intermediate CA expires no later than this CA.
     ///
     /// - Throws: `TLSError` when this one is a delegate itself, or was made by a version that knew no delegates.
     package func delegate(
@@ -119,10 +118,9 @@ package struct CertificateAuthority: Sendable {
         )
     }
 
-    /// Creates `ca.key` (mode 0600) and `ca.crt` in a folder, which is made with mode 0700 when missing, as are those
-    /// above it.
+    /// Creates `ca.key` (mode 0600) and `ca.crt` in a folder, creating missing folders with mode 0700.
     ///
-    /// An existing CA is never overwritten: its key cannot be had again.
+    /// An existing CA is never overwritten, because its key could not be recovered.
     package func save(to folder: String) throws {
         try SecretFile.makeFolder(folder, mode: 0o700)
         let hint = "a CA already exists there; name another folder, or issue with the existing one"
@@ -152,7 +150,7 @@ package struct CertificateAuthority: Sendable {
 
     /// Issues a user's identity with a new key.
     ///
-    /// It cannot pose as an agent.
+    /// The certificate allows only client authentication, so it cannot be used to pose as an agent.
     package func issueUser(
         _ user: UserID,
         right: UserRight,
@@ -168,10 +166,10 @@ package struct CertificateAuthority: Sendable {
         )
     }
 
-    /// Issues the same identity again: a new certificate with a new end.
+    /// Issues a new certificate for the same identity, with a new expiry time.
     ///
-    /// The key stays unless `hasNewKey`. It lives as long as the old certificate did, unless told otherwise. The
-    /// bundle's other CAs are kept, so that a renewal does not end the trust in another site's.
+    /// The key is reused unless `hasNewKey` is set. The lifetime defaults to that of the old certificate. The bundle's
+    /// other CAs are kept, so that other sites stay trusted.
     ///
     /// - Throws: `TLSError` when the bundle is of another cluster.
     package func renew(
@@ -200,8 +198,8 @@ package struct CertificateAuthority: Sendable {
 
     /// Issues a node's certificate for the key in a request, which must ask for this identity.
     ///
-    /// `identity` is who asks, as a handshake has shown it. Gives the certificate and those above it in PEM: no secret.
-    /// `allowsUsers` is for invitations: the certificate of a user is never renewed by an agent.
+    /// `identity` is the requester's authenticated identity. The result is the certificate chain in PEM, which contains
+    /// no secret. `allowsUsers` is only for invitations, since agents never renew a user's certificate.
     ///
     /// - Throws: `TLSError`: with code `wrongPeer` when the request is for somebody else, or this CA may not
     ///   vouch for the node.
@@ -230,7 +228,7 @@ package struct CertificateAuthority: Sendable {
         return (Array(pem.utf8), issued)
     }
 
-    /// Whether agents that trust its root would accept what it issues for an identity now.
+    /// Whether agents that trust this CA's root would accept a certificate that it issued for `identity` now.
     package func vouches(for identity: PeerIdentity, under revocations: RevocationList, now: Timestamp) -> Bool {
         identity.cluster == cluster && now < certificate.notAfter && !revocations.revokes(certificate)
             && revocations.allows(identity, of: root.fingerprintDigits, through: delegation)
@@ -285,7 +283,7 @@ package struct CertificateAuthority: Sendable {
                 (NID_commonName, identity.commonName),
             ],
             notBefore: now - Self.clockTolerance,
-            // A certificate that outlives its CA would be refused without anybody understanding why.
+            // Expire no later than the CA, or a certificate that still looks valid would be refused.
             notAfter: min(now + lifetime, certificate.notAfter),
             extensions: [
                 (NID_basic_constraints, "critical,CA:FALSE"),
@@ -304,10 +302,10 @@ struct CertificateDraft {
     var subject: [(kind: Int32, text: String)]
     var notBefore: Timestamp
     var notAfter: Timestamp
-    /// As written in openssl.cnf.
+    /// The X.509 extensions, in openssl.cnf syntax.
     var extensions: [(kind: Int32, value: String)]
 
-    /// Signs the draft; without an issuer it signs itself.
+    /// Signs the draft, which becomes self-signed if `issuer` is nil.
     func signed(key: PrivateKey, by issuer: Certificate?, issuerKey: PrivateKey) throws -> Certificate {
         LibSSL.enter()
         let doing = "making a certificate"
@@ -340,7 +338,9 @@ struct CertificateDraft {
         return certificate
     }
 
-    /// 127 random bits: unique without a file that counts, and not predictable (CA/Browser Forum BR, section 7.1).
+    /// Sets a serial number of 127 random bits.
+    ///
+    /// It is unique without a counter file, and unpredictable (CA/Browser Forum BR, section 7.1).
     private func setRandomSerial(_ pointer: OpaquePointer) throws {
         var bytes = [UInt8](repeating: 0, count: 16)
         guard unsafe RAND_bytes(&bytes, 16) == 1 else { throw TLSError.library("drawing a serial number") }

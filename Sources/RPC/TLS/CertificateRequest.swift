@@ -3,7 +3,7 @@ import CShims
 package import ClusterModel
 import Glibc
 
-/// A request for a certificate (PKCS #10, RFC 2986): a public key, signed with its private half, and one URI name.
+/// A certificate signing request (CSR; PKCS #10, RFC 2986) with one URI name.
 @safe
 final class CertificateRequest {
     private let pointer: OpaquePointer
@@ -12,7 +12,7 @@ final class CertificateRequest {
 
     deinit { unsafe X509_REQ_free(pointer) }
 
-    /// Asks for a certificate of this identity for a key.
+    /// Creates a request for this identity and key.
     init(for identity: PeerIdentity, key: PrivateKey) throws {
         LibSSL.enter()
         guard let pointer = unsafe godwit_new_request(key.pointer, identity.uri) else {
@@ -21,7 +21,7 @@ final class CertificateRequest {
         unsafe self.pointer = pointer
     }
 
-    /// Reads a request and makes sure that whoever made it has the key.
+    /// Parses a request and verifies its signature, which proves possession of the private key.
     ///
     /// - Throws: `TLSError` with code `argument`.
     convenience init(pem: [UInt8]) throws {
@@ -98,17 +98,17 @@ package func publicKey(inRequest pem: [UInt8]) throws -> String {
 /// The URI name that a request for a certificate asks for; throws `TLSError`.
 package func uriName(inRequest pem: [UInt8]) throws -> String { try CertificateRequest(pem: pem).uri }
 
-/// A certificate that is asked for: the new key, which its issuer never sees, and the request.
+/// A certificate request in progress, with the new private key, which the issuer never sees.
 package struct PendingCertificate: Sendable {
-    /// PKCS #10 in PEM: for an agent that has an issuer.
+    /// The PKCS #10 request in PEM, to send to an agent that can issue certificates.
     package let request: [UInt8]
     private let old: IdentityBundle
     private let wanted: PeerIdentity
     private let key: PrivateKey
 
-    /// Makes a new key for the identity of a bundle, or for another one that is to trust the same CAs.
+    /// Generates a key and a request for the bundle's identity, or for `other`, which inherits the bundle's CAs.
     ///
-    /// With `keyFile` the key is kept there, and one that is there already is used again.
+    /// If `keyFile` is given, an existing key in that file is reused, and a new key is saved there.
     package init(of bundle: IdentityBundle, for other: PeerIdentity? = nil, keyFile: String? = nil) throws {
         old = bundle
         wanted = other ?? bundle.identity
@@ -122,12 +122,13 @@ package struct PendingCertificate: Sendable {
         request = try CertificateRequest(for: wanted, key: key).pem
     }
 
-    /// The new bundle with what an issuer answered.
+    /// Verifies the issuer's reply and returns the new identity bundle.
     ///
-    /// It must be of the identity that was asked for, for the new key, from a CA that is trusted already, valid
-    /// now, and as a renewal for longer. The CAs that the old bundle trusts stay.
+    /// The certificate must match the requested identity and the new key, come from a trusted CA, and be valid now. A
+    /// renewed certificate must expire later than the old one. The old bundle's CAs are kept.
     ///
-    /// `authorities` are trusted besides those in the old bundle; `revocations` is what peers will judge it by.
+    /// `authorities` are trusted in addition to the old bundle's CAs. `revocations` is the list that peers will check
+    /// the certificate against.
     ///
     /// - Throws: `TLSError`, which says what does not fit; nothing was changed.
     package func completed(
@@ -148,7 +149,8 @@ package struct PendingCertificate: Sendable {
         }
         guard certificate.matches(key) else { throw refuse("its certificate is for another key") }
         let identity = try certificate.identity
-        // A new machine learns only here that its class has an owner.
+        // An autoscaled machine requests a worker identity, but gets an owned one if its machine class belongs to a
+        // user.
         let isOwnedInstead = identity.owner != nil && identity.uri == wanted.uri && wanted != old.identity
         guard identity == wanted || isOwnedInstead else { throw refuse("its certificate is of \(identity)") }
         guard certificate.notAfter > old.certificate.notAfter || wanted != old.identity, certificate.notAfter > now

@@ -3,7 +3,7 @@ package import ClusterModel
 /// A certificate's identity, validity period and issuer.
 package struct CertificateSummary: Sendable, Hashable {
     package let identity: PeerIdentity
-    /// Hexadecimal, lower case.
+    /// The serial number in lower-case hexadecimal.
     package let serial: String
     /// When it was issued, without the backdating by `CertificateAuthority.clockTolerance`.
     package let issued: Timestamp
@@ -13,11 +13,11 @@ package struct CertificateSummary: Sendable, Hashable {
     ///
     /// Empty when the certificate was read from a file.
     package let authority: String
-    /// The serial number of the certificate above it in that chain.
+    /// The serial number of the issuer's certificate in that chain.
     package let issuerSerial: String
     /// The issuer's scope, if it is an intermediate CA.
     package let delegation: Delegation?
-    /// Of the registered key of a user; nil for any other certificate.
+    /// The hash of the registered key, if this is a user's token or login; otherwise nil.
     package internal(set) var keyHash: String?
 
     package init(
@@ -38,7 +38,7 @@ package struct CertificateSummary: Sendable, Hashable {
         self.delegation = delegation
     }
 
-    /// How long it was issued for.
+    /// The time from issue to expiry.
     package var lifetime: Duration { notAfter - issued }
 
     /// Whether it is time to renew.
@@ -55,7 +55,7 @@ package struct CertificateSummary: Sendable, Hashable {
         return now - issued > (notAfter - issued) / 2 ? .due : .notDue
     }
 
-    /// One sentence for `status` and the log, with the remedy; nil while nothing is to be done.
+    /// A renewal warning with its remedy, for `status` and the log; nil if renewal is not due.
     ///
     /// `file` is where the agent reads its identity.
     package func renewalProblem(at now: Timestamp, file: String) -> String? {

@@ -5,7 +5,7 @@ package import ClusterModel
 /// The scope is the URI name of its certificate, `spiffe://CLUSTER/delegate` or `spiffe://CLUSTER/site/SITE/delegate`,
 /// and every handshake enforces it.
 package struct Delegation: Sendable, Hashable {
-    /// Nil: nodes of every site.
+    /// The site whose nodes the CA may sign for; nil for all sites.
     package let site: SiteID?
 
     package init(site: SiteID?) { self.site = site }

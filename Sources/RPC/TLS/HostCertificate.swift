@@ -3,7 +3,7 @@ package import ClusterModel
 
 /// The certificate chain and key with which a proxy answers for a host name.
 package struct HostCertificate: Sendable {
-    /// The chain, then the key; written by libcrypto, so it holds nothing but those PEM blocks.
+    /// The chain and then the key, re-encoded by libcrypto so that the text contains only those PEM blocks.
     package let pem: String
     /// When the first certificate expires.
     package let notAfter: Timestamp
@@ -31,7 +31,7 @@ package struct HostCertificate: Sendable {
 extension CertificateAuthority {
     /// Issues a certificate for a host name, for 90 days.
     ///
-    /// It has no URI name, so no agent or client of Godwit takes it for a node or user.
+    /// It has no URI name, so agents and clients never accept it as a node's or user's identity.
     package func issue(host: String, now: Timestamp) throws -> HostCertificate {
         // The name goes into the text of an extension, where a comma would begin another name.
         guard host.split(separator: ".", omittingEmptySubsequences: false).allSatisfy({ isLabel(String($0)) }) else {

@@ -1,12 +1,14 @@
 /// The credentials of a node or user: a private key, its certificate, and the trusted CAs.
 ///
-/// It is one PEM file, so that an administrator has one thing to copy: key first, then the certificate, then the
-/// CAs'.
+/// It is stored as one PEM file, so that an administrator has only one file to copy. The key comes first, then the
+/// certificate, then the CA certificates.
 package struct IdentityBundle: Sendable {
-    /// Who the certificate is for.
+    /// The identity that the certificate was issued to.
     package let identity: PeerIdentity
     package let certificate: Certificate
-    /// CAs whose certificates are accepted from others; at least one.
+    /// The root CAs that are trusted to issue peers' certificates.
+    ///
+    /// A bundle file has at least one.
     package let authorities: [Certificate]
     /// The intermediate CAs that are presented with the certificate; usually none.
     package let chain: [Certificate]
@@ -69,7 +71,7 @@ package struct IdentityBundle: Sendable {
     /// The CA of this bundle at which its certificate's chain ends, if any.
     package var ownAuthority: Certificate? { certificate.authority(among: authorities, through: chain) }
 
-    /// The same bundle, which trusts these CAs as well.
+    /// Returns a copy that also trusts these CAs.
     package func trusting(_ more: [Certificate]) -> IdentityBundle {
         var known = Set(authorities.map(\.fingerprint))
         let added = more.filter { known.insert($0.fingerprint).inserted }
@@ -84,7 +86,7 @@ package struct IdentityBundle: Sendable {
 
     /// Reads a bundle file.
     ///
-    /// One that others than its owner could read is refused.
+    /// The file is refused if anyone but its owner can access it.
     package static func load(_ path: String) throws -> IdentityBundle {
         let bytes = try SecretFile.read(
             path,
@@ -105,8 +107,8 @@ package struct IdentityBundle: Sendable {
 
     /// Atomically replaces an existing bundle file.
     ///
-    /// The file keeps its owner and gets mode 0600. A bundle of another identity is never replaced, but for that of the
-    /// newcomer that has become this node.
+    /// The file keeps its owner and gets mode 0600. It must hold the same identity, or this node's bootstrap
+    /// (`newcomer`) identity.
     package func replace(_ path: String) throws {
         let old = try IdentityBundle.load(path)
         let hasGrown = if case .newcomer(_, _, let node, _) = old.identity { node == identity.node } else { false }
@@ -146,7 +148,7 @@ package func readAuthorities(pem: [UInt8], place: String) throws -> [Certificate
 /// All certificates in a PEM text.
 package func readCertificates(pem: [UInt8]) throws -> [Certificate] { try PEMContents(pem).certificates }
 
-/// Reads the certificates of a PEM file that may hold anything else besides, for showing them.
+/// Reads the certificates in a PEM file, ignoring any other content.
 ///
 /// - Throws: `TLSError` when there is none.
 package func loadCertificates(_ path: String) throws -> [Certificate] {

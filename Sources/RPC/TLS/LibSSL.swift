@@ -3,14 +3,14 @@ import CShims
 
 /// Prepares libssl once per process.
 enum LibSSL {
-    /// How it is initialised.
+    /// The initialisation flags.
     ///
-    /// `NO_ATEXIT`: without it a process that exits while another thread is inside libssl crashes now and then.
-    /// `NO_LOAD_CONFIG`: the machine's openssl.cnf could loosen what `TLSContext` demands, and reading it costs a fifth
-    /// of the CLI's start.
+    /// `NO_ATEXIT` prevents occasional crashes when the process exits while another thread is inside libssl.
+    /// `NO_LOAD_CONFIG` skips the machine's openssl.cnf, which could weaken `TLSContext`'s settings and takes a fifth
+    /// of the CLI's startup time to read.
     static let options = UInt64(OPENSSL_INIT_NO_ATEXIT) | UInt64(OPENSSL_INIT_NO_LOAD_CONFIG)
 
-    /// Reading this does the work, at most once.
+    /// Initialises the library on first access.
     static let isReady =
         OPENSSL_init_crypto(options, nil) == 1 && OPENSSL_init_ssl(options, nil) == 1 && godwit_window_setup() == 1
 

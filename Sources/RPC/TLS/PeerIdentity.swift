@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// What a user may do with the credential of a request.
+/// The access level that a user's credential grants.
 package enum UserRight: String, Sendable {
     /// See the cluster and everybody's work: status, lists, explanations, logs.
     case read
@@ -8,24 +8,26 @@ package enum UserRight: String, Sendable {
     case submit
     /// Everything.
     case admin
-    /// What `read` and `submit` have in common, as for a submitter's read-only token; it is not a role.
+    /// The permissions common to `read` and `submit`, as held by a submitter's read-only token.
+    ///
+    /// It cannot be assigned as a role.
     case readOwn = "read-own"
 
-    /// Those that a user can be given.
+    /// The roles that can be assigned to a user.
     package static let roles: [Self] = [.read, .submit, .admin]
 
-    /// The role with a name.
+    /// Looks up an assignable role by name.
     package init?(role name: String) {
         guard let role = Self.roles.first(where: { $0.rawValue == name }) else { return nil }
         self = role
     }
 
-    /// The right for an intersection of roles.
+    /// The role with exactly these permissions, or else `readOwn`.
     package init(_ permissions: UserPermissions) {
         self = Self.roles.first { $0.permissions == permissions } ?? .readOwn
     }
 
-    /// What it allows.
+    /// The permissions of this access level.
     package var permissions: UserPermissions {
         switch self {
         case .read: .read
@@ -35,17 +37,17 @@ package enum UserRight: String, Sendable {
         }
     }
 
-    /// The role that clients are told.
+    /// The role reported to clients, which see `readOwn` as `read`.
     package var role: Self { self == .readOwn ? .read : self }
 
     /// Whether it may call a method that requires a role.
     package func satisfies(_ required: Self) -> Bool { permissions.allowRequests(of: required.permissions) }
 }
 
-/// Who is at the other end of a connection: what its certificate says, not what it claims.
+/// A peer's identity, taken from its certificate.
 ///
-/// A certificate carries exactly one URI name (SPIFFE-ID, section 2) and repeats nothing of it elsewhere; role and
-/// right are the subject's organizational unit:
+/// A certificate has exactly one URI name (SPIFFE-ID, section 2). The role of the node or user is the subject's
+/// organizational unit:
 ///
 /// - `spiffe://CLUSTER/site/SITE/node/NODE`, OU `worker` or `gateway`
 /// - `spiffe://CLUSTER/site/SITE/node/USER--NAME`, OU `owned`
@@ -54,10 +56,12 @@ package enum UserRight: String, Sendable {
 /// - `spiffe://CLUSTER/invitation/ID`, OU `invitee`
 package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
     case node(cluster: ClusterID, site: SiteID, node: NodeID, role: NodeRole)
-    /// A node that a user owns, with access only to that user's jobs; its name begins with the owner's.
+    /// A node that a user owns, which can access only that user's jobs.
+    ///
+    /// Its name begins with the owner's name.
     case owned(cluster: ClusterID, site: SiteID, node: NodeID)
     case user(cluster: ClusterID, user: UserID, right: UserRight)
-    /// A machine that was just started, and may only ask for the certificate of its node.
+    /// A newly started autoscaled machine, which may only request its node certificate.
     case newcomer(cluster: ClusterID, site: SiteID, node: NodeID, token: String)
     /// The holder of an invitation, who may only ask for the certificate that it grants.
     case invitee(cluster: ClusterID, invitation: InvitationID)
@@ -85,7 +89,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
-    /// The subject's organizational unit: the role of a node, the right of a user.
+    /// The subject's organizational unit, which holds the role of the node or user.
     package var organizationalUnit: String {
         switch self {
         case .node(_, _, _, let role): role.rawValue
@@ -127,10 +131,10 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
-    /// Whether it is somebody without a credential who comes to log in.
+    /// Whether this is an anonymous client that connects in order to log in.
     package var isVisitor: Bool { if case .invitee(_, .login) = self { true } else { false } }
 
-    /// The node that it is or is to become, with its site; nil for a user.
+    /// The site and name of a node or newcomer; nil for a user or invitee.
     package var place: (site: SiteID, node: NodeID)? {
         switch self {
         case .node(_, let site, let node, _), .newcomer(_, let site, let node, _), .owned(_, let site, let node):
@@ -147,12 +151,14 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
-    /// The user who owns it; nil unless it is an owned node.
+    /// The owner of an owned node; nil for any other identity.
     package var owner: UserID? { if case .owned(_, _, let node) = self { node.owner } else { nil } }
 
-    /// Whether it may send anything to an agent, given that the owner of a node can read what arrives there.
+    /// Whether this identity may send requests to an agent.
     ///
-    /// Nodes decide for each connection whom they expect.
+    /// Access to an owned node is restricted, because its owner can read everything that it receives.
+    ///
+    /// Nodes always pass this check, because they verify the expected peer of each connection separately.
     package func mayCall(_ agent: PeerIdentity) -> Bool {
         guard let owner = agent.owner else { return true }
         return switch self {
@@ -163,11 +169,11 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
         }
     }
 
-    /// The node that a URI names; nil when it names none.
+    /// The node that a URI identifies; nil if it is not a node's URI.
     package static func node(inURI uri: String) -> NodeID? {
         // Fast path: this runs for every revocation at each change, and most revocations are of users.
         guard uri.utf8.count(where: { $0 == UInt8(ascii: "/") }) == 6 else { return nil }
-        // The role is no part of the name.
+        // Any node role will do, because the URI does not contain the role.
         return (try? PeerIdentity(uri: uri, organizationalUnit: NodeRole.worker.rawValue))?.node
     }
 
@@ -227,7 +233,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
     }
 }
 
-/// Text from outside in quotation marks, printable and bounded, so that it can stand in a message or a log line.
+/// Quotes, escapes and truncates untrusted text for a message or log line.
 package func quoted(_ text: String) -> String {
     let shown = text.unicodeScalars.prefix(200).map { scalar in
         (0x20..<0x7f).contains(scalar.value) && scalar != "\""

@@ -10,9 +10,9 @@ package final class ReloadableTLSContext: Sendable {
     package let path: String
     /// Consulted by every client and server handshake.
     package let revocations: RevocationList
-    /// For connections that others make to us.
+    /// The context for incoming connections.
     package let server: TLSContext
-    /// For connections that we make.
+    /// The context for outgoing connections.
     package let client: TLSContext
 
     private struct State {
@@ -27,7 +27,7 @@ package final class ReloadableTLSContext: Sendable {
 
     /// Reads the file.
     ///
-    /// `authorities` are trusted besides those in the file: the replicated trust bundle of several CAs.
+    /// `authorities`, the CAs from the replicated state, are trusted in addition to those in the file.
     ///
     /// - Throws: `TLSError`.
     package init(
@@ -55,9 +55,9 @@ package final class ReloadableTLSContext: Sendable {
 
     /// This agent's identity.
     package var identity: PeerIdentity { server.identity }
-    /// The certificate that new connections show.
+    /// The certificate that new connections present.
     package var certificate: CertificateSummary { state.withLock(\.summary) }
-    /// Why the file as it is now is not used, with the remedy; nil when it is.
+    /// Why the changed identity file was rejected, with the remedy; nil if the file is in use.
     package var problem: String? { state.withLock(\.problem) }
 
     /// Reloads the file if it has changed; otherwise costs one `stat(2)`.
@@ -89,7 +89,7 @@ package final class ReloadableTLSContext: Sendable {
         }
     }
 
-    /// The identity that new connections show, with its key.
+    /// The identity and key that new connections use.
     package var bundle: IdentityBundle { state.withLock(\.bundle) }
 
     /// CAs that are trusted besides those in the file.
@@ -100,13 +100,13 @@ package final class ReloadableTLSContext: Sendable {
         state.withLock { Set(($0.bundle.authorities + $0.authorities).map(\.fingerprintDigits)) }
     }
 
-    /// Puts a renewed identity in the place of the file and shows it from now on; open connections stay.
+    /// Writes a renewed identity to the file and uses it for new connections, leaving open ones unchanged.
     ///
-    /// The file is read back before it is used; until the new one is complete there, the old one is.
+    /// The old identity stays in use until the new file is completely written and read back.
     ///
     /// - Throws: `TLSError`.
     package func replace(with bundle: IdentityBundle) throws {
-        // What is written must be what is read, or the next start would fail.
+        // Check that the PEM text parses before writing it, or the next start could fail.
         let copy = try IdentityBundle(pem: Array(bundle.pem.utf8), place: "the renewed identity")
         guard copy.identity == identity, copy.ownAuthority != nil else {
             throw TLSError(.argument, "the renewed identity is not complete: its own CA is missing")
@@ -115,7 +115,7 @@ package final class ReloadableTLSContext: Sendable {
         try reloadIfChanged()
     }
 
-    /// Trusts these CAs besides those in the file; the ones of an earlier call are forgotten.
+    /// Sets the CAs that are trusted in addition to those in the file, replacing any set earlier.
     ///
     /// - Throws: `TLSError`; nothing has changed then.
     package func trust(_ authorities: [Certificate]) throws {
@@ -134,7 +134,7 @@ package final class ReloadableTLSContext: Sendable {
     }
 }
 
-/// What changes about a file when it is written or replaced.
+/// The file metadata used to detect that a file was written or replaced.
 private struct FileStamp: Equatable {
     var device: UInt
     var inode: UInt

@@ -11,14 +11,14 @@ package struct ReusedBuffer {
 
     package init() {}
 
-    /// An empty buffer with room for at least so many bytes.
+    /// Returns an empty buffer with at least this capacity.
     package mutating func take(capacity: Int) -> ByteBuffer {
         guard var buffer = last.take() else { return ByteBufferAllocator().buffer(capacity: capacity) }
         buffer.clear(minimumCapacity: capacity)
         return buffer
     }
 
-    /// Keeps a buffer to which nothing more is written.
+    /// Stores a finished buffer for reuse.
     package mutating func keep(_ buffer: ByteBuffer) {
         if buffer.storageCapacity <= Self.capacityLimit { last = buffer }
     }

@@ -6,15 +6,16 @@ import Synchronization
 package enum Revocation: Sendable, Hashable {
     /// One certificate, by its serial number in hexadecimal.
     case serial(String)
-    /// Every certificate of an identity that was issued until then; one that is issued later is good again.
+    /// All certificates of an identity issued up to `issuedUntil`.
+    ///
+    /// Later certificates are valid.
     ///
     /// The identity is a certificate's URI name.
     case identity(String, issuedUntil: Timestamp)
 
-    /// Reads a serial number as people copy it from `godwit ca show`, `openssl` or a browser: colons and capitals do
-    /// not matter.
+    /// Parses a serial number copied from `godwit ca show`, `openssl` or a browser, ignoring colons and case.
     ///
-    /// Nil when it is none.
+    /// Fails if the text is not a serial number.
     package init?(serial text: String) {
         let digits = text.lowercased().filter { $0 != ":" }
         // RFC 5280, section 4.1.2.2: at most 20 octets.
@@ -22,7 +23,9 @@ package enum Revocation: Sendable, Hashable {
         self = .serial(Self.canonical(digits))
     }
 
-    /// Whether it could apply to a node; a serial number does not reveal its owner.
+    /// Whether the revocation could apply to a node.
+    ///
+    /// A serial number always could, because it does not reveal its owner.
     package var mayConcernNode: Bool {
         guard case .identity(let uri, _) = self else { return true }
         return PeerIdentity.node(inURI: uri) != nil
@@ -47,17 +50,17 @@ package enum Revocation: Sendable, Hashable {
 
 /// The registered keys and disabled users that handshakes consult.
 package struct RegisteredUsers: Sendable, Equatable {
-    /// How long the connection of somebody who comes to log in may stay open.
+    /// How long an anonymous connection for logging in may stay open.
     static let visitLimit = Duration.seconds(60)
 
     /// The holder of each token, link, session and login, by the hash of its key.
     package var keys: [String: PeerIdentity] = [:]
     /// Users whose certificates are refused.
     package var disabled: Set<UserID> = []
-    /// Whether anybody may connect in order to log in.
+    /// Whether anonymous clients may connect in order to log in.
     package var admitsVisitors = false
 
-    /// Lets nobody in, and refuses nobody.
+    /// Starts with no registered keys and no disabled users.
     package init() {}
 }
 
@@ -85,7 +88,7 @@ package final class RevocationList: Sendable {
     /// A snapshot of the list.
     var current: Contents { contents.withLock { $0 } }
 
-    /// Refuses nothing.
+    /// Creates an empty list.
     package init() {}
 
     /// Replaces all revocations.
@@ -107,7 +110,7 @@ package final class RevocationList: Sendable {
         }
     }
 
-    /// Changes with the revocations that may concern nodes; 0 when there are none.
+    /// A hash of the revocations that may apply to nodes; 0 if there are none.
     package var digest: UInt64 { contents.withLock(\.digest) }
 
     /// Restricts CAs, by fingerprint, to the nodes of one site each, and distrusts those in `removed`.
@@ -125,7 +128,7 @@ package final class RevocationList: Sendable {
     /// Lets the holders of these invitations, named by the hashes of their keys, finish a handshake.
     package func bind(invitations: Set<String>) { contents.withLock { $0.invitations = invitations } }
 
-    /// Says whose keys are registered, who is disabled, and whether anybody may come to log in.
+    /// Replaces the registered keys, the disabled users and the setting for anonymous logins.
     package func bind(users: RegisteredUsers) { contents.withLock { $0.users = users } }
 
     /// Whether a self-signed certificate has a key that the cluster knows and claims only its holder's name.
@@ -135,7 +138,8 @@ package final class RevocationList: Sendable {
         return contents.withLock { contents in
             let isRegistered = contents.users.keys[hash]?.uri == claimed.uri
             guard case .invitee(_, let id) = claimed else { return isRegistered }
-            // IDs are short enough to search for, and any user can register the key of a link.
+            // Refuse a link whose ID collides with an invitation's. IDs are short enough to brute-force, and any user
+            // can register a link's key.
             if isRegistered { return !contents.invitations.contains { InvitationID(keyHash: $0) == id } }
             if id == .login { return contents.users.admitsVisitors }
             return contents.invitations.contains(hash) && id == InvitationID(keyHash: hash)
@@ -152,7 +156,7 @@ package final class RevocationList: Sendable {
         }
         if case .invitee = claimed.identity { return claimed }
         let hash = certificate.keyHash
-        // The key may have ended since it was verified.
+        // The key may have expired or been revoked since it was verified.
         guard let holder = contents.withLock({ $0.users.keys[hash] }), holder.uri == claimed.identity.uri else {
             throw TLSError(.certificateRevoked, "this token or login has expired or was revoked; get a new one")
         }
@@ -166,7 +170,7 @@ package final class RevocationList: Sendable {
 
     /// Whether a CA may issue for an identity, directly or through an intermediate.
     ///
-    /// `authority` is the digits of its fingerprint.
+    /// `authority` is the CA's fingerprint without colons.
     package func allows(_ identity: PeerIdentity, of authority: String, through delegation: Delegation? = nil) -> Bool {
         contents.withLock { contents in
             guard !contents.removed.contains(authority), delegation?.allows(identity) ?? true else { return false }

@@ -2,19 +2,19 @@ import COpenSSL
 
 /// A key pair for public-key encryption of short messages.
 ///
-/// X25519 (RFC 7748) with a key that is drawn for each message, HKDF with SHA-256 (RFC 5869) and AES-256-GCM.
+/// Uses X25519 (RFC 7748) with an ephemeral key per message, HKDF with SHA-256 (RFC 5869) and AES-256-GCM.
 package struct SealingKey: Sendable, CustomReflectable {
-    /// Bytes of either half.
+    /// The size of the public key and of the private key.
     package static let byteCount = 32
 
-    /// The half that everybody may know.
+    /// The X25519 public key.
     package let publicKey: [UInt8]
     private let secret: [UInt8]
 
     /// Hides the key from reflection.
     package var customMirror: Mirror { Mirror(self, children: []) }
 
-    /// Makes the pair of `byteCount` random bytes.
+    /// Creates the key pair from a private key of `byteCount` random bytes.
     package init(secret: [UInt8]) throws(TLSError) {
         LibSSL.enter()
         let key = unsafe EVP_PKEY_new_raw_private_key(NID_X25519, nil, secret, secret.count)
@@ -28,14 +28,16 @@ package struct SealingKey: Sendable, CustomReflectable {
         publicKey = bytes
     }
 
-    /// Seals a message for the owner of a public key; it opens only for the same `purpose`.
+    /// Encrypts a message to a public key.
+    ///
+    /// Decryption requires the same `purpose`.
     package static func seal(_ message: [UInt8], for recipient: [UInt8], purpose: String) throws(TLSError) -> [UInt8] {
         let passing = try SealingKey(secret: SecureRandom.bytes(byteCount))
         let key = try passing.agree(with: recipient, salt: passing.publicKey + recipient)
         return try passing.publicKey + SealedMessage.seal(message, under: key, purpose: purpose)
     }
 
-    /// The message; nil unless exactly this was sealed for this key and purpose.
+    /// Decrypts a message; nil if it was altered, or encrypted for a different key or purpose.
     package func open(_ box: [UInt8], purpose: String) -> [UInt8]? {
         let passing = Array(box.prefix(Self.byteCount))
         guard let key = try? agree(with: passing, salt: passing + publicKey) else { return nil }
@@ -59,14 +61,16 @@ package struct SealingKey: Sendable, CustomReflectable {
         guard unsafe EVP_PKEY_derive_init(context) == 1, unsafe EVP_PKEY_derive_set_peer(context, peer) == 1,
             unsafe EVP_PKEY_derive(context, &shared, &count) == 1
         else { throw TLSError.library("agreeing on a key") }
-        // One HMAC that is keyed with the salt: the extraction step.
+        // An HMAC keyed with the salt serves as HKDF's extraction step.
         return try KeyDerivation.expand(salt, info: shared)
     }
 }
 
-/// A message under a key that is derived for one purpose: a random nonce, the sealed bytes and their tag.
+/// Symmetric encryption with a key derived per purpose.
+///
+/// The output is a random nonce, the ciphertext and the tag.
 package enum SealedMessage {
-    /// Seals a message; `key` is uniformly random.
+    /// Encrypts a message with a `key` that must be uniformly random.
     package static func seal(_ message: [UInt8], under key: [UInt8], purpose: String) throws(TLSError) -> [UInt8] {
         let nonce = try SecureRandom.bytes(AuthenticatedCipher.nonceByteCount)
         var box = nonce + message
@@ -74,7 +78,7 @@ package enum SealedMessage {
         return box
     }
 
-    /// The message; nil unless exactly this was sealed under this key for this purpose.
+    /// Decrypts a message; nil if it was altered, or encrypted with a different key or purpose.
     package static func open(_ box: [UInt8], under key: [UInt8], purpose: String) -> [UInt8]? {
         let start = AuthenticatedCipher.nonceByteCount
         var bytes = box

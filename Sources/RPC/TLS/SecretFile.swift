@@ -1,12 +1,13 @@
 import Glibc
 
-/// Files that hold a private key: never readable by others, never overwritten.
+/// Reads and writes key files, keeping them private and guarding against accidental overwrites.
 enum SecretFile {
-    /// A file of keys and certificates is never this large.
+    /// The maximum size of a key or certificate file.
     private static let limitBytes = 1 << 20
 
-    /// Creates the file with the given bytes; it must not exist, and folders that are missing are made for the owner
-    /// alone.
+    /// Creates a new file, and fails if it exists.
+    ///
+    /// Missing folders are created with mode 0700.
     ///
     /// The bytes are on disk when the call returns.
     static func create(_ path: String, mode: mode_t, _ bytes: [UInt8], replaceHint: String) throws {
@@ -26,7 +27,7 @@ enum SecretFile {
             throw TLSError(.file, "cannot create \(path): \(reason(errno)); \(remedy)")
         }
         do {
-            // The mode given to open is narrowed by the umask but never widened; a key must be exactly as told.
+            // Set the exact mode, because the umask may have removed bits in open(2).
             guard fchmod(descriptor, mode) == 0 else { throw failure("set the mode of", path) }
             var written = 0
             while written < bytes.count {
@@ -72,7 +73,7 @@ enum SecretFile {
             unsafe unlink(fresh)
             throw error
         }
-        // Without this the old name may come back after a loss of power.
+        // Sync the folder, or a power loss could undo the rename.
         let folder = path.lastIndex(of: "/").map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
         let descriptor = unsafe open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw failure("open the folder", folder) }
@@ -80,7 +81,9 @@ enum SecretFile {
         guard fsync(descriptor) == 0 else { throw failure("write the folder", folder) }
     }
 
-    /// Reads a file; when `isSecret`, one that others could read is refused, as `ssh` does.
+    /// Reads a file.
+    ///
+    /// With `isSecret`, it refuses a file that other users can access, as `ssh` does.
     static func read(_ path: String, isSecret: Bool, missingHint: String) throws -> [UInt8] {
         let descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else {
@@ -129,7 +132,7 @@ enum SecretFile {
         return Array(bytes.prefix(filled))
     }
 
-    /// Makes the folder when it is missing, and likewise those above it, which a new account may lack.
+    /// Creates a folder and any missing parents, which a new Unix account may lack.
     static func makeFolder(_ path: String, mode: mode_t) throws {
         if unsafe mkdir(path, mode) == 0 || errno == EEXIST { return }
         let parent = path[..<(path.lastIndex(of: "/") ?? path.startIndex)]

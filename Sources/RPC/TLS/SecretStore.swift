@@ -1,14 +1,14 @@
 import Glibc
 
-/// Small files of secrets that change: readable by their owner alone, and never half written.
+/// Small secret files that only their owner can read, and that are replaced atomically.
 package enum SecretStore {
-    /// Puts these bytes in the place of the file, with mode 0600.
+    /// Atomically writes the file with mode 0600.
     ///
     /// They are on disk when the call returns; after a crash the file holds the old bytes or the new ones.
     /// - Throws: `TLSError` with code `file`, which says what to do.
     package static func replace(_ path: String, with bytes: [UInt8]) throws {
         let temporary = path + ".new"
-        // Left by a process that ended between the two steps.
+        // Remove a temporary file left by a process that died before the rename.
         unsafe unlink(temporary)
         try SecretFile.create(
             temporary,
@@ -27,13 +27,13 @@ package enum SecretStore {
         let folder = path.lastIndex(of: "/").map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
         let descriptor = unsafe open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { return }
-        // Without it a crash could bring the old name back; file systems that cannot do it say so and lose nothing
-        // else.
+        // Sync the folder, or a crash could undo the rename. Errors are ignored, because some file systems cannot sync
+        // folders.
         fsync(descriptor)
         close(descriptor)
     }
 
-    /// Makes an empty file with mode 0600, where there is none yet.
+    /// Creates an empty file with mode 0600, and fails if the path exists.
     package static func reserve(_ path: String) throws {
         try SecretFile.create(path, mode: 0o600, [], replaceHint: "remove it, or choose another name")
     }

@@ -9,11 +9,11 @@ package struct ServerCertificate: Sendable {
     let key: PrivateKey
     private var chain: [Certificate] = []
 
-    /// Reads a certificate with those above it, and its key, from PEM files, which may be the same.
+    /// Reads a certificate chain and its key from PEM files, which may be the same file.
     package init(certificateFile: String, keyFile: String) throws {
         let remedy = "name a PEM file"
         let all = try PEMContents(SecretFile.read(certificateFile, isSecret: false, missingHint: remedy)).certificates
-        // Sites share such keys with a group, so the file's mode is their decision.
+        // The file's mode is not checked, because administrators often make HTTPS keys group-readable.
         guard let key = try PEMContents(SecretFile.read(keyFile, isSecret: false, missingHint: remedy)).key else {
             throw TLSError(.file, "\(keyFile) holds no private key: name a PEM file without a passphrase")
         }
@@ -27,9 +27,10 @@ package struct ServerCertificate: Sendable {
 
     /// Reads `https.key` and `https.crt` from a folder, and first creates whichever is missing.
     ///
-    /// HTTP clients verify a DNS name, and agents refuse a node certificate with any name besides its URI. So an agent
-    /// shows this self-signed one, which clients pin: it needs neither the CA's key nor renewals, and no agent accepts
-    /// it as an identity. The DNS name is `godwit` on every node, so one client configuration fits all agents.
+    /// The node certificate cannot serve HTTPS: HTTP clients require a DNS name, and agents refuse node certificates
+    /// that have one. The agent therefore presents this self-signed certificate, which clients pin. It needs no CA key
+    /// or renewal, and no agent accepts it as an identity. Its DNS name is `godwit` on every node, so one client
+    /// configuration fits all agents.
     package init(folder: String, node: NodeID, now: Timestamp) throws {
         let keyPath = folder + "/https.key"
         let path = folder + "/https.crt"
@@ -61,14 +62,16 @@ package struct ServerCertificate: Sendable {
         self.key = key
     }
 
-    /// Makes a connection of libssl show this certificate instead of its context's.
+    /// Makes a libssl connection present this certificate instead of the one in its context.
     func install(in ssl: OpaquePointer) -> Bool {
         unsafe SSL_certs_clear(ssl)
         return unsafe SSL_use_certificate(ssl, certificate.pointer) == 1 && SSL_use_PrivateKey(ssl, key.pointer) == 1
             && chain.allSatisfy { unsafe SSL_ctrl(ssl, SSL_CTRL_CHAIN_CERT, 1, .init($0.pointer)) == 1 }
     }
 
-    /// A new server connection of libssl that asks for no certificate; the caller frees it.
+    /// Creates a libssl server connection that requests no client certificate.
+    ///
+    /// The caller must free it.
     static func makeConnectionForAnyClient() throws -> OpaquePointer {
         LibSSL.enter()
         guard let settings = unsafe SSL_CTX_new(TLS_server_method()) else {

@@ -4,9 +4,9 @@ import Synchronization
 
 /// A signature with its certificate chain, which authenticates a forwarded message.
 package struct Signature: Sendable {
-    /// In PEM: the signer's certificate, then those between it and its CA.
+    /// The signer's certificate and any intermediate CAs, in PEM.
     package var certificates: [UInt8]
-    /// As libcrypto writes it: DER for ECDSA.
+    /// The signature in libcrypto's format, which is DER for ECDSA.
     package var bytes: [UInt8]
 
     package init(certificates: [UInt8], bytes: [UInt8]) {
@@ -14,14 +14,14 @@ package struct Signature: Sendable {
         self.bytes = bytes
     }
 
-    /// The signer's certificate, and the one of these CAs that issued it; nil when it cannot be read.
+    /// The signer's certificate and its root CA among `authorities`; nil if the certificate cannot be parsed.
     package func certificate(among authorities: [Certificate]) -> (own: Certificate, authority: Certificate?)? {
         guard let chain = try? PEMContents(certificates).certificates, let own = chain.first else { return nil }
         return (own, own.authority(among: authorities, through: Array(chain.dropFirst())))
     }
 }
 
-/// Makes signatures in one name, and checks those of others.
+/// Signs messages as one identity, and verifies the signatures of others.
 package protocol Signer: Sendable {
     /// The identity that signs.
     var identity: PeerIdentity { get }
@@ -29,7 +29,9 @@ package protocol Signer: Sendable {
     /// Signs a message; throws `TLSError`.
     func sign(_ message: [UInt8]) throws -> Signature
 
-    /// Who signed a message; throws `TLSError` unless a handshake would let that certificate in at this moment.
+    /// Verifies a signature and returns the signer.
+    ///
+    /// Throws `TLSError` unless a handshake would accept the signer's certificate now.
     func signer(of message: [UInt8], _ signature: Signature) throws -> PeerIdentity
 }
 
@@ -42,7 +44,7 @@ extension TLSContext: Signer {
         defer { unsafe EVP_MD_CTX_free(context) }
         var count = unsafe Int(EVP_PKEY_get_size(key))
         var bytes = [UInt8](repeating: 0, count: count)
-        // No digest is named: the key's own is SHA-256, and Ed25519 takes none.
+        // Use the key's default digest: SHA-256 for ECDSA, and none for Ed25519.
         guard unsafe context != nil, unsafe EVP_DigestSignInit(context, nil, nil, nil, key) == 1,
             unsafe EVP_DigestSign(context, &bytes, &count, message, message.count) == 1
         else { throw TLSError.library("signing a request") }
@@ -106,11 +108,13 @@ final class KnownSigners: Sendable {
     }
 
     private static let limit = 256
-    /// As in a handshake.
+    /// The maximum size of a chain, the same as in a handshake.
     private static let byteLimit = 16 << 10
     private let trusted = Mutex<[[UInt8]: Trusted]>([:])
 
-    /// At least one certificate, which `judge` has accepted within this second and under the same revocations.
+    /// Returns a non-empty chain that `judge` has accepted.
+    ///
+    /// The verdict is cached for the current second, unless the revocations change.
     func chain(
         _ pem: [UInt8],
         under list: RevocationList,

@@ -10,9 +10,8 @@ package enum TLSRole: Sendable {
 
 /// The TLS settings of a client or server: mutual TLS 1.3 only, without tickets or a session cache.
 ///
-/// No host name is checked: the identity in the peer's certificate is, by whoever uses the connection. Certificate, key
-/// and trusted CAs can be exchanged while connections are open (`use`): those that are made later have the new
-/// ones.
+/// Host names are not verified. The connection's user checks the identity in the peer's certificate instead. `use`
+/// replaces the certificate, key and trusted CAs for new connections, without affecting open ones.
 package final class TLSContext: Sendable {
     package let role: TLSRole
     /// Our identity, which stays the same when the certificate is replaced.
@@ -21,7 +20,7 @@ package final class TLSContext: Sendable {
     package let revocations: RevocationList
     let settings: Mutex<LibSSLContext>
 
-    /// Makes a context that shows the bundle's certificate and trusts the bundle's CAs and the further ones.
+    /// Creates a context that presents the bundle's certificate, and trusts the bundle's CAs and `authorities`.
     package init(
         _ role: TLSRole,
         _ bundle: IdentityBundle,
@@ -41,8 +40,9 @@ package final class TLSContext: Sendable {
         OPENSSL_init_crypto(LibSSL.options | UInt64(OPENSSL_INIT_NO_ADD_ALL_CIPHERS), nil)
     }
 
-    /// Shows another certificate of the same identity, and trusts these CAs only, in connections that are made
-    /// from now on.
+    /// Replaces the certificate and trusted CAs for new connections.
+    ///
+    /// The identity must stay the same.
     ///
     /// - Throws: `TLSError`; the context is as it was then.
     package func use(_ bundle: IdentityBundle, trusting authorities: [Certificate] = []) throws {
@@ -56,7 +56,9 @@ package final class TLSContext: Sendable {
         settings.withLock { $0 = fresh }
     }
 
-    /// A new connection of libssl, which the caller frees; it keeps the settings of this moment.
+    /// Creates a libssl connection with the current settings.
+    ///
+    /// The caller must free it.
     func makeConnection() throws -> OpaquePointer {
         LibSSL.enter()
         let settings = settings.withLock { $0 }
@@ -67,12 +69,12 @@ package final class TLSContext: Sendable {
     }
 }
 
-/// An `SSL_CTX`; never changed after it was made, so instances may be shared by threads.
+/// An immutable `SSL_CTX`, which threads can share.
 @safe
 final class LibSSLContext: @unchecked Sendable {
     let pointer: OpaquePointer
     let bundle: IdentityBundle
-    /// What goes with a signature: the certificate and those between it and its CA, in PEM.
+    /// The certificate and its intermediate CAs in PEM, as attached to signatures.
     let certificates: [UInt8]
     /// Kept here, so that cached results are dropped when the trusted CAs change.
     let signers = KnownSigners()
@@ -93,11 +95,12 @@ final class LibSSLContext: @unchecked Sendable {
         guard unsafe godwit_ctx_configure(pointer, role == .server ? 1 : 0) == 1 else {
             throw TLSError.library("configuring TLS 1.3")
         }
-        // The holder of a token has only the CA's fingerprint. It sends no secret, and checks the answer instead.
+        // An invitee has only the CA's fingerprint, so it cannot verify the server here. It sends no secret, and
+        // verifies the reply instead.
         if role == .client, case .invitee = bundle.identity, (bundle.authorities + authorities).isEmpty {
             unsafe SSL_CTX_set_verify(pointer, SSL_VERIFY_NONE, nil)
         }
-        // The TLSContext owns the list, and every handler its TLSContext: the list outlives all connections.
+        // An unretained pointer is safe: each handler retains its TLSContext, which retains the list.
         let list = unsafe Unmanaged.passUnretained(revocations).toOpaque()
         guard unsafe godwit_ctx_set_revocations(pointer, isRevoked, isInvited, list) == 1 else {
             throw TLSError.library("configuring TLS 1.3")

@@ -8,7 +8,7 @@ package import ClusterModel
 package struct TLSError: Error, Sendable, Equatable, CustomStringConvertible {
     /// The machine-readable cause.
     package enum Code: String, Sendable {
-        /// The certificate does not say who it is for.
+        /// The certificate has no valid identity.
         case identityInvalid
         /// The certificate is not signed by a CA that this side trusts.
         case authorityUnknown
@@ -52,7 +52,7 @@ package struct TLSError: Error, Sendable, Equatable, CustomStringConvertible {
 }
 
 extension TLSError {
-    /// The oldest error in libcrypto's queue of this thread, which holds the cause; empties the queue.
+    /// Empties this thread's libcrypto error queue, and returns its oldest error, which is the root cause.
     static func library(_ doing: String) -> TLSError {
         let code = ERR_get_error()
         ERR_clear_error()
@@ -66,7 +66,7 @@ extension TLSError {
         return String(decoding: text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
 
-    /// The sentence for a handshake that failed on this side because of the other side's certificate.
+    /// The error for a peer's certificate that failed verification.
     static func verification(_ result: Int, of peer: String, subject: String) -> TLSError {
         let who = "the certificate of the \(peer) (\(subject))"
         switch Int32(truncatingIfNeeded: result) {
@@ -115,7 +115,7 @@ extension TLSError {
         }
     }
 
-    /// The sentence for an error of libssl itself, among them the alerts that the other side sends when it refuses us.
+    /// The error for a libssl failure, including the alerts with which a peer refuses our certificate.
     static func handshake(_ code: UInt, peer: String) -> TLSError {
         let reason = godwit_error_reason(code)
         switch reason {

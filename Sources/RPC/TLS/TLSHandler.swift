@@ -6,7 +6,9 @@ package import NIO
 
 /// Tells the handlers behind a `TLSHandler` that the handshake is done.
 package struct TLSHandshakeCompletion: Sendable {
-    /// Who the peer's certificate says it is; its CA was checked, its cluster was not.
+    /// The identity in the peer's certificate.
+    ///
+    /// Its CA has been verified, but the receiver must still check its cluster.
     package let peer: Result<PeerIdentity, TLSError>
     /// SHA-256 of the peer's certificate.
     package let fingerprint: String
@@ -16,14 +18,13 @@ package struct TLSHandshakeCompletion: Sendable {
 
 /// TLS 1.3 on libssl for one NIO channel.
 ///
-/// Writes are gathered until the flush and sealed together, so that many small messages become one record: with 64
-/// requests in flight that is worth a factor of two over one record per message. libssl reads and writes the channel's
-/// own buffers through a window (see `c.h`) instead of copying through a BIO of its own.
+/// Writes are buffered until the flush and encrypted together, so that many small messages share one record. This
+/// doubles throughput with 64 requests in flight. To avoid copies, libssl accesses the channel's buffers directly
+/// through a custom BIO, the window (see `c.h`).
 ///
-/// The handler answers a closing message with its own. A connection that ends without one is reported as
-/// `TLSError.truncated`. When the peer's certificate is refused, the alert that says why is sent, and the line is kept
-/// open for reading until the peer has closed it or `lingerTime` is over: closing at once would make the kernel send a
-/// reset that can overtake the alert.
+/// The handler answers `close_notify` with its own, and reports a connection that ends without one as
+/// `TLSError.truncated`. After refusing a peer's certificate, it sends an alert and keeps reading until the peer closes
+/// or `lingerTime` passes. Closing at once would cause a TCP reset that could overtake the alert.
 @safe
 package final class TLSHandler: ChannelDuplexHandler {
     package typealias InboundIn = ByteBuffer
@@ -36,21 +37,21 @@ package final class TLSHandler: ChannelDuplexHandler {
         case idle
         case handshaking(timeout: Scheduled<Void>)
         case open
-        /// Refused; what still arrives is thrown away until the peer closes.
+        /// The peer was refused or output was shut down, and input is discarded until the peer closes.
         case lingering
         /// We have sent `close_notify`, or the channel is gone.
         case closed
     }
 
-    /// How long a refused peer may take to read why.
+    /// How long a refused peer has to read the alert.
     private static let lingerTime = TimeAmount.seconds(1)
     /// Header, content type and tag of a TLS 1.3 record (RFC 8446, section 5.2).
     private static let recordOverhead = 5 + 1 + 16
     private static let recordPlaintextLimit = 16_384
-    /// After so many flushes libssl keeps its two buffers of 17 KiB, instead of allocating one for each record.
+    /// After this many flushes, libssl keeps its two 17 KiB buffers instead of allocating one per record.
     package static let flushesUntilBusy = 1000
 
-    /// Owns what libssl's callbacks use; nil for a server that asks for no certificate.
+    /// Keeps the data of libssl's callbacks alive; nil for a server that requests no client certificate.
     private let context: TLSContext?
     private let handshakeTimeout: TimeAmount
     private let ssl: OpaquePointer
@@ -62,7 +63,9 @@ package final class TLSHandler: ChannelDuplexHandler {
     private var forCiphertext = ReusedBuffer()
     private var flushCount = 0
 
-    /// Makes a handler for a new connection; a server can show another certificate than that of its context.
+    /// Creates a handler for a new connection.
+    ///
+    /// A server can present `other` instead of its context's certificate.
     package convenience init(
         context: TLSContext,
         handshakeTimeout: TimeAmount,
@@ -167,7 +170,7 @@ package final class TLSHandler: ChannelDuplexHandler {
         }
     }
 
-    /// Feeds ciphertext to libssl; returns what became readable.
+    /// Feeds ciphertext to libssl, and returns any resulting plaintext.
     private func decrypt(_ context: ChannelHandlerContext, _ input: inout ByteBuffer) -> ByteBuffer? {
         var plaintext: ByteBuffer?
         unsafe input.readWithUnsafeReadableBytes { bytes in
@@ -187,8 +190,8 @@ package final class TLSHandler: ChannelDuplexHandler {
     private func readRecords(_ context: ChannelHandlerContext) -> ByteBuffer? {
         var ciphertextLeft: Int { unsafe window.pointee.in_count - window.pointee.in_used }
         guard ciphertextLeft > 0 else { return nil }
-        // Plaintext is never longer than its ciphertext; a record of which the beginning came earlier may still need
-        // more room.
+        // Plaintext is never longer than its ciphertext. The buffer grows only for a record that began in an earlier
+        // read.
         var plaintext = forPlaintext.take(capacity: ciphertextLeft)
         var result: Int32 = 1
         repeat {
@@ -210,7 +213,7 @@ package final class TLSHandler: ChannelDuplexHandler {
         switch unsafe SSL_get_error(ssl, result) {
         case SSL_ERROR_WANT_READ, SSL_ERROR_WANT_WRITE: break
         case SSL_ERROR_ZERO_RETURN:
-            // The peer has said that it will send no more. Answer and close after what was read has been handed on.
+            // The peer sent `close_notify`. Reply and close only after the data already read has been delivered.
             context.eventLoop.assumeIsolated().execute { [weak self] in
                 guard let self, case .open = self.state else { return }
                 self.close(context: context, mode: .all, promise: nil)
@@ -267,7 +270,9 @@ package final class TLSHandler: ChannelDuplexHandler {
         return libraryError(code)
     }
 
-    /// In TLS 1.3 a client reads the refusal of its certificate only after its own handshake has ended.
+    /// Converts a libssl error, which may be a late refusal of our certificate.
+    ///
+    /// In TLS 1.3, a client learns of that refusal only after its own handshake has finished.
     private func libraryError(_ code: UInt) -> TLSError {
         let error = TLSError.handshake(code, peer: peerName)
         guard [.authorityUnknown, .certificateExpired].contains(error.code),
@@ -331,7 +336,7 @@ package final class TLSHandler: ChannelDuplexHandler {
         context.flush()
     }
 
-    /// Seals what was written since the last flush and hands it on as one buffer.
+    /// Encrypts the writes since the last flush, and passes them on as one buffer.
     private func encrypt(_ context: ChannelHandlerContext) {
         guard case .open = state, let plaintext = pending else { return }
         pending = nil

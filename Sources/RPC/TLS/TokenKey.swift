@@ -1,9 +1,10 @@
 import COpenSSL
 package import ClusterModel
 
-/// The secret of an invitation, token or login: an Ed25519 key; the cluster stores only a hash of its public half.
+/// The Ed25519 key that is the secret of an invitation, token or login.
 ///
-/// Its holder shows a self-signed certificate in the handshake, so the secret is never sent.
+/// The cluster stores only a hash of the public key. The holder presents a self-signed certificate in the handshake, so
+/// the secret is never sent.
 package struct TokenKey: Sendable {
     /// The private key, 32 bytes.
     package let secret: [UInt8]
@@ -11,7 +12,7 @@ package struct TokenKey: Sendable {
     package let hash: String
     private let key: PrivateKey
 
-    /// Takes the secret of a token.
+    /// Creates the key from a token's secret.
     package init(secret: [UInt8]) throws {
         LibSSL.enter()
         guard let pointer = unsafe EVP_PKEY_new_raw_private_key(NID_ED25519, nil, secret, secret.count) else {
@@ -23,7 +24,7 @@ package struct TokenKey: Sendable {
         hash = try Self.certificate(for: key, subject: [(NID_commonName, "invitation")], names: []).keyHash
     }
 
-    /// Draws a new secret.
+    /// Generates a random key.
     package static func random() throws -> TokenKey {
         LibSSL.enter()
         var secret = [UInt8](repeating: 0, count: 32)
@@ -33,12 +34,15 @@ package struct TokenKey: Sendable {
 
     /// The identity with which the holder asks for a certificate.
     ///
-    /// It trusts no CA and checks no agent. Whoever uses it must check the answer against the token's fingerprint.
+    /// The bundle has no CA, so the agent is not verified. The caller must check the reply against the CA fingerprint
+    /// in the token.
     package func bundle(in cluster: ClusterID) throws -> IdentityBundle {
         try bundle(as: .invitee(cluster: cluster, invitation: InvitationID(keyHash: hash)))
     }
 
-    /// An identity with a self-signed certificate; agents go by what the cluster has registered for the key.
+    /// An identity with a self-signed certificate.
+    ///
+    /// Agents grant it only the access that the cluster has registered for the key.
     package func bundle(
         as identity: PeerIdentity,
         trusting authorities: [Certificate] = [],
@@ -55,7 +59,9 @@ package struct TokenKey: Sendable {
         return IdentityBundle(identity: identity, certificate: certificate, authorities: authorities, key: key)
     }
 
-    /// Valid at any time by default: the leader's clock decides when an invitation expires, not that of a new machine.
+    /// Creates a self-signed certificate that by default is always valid.
+    ///
+    /// The leader decides when an invitation expires, so a new machine's clock does not matter.
     private static func certificate(
         for key: PrivateKey,
         subject: [(kind: Int32, text: String)],
@@ -73,7 +79,7 @@ package struct TokenKey: Sendable {
 }
 
 extension Certificate {
-    /// Whether it names itself as its issuer, as that of a ``TokenKey`` does.
+    /// Whether the subject is also the issuer, as in a ``TokenKey``'s certificate.
     package var isSelfIssued: Bool {
         unsafe X509_NAME_cmp(X509_get_subject_name(pointer), X509_get_issuer_name(pointer)) == 0
     }

@@ -20,7 +20,7 @@ enum ClientEvent: Sendable {
     case call(stream: UInt32, method: UInt16, ByteBuffer, timeoutMilliseconds: UInt32, ClientReceiver)
     case cancel(stream: UInt32)
     case credit(stream: UInt32, bytes: Int)
-    /// A further message, for which credit was taken already.
+    /// A streamed message whose flow-control credit has already been deducted.
     case send(stream: UInt32, ByteBuffer)
     case finish(stream: UInt32)
     case close

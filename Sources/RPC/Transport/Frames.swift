@@ -9,7 +9,9 @@ extension ByteBuffer {
         writeFrame(kind, flags, stream, prefixByteCount: 0, payload) { _ in }
     }
 
-    /// In one piece: this runs for every message, and NIO checks its buffer anew for each number that it writes.
+    /// Appends a frame, writing its header in one operation.
+    ///
+    /// This runs for every message, and NIO would otherwise check the buffer for each integer.
     @inline(__always)
     private mutating func writeFrame(
         _ kind: FrameKind,
@@ -69,7 +71,7 @@ extension ByteBuffer {
 
     /// A message in its binary form.
     ///
-    /// Only a proto2 message with missing required fields cannot be written, and there are none in `proto/`.
+    /// Encoding can fail only for proto2 messages with required fields, and `proto/` has none.
     package init(message: some Message) {
         guard let bytes = try? message.serializedBytes() as [UInt8] else {
             preconditionFailure("a proto3 message cannot be written: \(type(of: message).protoMessageName)")
@@ -79,7 +81,7 @@ extension ByteBuffer {
 }
 
 extension OutputRawSpan {
-    /// Byte by byte, since `append(_:as:)` is unsafe.
+    /// Appends an integer byte by byte, because `append(_:as:)` is unsafe.
     @inline(__always)
     fileprivate mutating func append(bigEndian number: some FixedWidthInteger) {
         for byte in (0..<number.bitWidth / 8).reversed() { append(UInt8(truncatingIfNeeded: number >> (8 * byte))) }
@@ -126,7 +128,7 @@ struct FrameReader {
         }
         buffer.moveReaderIndex(forwardBy: FrameHeader.byteCount)
         guard let payload = buffer.readSlice(length: header.payloadByteCount) else { return nil }
-        // Its memory may serve the next read.
+        // Release the drained buffer, so that its memory can be reused for the next read.
         if buffer.readableBytes == 0 { buffer = ByteBuffer() }
         return (header, payload)
     }

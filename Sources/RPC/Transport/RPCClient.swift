@@ -15,7 +15,9 @@ package struct RPCClientConfiguration: Sendable {
     package var versions: ClosedRange<ProtocolVersion>
     /// Time for the TCP connection.
     package var connectTimeout: TimeAmount
-    /// The keepalive interval while calls are open: a silent agent is pinged after one, and given up after two.
+    /// The keepalive interval while calls are open.
+    ///
+    /// A silent agent is pinged after one interval, and disconnected after two.
     package var keepaliveInterval: TimeAmount
 
     package init(
@@ -35,9 +37,10 @@ package struct RPCClientConfiguration: Sendable {
 
 /// A connection to an agent, on which any number of tasks may call at once.
 ///
-/// Answers may arrive in any order. When the connection ends, every open call fails with `unavailable`; connect anew.
+/// Replies may arrive in any order. When the connection ends, every open call fails with `unavailable`, and the caller
+/// must create a new client.
 package final class RPCClient: Sendable {
-    /// The agent, by its certificate.
+    /// The agent's identity, from its certificate.
     package let peer: PeerIdentity
     /// A summary of the agent's certificate.
     package let certificate: CertificateSummary?
@@ -49,7 +52,7 @@ package final class RPCClient: Sendable {
     package let isAgentStarting: Bool
     /// The protocol version that both sides agreed on.
     package let version: ProtocolVersion
-    /// Where all of this connection's work is done.
+    /// The event loop that runs this connection.
     package let eventLoop: any EventLoop
 
     private let channel: any Channel
@@ -86,8 +89,9 @@ package final class RPCClient: Sendable {
         if !isClosed.load(ordering: .acquiring) { channel.close(promise: nil) }
     }
 
-    /// Creates and closes an unconnected channel on a spare thread; a process's first channel takes a millisecond to
-    /// set up its types.
+    /// Creates and closes a dummy channel, because a process's first channel takes a millisecond to initialize.
+    ///
+    /// Call this from a spare thread.
     package static func warmUp(on group: any EventLoopGroup) {
         var ends: [Int32] = [-1, -1]
         guard unsafe socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0 else {
@@ -97,7 +101,7 @@ package final class RPCClient: Sendable {
         ClientBootstrap(group: group).withConnectedSocket(ends[0]).whenSuccess { $0.close(promise: nil) }
     }
 
-    /// Connects, shakes hands and exchanges hellos.
+    /// Connects, performs the TLS handshake and exchanges hello messages.
     ///
     /// - Throws: `RPCFailure`: `unavailable` when another agent may do, `forbidden` when the certificates do not fit,
     ///   `unimplemented` when the versions do not.
@@ -135,7 +139,7 @@ package final class RPCClient: Sendable {
         let channel: any Channel
         let greeting: EventLoopFuture<ClientGreeting>
         do {
-            // After a failure nothing touches the event loop: its end may be the cause.
+            // The failure path must not use the event loop, whose shutdown may have caused the failure.
             (channel, greeting) = try await connecting.flatMapThrowing { channel in
                 let greeting = eventLoop.makePromise(of: ClientGreeting.self)
                 let handler = RPCClientConnection(
@@ -181,10 +185,10 @@ package final class RPCClient: Sendable {
         }.get()
     }
 
-    /// Calls a method that answers once.
+    /// Calls a unary method.
     ///
-    /// After `timeout`, rounded up to milliseconds, both sides give up; nil waits as long as it takes. Throws
-    /// `RPCFailure`; also for a cancelled task, with code `cancelled`.
+    /// Both sides give up after `timeout`, rounded up to milliseconds, or never if it is nil. Throws `RPCFailure`, with
+    /// code `cancelled` if the task is cancelled.
     package func call<Reply: Message>(
         _ method: WireMethod,
         _ request: some Message,
@@ -202,9 +206,9 @@ package final class RPCClient: Sendable {
         }
     }
 
-    /// Calls a method that answers once, with messages that are in their binary form already.
+    /// Calls a unary method with an encoded request, and returns the encoded reply.
     ///
-    /// Otherwise like `call` with messages.
+    /// Timeouts and errors are the same as for the typed `call`.
     package func call(_ method: WireMethod, payload: ByteBuffer, timeout: Duration?) async throws -> ByteBuffer {
         let stream = takeStream()
         let milliseconds = Self.milliseconds(timeout)
@@ -225,8 +229,9 @@ package final class RPCClient: Sendable {
         }
     }
 
-    /// Calls a method that answers once, from any thread and without a task; `complete` is called on `eventLoop`,
-    /// later.
+    /// Calls a unary method from any thread, without a task.
+    ///
+    /// `complete` runs later on `eventLoop`.
     ///
     /// Calls made from one thread reach the agent in their order.
     package func call(
@@ -276,8 +281,8 @@ package final class RPCClient: Sendable {
 
     /// Calls a method that streams both ways.
     ///
-    /// `timeout` is for the whole call. With an agent that speaks only protocol version 1 nothing is sent: sending and
-    /// reading fail with `unimplemented`, not begun, and the connection stays good for other calls.
+    /// `timeout` covers the whole call. If the agent supports only protocol version 1, nothing is sent. Sending and
+    /// reading then fail with `unimplemented` and `wasNotBegun`, and the connection stays usable.
     package func exchange<Further: Message, Reply: Message>(
         _ method: WireMethod,
         _ request: some Message,
@@ -314,8 +319,8 @@ package final class RPCClient: Sendable {
 
     /// Calls a method from code that runs on `eventLoop`, without a task; `complete` is called there.
     ///
-    /// This is the way for a proxy that forwards messages it need not read. Calls made while an answer is handed over
-    /// go out together.
+    /// This suits a proxy that forwards messages without decoding them. Calls made from a reply callback are batched
+    /// into one write.
     package func callOnLoop(
         _ method: WireMethod,
         payload: ByteBuffer,

@@ -5,7 +5,7 @@ import SwiftProtobuf
 import TLS
 import WireFormat
 
-/// One connection to an agent: all its state on its event loop.
+/// The state of one connection to an agent, confined to its event loop.
 final class RPCClientConnection: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -246,7 +246,7 @@ final class RPCClientConnection: ChannelInboundHandler {
     }
 
     private func receiveMessage(_ header: FrameHeader, _ payload: ByteBuffer) {
-        // A message for a call that was given up here crossed its cancel frame.
+        // Ignore a message that the agent sent before it received this call's cancel frame.
         guard let call = calls[header.stream] else { return }
         switch call.receiver {
         case .unary(let complete):
@@ -296,13 +296,13 @@ final class RPCClientConnection: ChannelInboundHandler {
 
     // MARK: Calls
 
-    /// Handles what tasks asked for, on the loop.
+    /// Handles a batch of events from tasks, on the event loop.
     func receive(_ events: [ClientEvent]) {
         for event in events { handle(event) }
         flushFrames()
     }
 
-    /// Handles one event from code that runs on the loop; what it writes goes out with the burst that is being read.
+    /// Handles one event from code on the event loop, deferring the flush so that writes are batched.
     func receiveOnLoop(_ event: ClientEvent) {
         handle(event)
         guard !isReading, !isFlushScheduled, let context else { return }
@@ -441,7 +441,7 @@ final class RPCClientConnection: ChannelInboundHandler {
 
     /// Pings a silent agent, and closes the connection if it stays silent.
     ///
-    /// Only while calls are open: an idle connection wakes nobody.
+    /// The timer runs only while calls are open, so an idle connection causes no wake-ups.
     private func scheduleKeepalive() {
         let interval = configuration.keepaliveInterval
         lifeCheck = context?.eventLoop.assumeIsolated().scheduleTask(in: interval) { [weak self] () -> Void in

@@ -2,14 +2,14 @@ package import FoundationEssentials
 import Glibc
 package import NIO
 
-/// One end of a TCP connection whose bytes a call carries.
+/// One end of a TCP connection that is tunnelled through an RPC call.
 ///
-/// It is reset unless all was written and ``finish()`` was called, also when the process dies: the program at its other
-/// end must not take half an answer for a whole one.
+/// Closing the socket resets the connection unless ``finish()`` was called, even if the process dies. This keeps the
+/// peer from mistaking truncated data for complete data.
 package struct CarriedSocket: Sendable {
     private let socket: NIOAsyncChannel<ByteBuffer, Never>
 
-    /// Takes a channel over; for the initializer of a bootstrap.
+    /// Wraps a channel, from a bootstrap's channel initializer.
     package static func wrap(_ channel: any Channel) -> EventLoopFuture<CarriedSocket> {
         resetAtClose(true, channel).flatMapThrowing {
             try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
@@ -20,7 +20,8 @@ package struct CarriedSocket: Sendable {
 
     /// Runs both directions until both have ended or one fails, and closes the socket.
     ///
-    /// `send` gets what the socket reads, and nil at its end; `receive` is to call ``write(_:)`` and ``finish()``.
+    /// `send` is called with the data read from the socket, and with nil at EOF. `receive` must call ``write(_:)`` and
+    /// then ``finish()``.
     package func carry(
         send: @escaping @Sendable (Data?) async throws -> Void,
         receive: @escaping @Sendable () async throws -> Void
@@ -50,7 +51,9 @@ package struct CarriedSocket: Sendable {
         try await socket.channel.writeAndFlush(ByteBuffer(bytes: bytes)).get()
     }
 
-    /// Says that nothing more is written; reading goes on, and tells if the connection has broken.
+    /// Half-closes the socket.
+    ///
+    /// Errors are ignored, because reading continues and reports a broken connection.
     package func finish() async {
         try? await Self.resetAtClose(false, socket.channel).get()
         try? await socket.channel.close(mode: .output).get()

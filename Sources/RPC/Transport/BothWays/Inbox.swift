@@ -5,7 +5,7 @@ import WireFormat
 struct Inbox: Sendable {
     private enum Phase {
         case open
-        /// The caller has ended its side; what it sent can still be read.
+        /// The caller has half-closed the call, and its buffered messages can still be read.
         case finished
         case brokenOff
     }
@@ -15,7 +15,9 @@ struct Inbox: Sendable {
         var messages = CircularBuffer<ByteBuffer>()
         /// Credit that the caller has not used yet.
         var credit = 0
-        /// Credit still to be granted; initially the whole window, so a handler that never reads is sent nothing.
+        /// Credit that has not been granted yet.
+        ///
+        /// It starts as the whole window, so a handler that never reads is sent nothing.
         var owed: Int
     }
 
@@ -31,12 +33,13 @@ struct Inbox: Sendable {
         state = Watched(State(owed: window))
     }
 
-    /// The handler's end.
+    /// The message sequence that the handler reads.
     var incoming: RPCIncoming { RPCIncoming { try await next() } }
 
     /// Receives a message or a trailer; returns the protocol violation, if there is one.
     func receive(_ header: FrameHeader, _ payload: ByteBuffer) -> String? {
-        // A slice would keep all that was read with it, which credit does not count.
+        // Copy the payload, because a slice would retain the whole read buffer, which flow control does not account
+        // for.
         var message = ByteBufferAllocator().buffer(capacity: payload.readableBytes)
         message.writeImmutableBuffer(payload)
         return state.change { state in
@@ -68,7 +71,7 @@ struct Inbox: Sendable {
             let message = state.messages.popFirst()
             guard state.phase == .open else { return .some(message) }
             if let message { state.owed += FrameHeader.callerCredit(for: message.readableBytes) }
-            // Half a window at a time, so that credit frames stay rare.
+            // Grant credit half a window at a time, to keep credit frames rare.
             if state.owed > window / 2 {
                 queue.push(.credit(stream: stream, bytes: state.owed))
                 state.credit = state.credit + state.owed

@@ -42,7 +42,8 @@ struct Outbox: Sendable {
         }
         return try await withCredit { credit in
             credit -= FrameHeader.callerCredit(for: message.readableBytes)
-            // Under the lock, so that frames leave in the order in which credit was taken, and none behind the end.
+            // Queue under the lock, so that frames are sent in the order in which they took credit, and never after
+            // `finish`.
             queue.push(.send(stream: stream, message))
         }
     }

@@ -3,8 +3,8 @@ package import SwiftProtobuf
 
 /// The caller's side of a bidirectional streaming call, with encoded messages.
 ///
-/// Send in one task and read in another: each direction waits for its reader. Only `replies` tell whether the call
-/// succeeded; dropping both them and this cancels it.
+/// Send and read in separate tasks, because each direction has backpressure. Only `replies` reports whether the call
+/// succeeded. Dropping both `replies` and this value cancels the call.
 package struct RPCByteExchange: Sendable {
     package let replies: RPCByteStream
     private let storage: RPCStreamStorage
@@ -18,8 +18,8 @@ package struct RPCByteExchange: Sendable {
 
     /// Sends a message once there is credit; false if the call has ended successfully.
     ///
-    /// Throws the call's failure once it has failed. A message that is too long (`exhausted`), comes after `finish`
-    /// (`invalid`) or whose task is cancelled (`CancellationError`) is not sent, and the call goes on.
+    /// Throws the call's failure if it has failed. Three errors reject only this message and leave the call open:
+    /// `exhausted` if it is too long, `invalid` after `finish`, and `CancellationError` if the task is cancelled.
     @discardableResult
     package func send(_ message: ByteBuffer) async throws -> Bool { try await outbox.send(message) }
 
@@ -29,10 +29,10 @@ package struct RPCByteExchange: Sendable {
     /// Ends both directions and cancels the handler, unless the call has ended.
     package func cancel() { storage.abandon() }
 
-    /// Passes another call through this one, in both directions, until this one ends.
+    /// Proxies another call through this one, in both directions, until this call ends.
     ///
-    /// Nothing is taken from `incoming` before the handler reads, so a call that was refused can be offered to another
-    /// agent. Throws the failure of whichever side failed, and has then cancelled this call.
+    /// `incoming` is not read until the remote handler starts reading, so a refused call can be retried on another
+    /// agent. If either side fails, this cancels the call and throws that failure.
     package func relay(_ incoming: RPCIncoming, to sink: any RPCSink) async throws {
         defer { cancel() }
         try await withThrowingTaskGroup(of: Bool.self) { group in
@@ -67,10 +67,10 @@ package struct RPCByteExchange: Sendable {
 package struct RPCExchange<Further: Message, Reply: Message>: Sendable {
     let bytes: RPCByteExchange
 
-    /// Gives the messages of an exchange their types.
+    /// Wraps an untyped exchange.
     package init(bytes: RPCByteExchange) { self.bytes = bytes }
 
-    /// What the handler sends, and how the call ends.
+    /// The handler's replies, which throw if the call fails.
     package var replies: RPCStream<Reply> { RPCStream(bytes: bytes.replies) }
 
     /// Sends a message once there is credit; false if the call has ended successfully.

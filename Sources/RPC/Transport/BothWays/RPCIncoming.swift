@@ -1,10 +1,10 @@
 package import NIO
 package import SwiftProtobuf
 
-/// What a caller sends after its request, as the handler reads it.
+/// The messages that a caller streams to the handler after its first request.
 ///
-/// It ends only when the caller has finished its side. A call that breaks off throws `CancellationError`, so half a
-/// file is never taken for a whole one. Copies share one position: each message is read once.
+/// The sequence ends normally only when the caller half-closes. An aborted call throws `CancellationError`, so a
+/// truncated upload never looks complete. Copies share one read position.
 package struct RPCIncoming: AsyncSequence, Sendable {
     package typealias Element = ByteBuffer
     private let take: (@Sendable () async throws -> ByteBuffer?)?
@@ -12,10 +12,12 @@ package struct RPCIncoming: AsyncSequence, Sendable {
     /// An empty stream, for a call with a single request.
     package init() { take = nil }
 
-    /// From any source, such as a network in memory; `next` gives nil when the caller has finished.
+    /// Creates a stream from any source, such as an in-memory network.
+    ///
+    /// `next` returns nil when the caller has finished.
     package init(next: @escaping @Sendable () async throws -> ByteBuffer?) { take = next }
 
-    /// Whether the call streams both ways; whoever passes it on must then open such a call too.
+    /// Whether the call is bidirectional, in which case a proxy must forward it as a bidirectional call.
     package var isExpected: Bool { take != nil }
 
     /// Iterates over the messages.
@@ -27,7 +29,7 @@ package struct RPCIncoming: AsyncSequence, Sendable {
 
     package func makeAsyncIterator() -> AsyncIterator { AsyncIterator(incoming: self) }
 
-    /// The same messages, read as one type; what is not of it throws `RPCFailure` with code `invalid`.
+    /// Decodes each message as `type`, throwing `RPCFailure` with code `invalid` for one that does not parse.
     package func decoded<Further: Message>(as type: Further.Type) -> AsyncThrowingMapSequence<Self, Further> {
         map { bytes in
             guard let message = try? Further(serializedBytes: bytes.readableBytesSpan) else {

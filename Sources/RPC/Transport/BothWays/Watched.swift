@@ -26,7 +26,7 @@ final class Watched<Value: Sendable>: Sendable {
         return outcome
     }
 
-    /// Runs `attempt` under the lock, now and after each change, until it gives something or the task is cancelled.
+    /// Runs `attempt` under the lock, now and after each change, until it returns a value or the task is cancelled.
     func wait<Outcome: Sendable>(for attempt: (inout Value) throws -> Outcome?) async throws -> Outcome {
         while true {
             try Task.checkCancellation()

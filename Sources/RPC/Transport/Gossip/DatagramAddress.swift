@@ -1,13 +1,13 @@
 import Glibc
 import NIO
 
-/// A numeric address and port of a datagram, in 18 bytes; an IPv4 address is held mapped into IPv6.
+/// A UDP address and port in 18 bytes, with IPv4 stored as an IPv4-mapped IPv6 address.
 package struct DatagramAddress: Hashable, Sendable, CustomStringConvertible {
     /// The first eight bytes of the IPv6 address.
     package let high: UInt64
-    /// The last eight.
+    /// The last eight bytes of the IPv6 address.
     package let low: UInt64
-    /// 0 only where any free port is meant.
+    /// The port, or 0 to bind any free port.
     package let port: UInt16
 
     package init(high: UInt64, low: UInt64, port: UInt16) {
@@ -16,7 +16,7 @@ package struct DatagramAddress: Hashable, Sendable, CustomStringConvertible {
         self.port = port
     }
 
-    /// The address that a text names, `10.0.0.1` or `fd00::1`; nil when it is not a numeric address.
+    /// Parses a numeric address such as `10.0.0.1` or `fd00::1`, and fails for anything else.
     package init?(numeric text: String, port: UInt16) {
         var four = in_addr()
         if unsafe inet_pton(AF_INET, text, &four) == 1 {
@@ -51,7 +51,7 @@ package struct DatagramAddress: Hashable, Sendable, CustomStringConvertible {
         self.init(high: 0, low: 0xFFFF_0000_0000 | UInt64(address), port: port)
     }
 
-    /// The IPv4 address, if it is one.
+    /// The IPv4 address; nil for an IPv6 address.
     var ipv4: UInt32? { high == 0 && low >> 32 == 0xFFFF ? UInt32(truncatingIfNeeded: low) : nil }
 
     private var inet4: sockaddr_in {
@@ -73,7 +73,7 @@ package struct DatagramAddress: Hashable, Sendable, CustomStringConvertible {
         return address
     }
 
-    /// The address as a socket of that family takes it: one of IPv6 takes IPv4 addresses mapped.
+    /// Calls `body` with a `sockaddr` of the socket's family, mapping IPv4 addresses for an IPv6 socket.
     func withSocketAddress<Result>(
         isInet6: Bool,
         _ body: (UnsafePointer<sockaddr>, socklen_t) -> Result

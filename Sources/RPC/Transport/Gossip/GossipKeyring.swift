@@ -19,7 +19,7 @@ package struct GossipKeyring: Sendable, Equatable {
 
     private static let encodingVersion: UInt8 = 1
 
-    /// Which key seals what is sent; always one of `keyNumbers`.
+    /// The number of the key that encrypts outgoing datagrams, always one of `keyNumbers`.
     package private(set) var sendingNumber: UInt16
     private var keys: [UInt16: [UInt8]]
 
@@ -28,7 +28,7 @@ package struct GossipKeyring: Sendable, Equatable {
         self.keys = keys
     }
 
-    /// A keyring of one key that the caller drew; only for keys that are as random as `SecureRandom`'s.
+    /// Creates a keyring with one given key, which must be cryptographically random.
     ///
     /// - Precondition: `key` has `keyByteCount` bytes and `number` is not 0.
     package init(key: [UInt8], number: UInt16 = firstNumber) {
@@ -48,8 +48,7 @@ package struct GossipKeyring: Sendable, Equatable {
     /// The key with this number.
     func key(_ number: UInt16) -> [UInt8]? { keys[number] }
 
-    /// Eight hexadecimal digits by which two keys can be told apart, and which say nothing about the key; nil for a
-    /// number that is not there.
+    /// Eight hexadecimal digits that identify a key without revealing it; nil for an unknown number.
     package func fingerprint(of number: UInt16) -> String? {
         guard let key = keys[number],
             let derived = try? KeyDerivation.expand(key, info: Array("godwit gossip fingerprint".utf8))
@@ -65,7 +64,7 @@ package struct GossipKeyring: Sendable, Equatable {
     @discardableResult
     package mutating func addRandomKey() throws -> UInt16 { try addNext(SecureRandom.bytes(Self.keyByteCount)) }
 
-    /// As ``addRandomKey()``, with a key that the caller has drawn.
+    /// Like ``addRandomKey()``, with a key that the caller provides.
     @discardableResult
     package mutating func addNext(_ key: [UInt8]) throws(GossipKeyringError) -> UInt16 {
         let highest = keyNumbers.last ?? 0
@@ -160,7 +159,7 @@ package struct GossipKeyring: Sendable, Equatable {
 }
 
 extension GossipKeyring: CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable {
-    /// Numbers only.
+    /// A summary that contains no key material.
     package var description: String {
         "\(keys.count == 1 ? "one key" : "\(keys.count) keys"), sending with \(sendingNumber)"
     }
@@ -171,7 +170,9 @@ extension GossipKeyring: CustomStringConvertible, CustomDebugStringConvertible, 
     package var customMirror: Mirror { Mirror(self, children: []) }
 }
 
-/// Why a keyring cannot be changed like that; the text says what to do.
+/// Why a keyring change was refused.
+///
+/// The description includes the remedy.
 package enum GossipKeyringError: Error, Sendable, Equatable, CustomStringConvertible {
     /// There is no room for a key.
     case full(numbers: [UInt16], sending: UInt16)
@@ -179,7 +180,7 @@ package enum GossipKeyringError: Error, Sendable, Equatable, CustomStringConvert
     case taken(number: UInt16)
     /// No key has this number.
     case unknown(number: UInt16, numbers: [UInt16])
-    /// The key is the one to send with.
+    /// The key is the current sending key.
     case inUse(number: UInt16)
     /// A key of a wrong length, or number 0.
     case unusable(number: UInt16, byteCount: Int)

@@ -7,13 +7,13 @@ import WireFormat
 /// The first nine bytes (version and sender) stay in clear text, so the overhead is 30 bytes. Each sender has its own
 /// key, derived from the keyring, so the nonces of different nodes cannot collide. It is not thread-safe.
 package final class GossipSeal {
-    /// Bytes of a datagram that travel in the clear.
+    /// The number of leading bytes that are not encrypted.
     package static let clearByteCount = 9
-    /// Bytes that a sealed datagram is longer than the datagram.
+    /// The bytes that encryption adds to a datagram.
     package static let overheadByteCount = 2 + 4 + 8 + AuthenticatedCipher.tagByteCount
-    /// Additional bytes in a named pool, whose tag is in the header.
+    /// The extra header bytes for the tag of a named pool, which is a site's own gossip pool.
     package static let poolTagByteCount = 4
-    /// The largest sealed datagram.
+    /// The maximum size of an encrypted datagram.
     package static let sealedByteLimit = 8_192 + overheadByteCount
     /// How long a sender must have been silent before a new session may start with lower counters.
     package static let sessionTimeout: Duration = .seconds(300)
@@ -30,9 +30,9 @@ package final class GossipSeal {
         return integer(sealed, clearByteCount, UInt32.self)
     }
 
-    /// The start of a sender's nonces, which differs after each restart.
+    /// A sender's initial nonce, which is different after each restart.
     package struct Session: Sendable, Equatable {
-        /// Random.
+        /// A random prefix for all nonces of the session.
         package var salt: UInt32
         /// The counter of the first datagram; higher than all counters of earlier sessions.
         package var firstCounter: UInt64
@@ -69,7 +69,7 @@ package final class GossipSeal {
     }
 
     private let scope: [UInt8]
-    /// Empty for the pool of all agents.
+    /// The encoded pool tag; empty for the common pool.
     private let tag: [UInt8]
     /// The offset of the key number in the header.
     private let keyOffset: Int
@@ -86,7 +86,7 @@ package final class GossipSeal {
     private var recent: [UInt64: Sender] = [:]
     private var older: [UInt64: Sender] = [:]
 
-    /// Seals for `sender`, the key of this node in the pool, from the life's first counter on.
+    /// Creates the encryption state for one pool, in which this node's member key is `sender`.
     ///
     /// `pool` is empty for the pool of all agents of a cluster; else `tag` says in clear text which pool it is, and is
     /// not 0. `senderLimit` bounds what is remembered of others, 16 or more.
@@ -198,15 +198,15 @@ package final class GossipSeal {
         else { throw .forged }
         remember(name, sender, salt, counter, cipher, number, now: now)
         bytes.removeSubrange(Self.clearByteCount..<headerByteCount)
-        // The version is that of the seal; the datagram inside is the same in every pool.
+        // Restore the inner datagram's version, which `seal` overwrites in a named pool.
         bytes[0] = Self.version
         return bytes
     }
 
     /// Whether a datagram passes the replay check.
     ///
-    /// An unknown session must start above the last one, or an attacker could replay the datagrams of an earlier
-    /// session. The exception is for a node whose clock was set back before it restarted.
+    /// A new session's counters must exceed those of the previous session, or an attacker could replay old datagrams.
+    /// The rule is lifted after `sessionTimeout` of silence, for a node whose clock was set back before it restarted.
     private static func isNew(
         _ salt: UInt32,
         _ counter: UInt64,
@@ -265,7 +265,7 @@ package final class GossipSeal {
         return try AuthenticatedCipher(key: try KeyDerivation.expand(key, info: info))
     }
 
-    /// Salt and counter.
+    /// The nonce, which is the salt and counter from the header.
     private func nonce(_ sealed: [UInt8]) -> [UInt8] { Array(sealed[(keyOffset + 2)..<headerByteCount]) }
 
     /// The additional authenticated data: the scope with its length, and the whole header.
@@ -286,9 +286,9 @@ package final class GossipSeal {
     }
 }
 
-/// Why something cannot be sealed.
+/// Why a datagram cannot be encrypted.
 package enum GossipSealError: Error, Sendable, Equatable, CustomStringConvertible {
-    /// Shorter than what travels in the clear, or longer than a datagram may be.
+    /// The datagram is shorter than its clear-text header, or too long.
     case size(Int)
     /// The session has used all its counters.
     case countersSpent
@@ -310,15 +310,15 @@ package enum GossipSealError: Error, Sendable, Equatable, CustomStringConvertibl
 package enum GossipRefusal: String, Error, Sendable, CaseIterable {
     case tooShort
     case tooLong
-    /// Of another version.
+    /// The datagram has an unexpected version.
     case version
-    /// Of a pool that this node is not in.
+    /// The datagram belongs to a pool that this node is not in.
     case otherPool
-    /// Sealed with a key that is not in the keyring.
+    /// The datagram's key is not in the keyring.
     case unknownKey
-    /// Not sealed with the key that it names, of another cluster or pool, or changed on the way.
+    /// Authentication failed: the datagram was altered, or has the wrong key, cluster or pool.
     case forged
-    /// Seen before, or too old to know.
+    /// The datagram was already received, or is older than the replay window.
     case replayed
     /// It names this node as its sender: an echo, or another node with the same name.
     case ownName

@@ -4,9 +4,9 @@ import Synchronization
 
 /// Sends and receives the datagrams of gossip on one UDP port.
 ///
-/// Sending never waits: what the kernel's queue does not take is dropped and counted, as the network would do, and so
-/// is what cannot be sent at all. NIO receives. It does not send, because it ends a channel when one destination is
-/// forbidden or unreachable, which must not cut a node off from all others.
+/// Sending never blocks. A datagram that cannot be sent, for example because the kernel's queue is full, is dropped and
+/// counted. NIO is used only for receiving: it closes a channel when one destination is forbidden or unreachable, which
+/// would cut this node off from all others.
 package final class GossipSocket: Sendable {
     /// Counters since the socket was opened.
     package struct Statistics: Sendable, Equatable {
@@ -18,8 +18,7 @@ package final class GossipSocket: Sendable {
         package var packetsOut: UInt64 = 0
         /// Their bytes, without the headers of UDP and IP.
         package var bytesOut: UInt64 = 0
-        /// Datagrams that were not sent, and errors while receiving, by the number of the error (`EAGAIN`: a full
-        /// queue).
+        /// The counts of send and receive errors by `errno`, where `EAGAIN` means a full queue.
         package var failures: [Int32: UInt64] = [:]
     }
 
@@ -31,7 +30,7 @@ package final class GossipSocket: Sendable {
     /// Datagrams that are read before timers run, so that a delayed agent counts the acks that have already arrived.
     private static let batchCount: UInt = 64
 
-    /// Where it listens, with the port that it got.
+    /// The bound address, with the actual port.
     package let address: DatagramAddress
     private let descriptor: DatagramDescriptor
     private let channel: any Channel
@@ -90,7 +89,7 @@ package final class GossipSocket: Sendable {
 
 /// Why the gossip port cannot be opened; the text has the remedy.
 package struct GossipSocketError: Error, Sendable, CustomStringConvertible {
-    /// Where it was tried.
+    /// The address that could not be bound.
     package let address: DatagramAddress
     /// `errno`.
     package let number: Int32
@@ -198,7 +197,7 @@ final class DatagramDescriptor: Sendable {
 
     deinit { close(number) }
 
-    /// Another descriptor of the same socket, which the receiver owns.
+    /// Duplicates the descriptor for the receiving channel, which must close it.
     func duplicate() throws(GossipSocketError) -> Int32 {
         let other = fcntl(number, F_DUPFD_CLOEXEC, 0)
         guard other >= 0 else { throw GossipSocketError(address: wanted, number: errno) }
@@ -227,7 +226,7 @@ final class DatagramDescriptor: Sendable {
         }
     }
 
-    /// Zero, or `errno`.
+    /// Sends a datagram, and returns 0 or `errno`.
     func send(_ bytes: [UInt8], to destination: DatagramAddress) -> Int32 {
         if !isInet6, destination.ipv4 == nil { return EAFNOSUPPORT }
         return unsafe destination.withSocketAddress(isInet6: isInet6) { address, length in

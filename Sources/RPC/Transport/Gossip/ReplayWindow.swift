@@ -3,7 +3,9 @@
 /// A ring of bits as in RFC 6479, so that a step forward clears whole words.
 struct ReplayWindow {
     private static let wordCount = 32
-    /// A counter this far below the highest one is too old to be known.
+    /// The window's size.
+    ///
+    /// A counter at least this far below the highest is rejected.
     static let size = UInt64(64 * (wordCount - 1))
 
     /// The highest counter so far.
