@@ -2,10 +2,10 @@ internal import CLinux
 
 extension FileSystem {
     /// The names of network file systems, by `f_type` of statfs(2).
-    private static let networkTypes: [UInt32: String] = [
+    static let networkTypes: [UInt32: String] = [
         0x6969: "NFS", 0x0BD0_0BD0: "Lustre", 0x4750_4653: "GPFS", 0x1983_0326: "BeeGFS", 0x00C3_6400: "CephFS",
         0xFF53_4D42: "SMB", 0xFE53_4D42: "SMB", 0x5346_414F: "AFS", 0x6B41_4653: "AFS", 0xAAD7_AAEA: "PanFS",
-        0x0102_1997: "9P", 0x6573_5546: "FUSE",
+        0x0102_1997: "9P", 0x6573_5546: "FUSE", 0x517B: "SMB",
     ]
 
     /// The name of the network file system that a path is on, or would be made on; nil for a local one.

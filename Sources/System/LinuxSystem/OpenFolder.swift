@@ -16,12 +16,6 @@ package final class OpenFolder {
         package let changed: Timestamp
     }
 
-    /// `f_type` of NFS, SMB, CIFS, SMB2, FUSE, Ceph, Lustre, GPFS, BeeGFS, 9P and AFS.
-    private static let sharedTypes: Set<UInt32> = [
-        0x6969, 0x517B, 0xFF53_4D42, 0xFE53_4D42, 0x6573_5546, 0x00C3_6400, 0x0BD0_0BD0, 0x4750_4653, 0x1983_0326,
-        0x0102_1997, 0x5346_414F,
-    ]
-
     private let descriptor: OwnedDescriptor
 
     /// Opens a folder with the rights of this thread.
@@ -40,7 +34,7 @@ package final class OpenFolder {
     package var isShared: Bool {
         var raw = godwit_file_system()
         guard unsafe godwit_statfs(path, &raw) == 0 else { return true }
-        return Self.sharedTypes.contains(UInt32(truncatingIfNeeded: raw.type))
+        return FileSystem.networkTypes[UInt32(truncatingIfNeeded: raw.type)] != nil
     }
 
     /// The device number of the folder's file system.
