@@ -173,8 +173,8 @@ actor CopyFetch {
             }
             if UInt64(index.count) == indexLength {
                 let copy = try await opened()
-                metrics?.spared.increment(by: Int64(clamping: copy.spared))
                 let dataLength = try await copy.begin(index: index, seal: seal)
+                metrics?.spared.increment(by: Int64(clamping: copy.spared))
                 guard offset == 0 || early == 0 || copy.kept == early else {
                     receive(.prefixUnusable(number: number))
                     throw CancellationError()
