@@ -205,7 +205,7 @@ struct AccessService: Sendable {
 
     private func canVote(_ name: NodeID, _ state: ClusterState, _ group: ReplicaStatus) -> Bool {
         if name == node { return true }
-        guard let record = state.node(name), record.state == .active,
+        guard let record = state.node(name), record.state == .active, record.machineRank == nil,
             record.label(NodeOffer.noVote.key) != NodeOffer.noVote.value,
             let peer = group.peers.first(where: { $0.id.rawValue == record.member })
         else { return false }
