@@ -20,8 +20,8 @@ extension Draft {
             // A script without directives belongs to the system whose options were given.
             let kind = submitter.qsubOptions.isEmpty || begins("#SBATCH") ? found : .pbs
             if !(kind == .pbs ? submitter.sbatchOptions : submitter.qsubOptions).isEmpty {
-                let (reportInvalid, right) = kind == .pbs ? ("--sbatch", "--qsub") : ("--qsub", "--sbatch")
-                refuse(.nowhere, reportInvalid, "this is a \(kind.rawValue); use \(right)")
+                let (wrong, right) = kind == .pbs ? ("--sbatch", "--qsub") : ("--qsub", "--sbatch")
+                refuse(.nowhere, wrong, "this is a \(kind.rawValue); use \(right)")
             }
             guard !isService else {
                 refuseAsJob("a \(kind.rawValue)")

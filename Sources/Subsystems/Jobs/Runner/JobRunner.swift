@@ -98,10 +98,10 @@ import Waiting
     func reconcile(_ state: ClusterState) {
         let record = state.job(job)
         let knownWidth = controller.qos.width(of: job) ?? width
-        // The CPU policy forgets jobs that do not run here, but a suspended job may resume.
         if let record {
             redactsPaths = record.specification.allowedSites != nil || record.specification.datasets != nil
         }
+        // The CPU policy forgets jobs that do not run here, but a suspended job may resume.
         if record?.state == .suspended { width = knownWidth }
         // Update the endpoint first, because the destination asks as soon as it sees the migration.
         controller.endpoint.learn(
