@@ -256,7 +256,7 @@ let layers: [[Target]] = [
     ),
     layer(
         "Client",
-        shared: ["ClusterModel", "Waiting"],
+        shared: ["ClusterModel"],
         [
             module("SlurmCLI", ["JobModel"]),
             module("ForeignJobs", ["JobModel", "JobFile", "SlurmCLI"]),
@@ -272,7 +272,7 @@ let layers: [[Target]] = [
                 "ControlAPI",
                 [
                     "LinuxSystem", "TLS", "Transport", "ControlMessages", "Methods", "Joining", "ForeignJobs",
-                    "Reports", "JobClient", nio, protobuf,
+                    "Reports", "JobClient", "Waiting", nio, protobuf,
                 ]
             ),
             module(
@@ -282,6 +282,7 @@ let layers: [[Target]] = [
             module(
                 "WebAPI",
                 [
+                    "Waiting",
                     "JobModel", "LinuxSystem", "Digests", "HTTPClient", "TLS", "RPCMessages", "Transport",
                     "ControlMessages", "Methods", "Joining", "HTTPServer", "ForeignJobs", "Reports", "JobClient",
                     "ControlAPI", "LoginClient", http, nio, protobuf,
