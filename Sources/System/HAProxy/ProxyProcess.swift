@@ -129,6 +129,11 @@ package actor ProxyProcess {
         guard let number = try? Int32(FileSystem.readLine(folder + "/pid")), let identity = ProcessIdentity(of: number),
             let words = try? FileSystem.readText("/proc/\(number)/cmdline")
         else { return nil }
+        // The master executes itself again after its start, and has no arguments for a moment.
+        guard !words.isEmpty else {
+            let name = try? FileSystem.readLine("/proc/\(number)/comm")
+            return name == "haproxy" && identity.isAlive ? identity : nil
+        }
         return words.split(separator: "\0").contains("\(folder)/haproxy.cfg") ? identity : nil
     }
 
