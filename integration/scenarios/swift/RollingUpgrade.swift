@@ -181,7 +181,8 @@ private struct UpgradeStory {
 
     /// Restarts the only old agent until another one leads.
     private func replaceLeader(_ agent: AgentProcess) async throws {
-        for _ in 0..<5 {
+        // It may win the election after its restart, several times in a row.
+        for _ in 0..<15 {
             guard try await cluster.agreedLeader(of: cluster.agents).agent === agent else { return }
             try await replace(agent, by: old)
         }
