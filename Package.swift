@@ -142,7 +142,7 @@ let layers: [[Target]] = [
                 ]
             ),
             module("ImageStore", ["Checkpointing", "COpenSSL", "CLZ4", "LinuxSystem", "Digests"]),
-            module("HAProxy", ["LinuxSystem"]),
+            module("HAProxy", ["Waiting", "LinuxSystem"]),
             module("HTTPClient", ["CCurl", "CExpat", "LinuxSystem"]),
             module("OpenID", ["COpenSSL", "Digests", "HTTPClient"]),
             module("BatchSystem", ["LinuxSystem"]),

@@ -1,6 +1,7 @@
 package import ClusterModel
 internal import Glibc
 import LinuxSystem
+import Waiting
 
 /// Starts, reloads and adopts the node's HAProxy, which outlives the agent.
 ///
@@ -244,7 +245,11 @@ package actor ProxyProcess {
             counters.reset()
             // HAProxy daemonises once it is listening.
             result = try await run(["-W", "-D", "-S", folder + "/master,mode,600", "-p", folder + "/pid"] + file)
-            if result.isSuccess { return }
+            if result.isSuccess {
+                // The master writes its PID file after the command has returned; until then it would be started twice.
+                try await waitUntil(within: .seconds(10), every: .milliseconds(10)) { master != nil }
+                return
+            }
         } else {
             result = try await run(["-c"] + file)
         }
