@@ -282,10 +282,9 @@ let layers: [[Target]] = [
             module(
                 "WebAPI",
                 [
-                    "Waiting",
                     "JobModel", "LinuxSystem", "Digests", "HTTPClient", "TLS", "RPCMessages", "Transport",
                     "ControlMessages", "Methods", "Joining", "HTTPServer", "ForeignJobs", "Reports", "JobClient",
-                    "ControlAPI", "LoginClient", http, nio, protobuf,
+                    "ControlAPI", "LoginClient", "Waiting", http, nio, protobuf,
                 ]
             ),
         ]
