@@ -35,16 +35,19 @@ def await_running(cluster: Cluster, *jobs: str) -> None:
     eventually("the jobs' start", lambda: all(shown(cluster, ADMINISTRATOR, j)["state"] == "running" for j in jobs))
 
 
-def expect_hidden(cluster: Cluster, job: str) -> None:
+def expect_hidden(cluster: Cluster, job: str, name: str, was_shared: bool = False) -> None:
     lines = ["status", "job list --all", "node show north3", "cluster events", "checkpoint list", "access show"]
     for node in cluster.nodes.values():
         for line in lines:
             said = cluster.godwit(*line.split(), "-o", "json", "--agent", node.address, user="bo")
-            expect(MARKER not in said and job not in said, f"`godwit {line}` at {node.name} tells bo: {said}")
+            if was_shared and line == "cluster events":
+                # The audit entries of bo's own requests repeat what he saw at the time.
+                said = "\n".join(event for event in said.splitlines() if json.loads(event).get("by") != "bo")
+            expect(name not in said and job not in said, f"`godwit {line}` at {node.name} tells bo: {said}")
     for verb in ("show", "logs", "explain", "cancel", "checkpoint"):
-        hidden = cluster.godwit("job", verb, MARKER, user="bo", status=NOT_FOUND)
+        hidden = cluster.godwit("job", verb, name, user="bo", status=NOT_FOUND)
         missing = cluster.godwit("job", verb, "zq7absent", user="bo", status=NOT_FOUND)
-        expect(hidden.replace(MARKER, "zq7absent") == missing, f"a hidden job answers differently: {hidden}")
+        expect(hidden.replace(name, "zq7absent") == missing, f"a hidden job answers differently: {hidden}")
 
 
 def users(cluster: Cluster) -> None:
@@ -71,14 +74,15 @@ def same_names(cluster: Cluster) -> None:
 def sharing(cluster: Cluster) -> None:
     """Members of an account see each other's work only while it is shared, and never control it."""
     cluster.admin("account", "set", "lab", "--add-member", "ada", "--add-member", "bo")
-    job = submit(cluster, "ada", MARKER)
+    name = "zq7shared"
+    job = submit(cluster, "ada", name)
     await_running(cluster, job)
-    expect_hidden(cluster, job)
+    expect_hidden(cluster, job, name)
     cluster.admin("account", "set", "lab", "--share-work")
-    eventually("the shared job", lambda: cluster.attempt("job", "logs", MARKER, user="bo").returncode == 0)
-    expect("belongs to ada" in cluster.godwit("job", "cancel", MARKER, user="bo", status=6), "bo controls it")
+    eventually("the shared job", lambda: cluster.attempt("job", "logs", name, user="bo").returncode == 0)
+    expect("belongs to ada" in cluster.godwit("job", "cancel", name, user="bo", status=6), "bo controls it")
     cluster.admin("account", "set", "lab", "--no-share-work")
-    eventually("the end of sharing", lambda: expect_hidden(cluster, job) is None)
+    eventually("the end of sharing", lambda: expect_hidden(cluster, job, name, was_shared=True) is None)
 
 
 def http_routes(cluster: Cluster) -> None:
@@ -123,7 +127,7 @@ def request_rate(cluster: Cluster) -> None:
 
 def new_leader(cluster: Cluster) -> None:
     """Work stays hidden under a new leader, and at an agent that has restarted."""
-    job = submit(cluster, "ada", MARKER)
+    job = submit(cluster, "ada", "zq7leader")
     await_running(cluster, job)
     eventually("three voters", lambda: len(cluster.ask("status")["voters"]) == 3)
     leader = cluster.leader()
@@ -131,8 +135,8 @@ def new_leader(cluster: Cluster) -> None:
     eventually("another leader", lambda: cluster.leader() is not leader)
     leader.start()
     eventually("its return", lambda: cluster.attempt("status", "--agent", leader.address).returncode == 0)
-    expect_hidden(cluster, job)
+    expect_hidden(cluster, job, "zq7leader")
 
 
-# `http_routes` comes last, because it leaves the marker in the names of bo's own secrets.
+# Each check hides a different name, because the names that bo tries stay in his own audit entries.
 CHECKS = [reachable, users, same_names, sharing, request_rate, new_leader, http_routes]
