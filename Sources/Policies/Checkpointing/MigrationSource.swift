@@ -366,8 +366,9 @@ package struct MigrationSourceOperation: Sendable {
         attempts += 1
         effects += phase == .thawing ? [.restoreQuota, .thaw] : [.stop]
         if attempts == 3 {
+            let action = phase == .thawing ? "resumed" : "stopped"
             effects.append(
-                .warn("The container of job \(request.job) could not be resumed in \(attempts - 1) attempts.")
+                .warn("The container of job \(request.job) could not be \(action) in \(attempts - 1) attempts.")
             )
         }
         deadline = now + limits.thawAttempt
