@@ -64,6 +64,6 @@ struct RightsTableTests {
                     + (least != .read ? "" : method.scope == .output ? ", voters, the nodes of the job" : ", nodes")
             }
         return
-            "| `\(method.number)` | \(method.number.rawValue) | \(subject) | \(who) | \(method.effect == .view ? "" : "yes ")|\n"
+            "| `\(method.number)` | \(method.number.rawValue) | \(subject) | \(who) | \(method.effect == .read ? "" : "yes ")|\n"
     }
 }

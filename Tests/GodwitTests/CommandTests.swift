@@ -306,19 +306,19 @@ struct CommandTests {
         }
         let lines = [line(1, "a"), line(2, "b"), line(2, "b"), line(2, "c"), line(3, "d")]
         var place = LogCursor()
-        #expect(!place.isKnown && place.new(Array(lines.prefix(3))).count == 3)
+        #expect(!place.isKnown && place.unseenLines(Array(lines.prefix(3))).count == 3)
         place.begin()
-        #expect(place.new(Array(lines.prefix(2))).isEmpty)
-        #expect(place.new(Array(lines.dropFirst(2))).map(\.text) == [Data("c".utf8), Data("d".utf8)])
+        #expect(place.unseenLines(Array(lines.prefix(2))).isEmpty)
+        #expect(place.unseenLines(Array(lines.dropFirst(2))).map(\.text) == [Data("c".utf8), Data("d".utf8)])
         #expect(!place.hasGap)
         // Only the last lines came again, and they are all new.
         place.begin()
-        #expect(place.new([line(4, "e"), line(3.5, "from the other stream")]).count == 2 && place.hasGap)
+        #expect(place.unseenLines([line(4, "e"), line(3.5, "from the other stream")]).count == 2 && place.hasGap)
         // After a tail, others of the first line's time are not wanted.
         var tail = LogCursor()
-        #expect(tail.new([line(2, "c")]).count == 1)
+        #expect(tail.unseenLines([line(2, "c")]).count == 1)
         tail.begin(isTail: true)
-        #expect(tail.new(lines).map(\.text) == [Data("d".utf8)])
+        #expect(tail.unseenLines(lines).map(\.text) == [Data("d".utf8)])
     }
 
     @Test func aWatchThatNeverBeganIsNotRepeated() async {

@@ -27,9 +27,9 @@ struct FollowedLogsTests {
 
     @Test func `Lines that are out of order are not repeated`() {
         var place = LogCursor()
-        #expect(place.new(lines(1, 4, 3)).count == 3)
+        #expect(place.unseenLines(lines(1, 4, 3)).count == 3)
         place.begin()
         // Agents up to 0.4.0 begin a rotated log with a notice that has the current time.
-        #expect(place.new(lines(9, 1, 4, 3, 3, 5)) == lines(9, 3, 5))
+        #expect(place.unseenLines(lines(9, 1, 4, 3, 3, 5)) == lines(9, 3, 5))
     }
 }

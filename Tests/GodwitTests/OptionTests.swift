@@ -30,7 +30,7 @@ struct OptionTests {
     }
 
     @Test func timeOfDayIsNotAnAge() {
-        #expect(throws: ArgumentProblem.self) { try PastMoment("09:00:00") }
+        #expect(throws: ArgumentProblem.self) { try TimeArgument("09:00:00") }
     }
 
     /// Sizes, with their bytes in most options, in `godwit run` and in a batch script; nil is a refusal.

@@ -27,22 +27,22 @@ struct TarCopyTests {
         for (number, destination) in destinations.enumerated() {
             let model = "\(root)/\(number)"
             let expected = try await shell(Self.script + "\ncp -r \"$2\" \"$3\"", [model, source, destination])
-            for isInward in [false, true] {
+            for isUpload in [false, true] {
                 let isFolder = ["into", "into/", "way"].contains(destination)
                 let (own, remote) = TarCopy(source: source, destination: destination, isFolder: isFolder)
-                    .arguments(isInward: isInward)
-                let (packing, unpacking) = isInward ? (own, remote) : (remote, own)
+                    .arguments(isUpload: isUpload)
+                let (packing, unpacking) = isUpload ? (own, remote) : (remote, own)
                 let count = packing.count
                 let copy = try await shell(
                     Self.script + "\ntar \"${@:2:\(count)}\" | tar \"${@:\(count + 2)}\"",
-                    ["\(model)-\(isInward)"] + packing + unpacking
+                    ["\(model)-\(isUpload)"] + packing + unpacking
                 )
                 let same = try await shell(
                     "diff -r --no-dereference \"$1\" \"$2\" >&2",
-                    [model, "\(model)-\(isInward)"]
+                    [model, "\(model)-\(isUpload)"]
                 )
-                #expect(copy.isSuccess == expected.isSuccess, "\(destination), \(isInward): \(copy.text)")
-                #expect(same.isSuccess, "\(destination), \(isInward): \(same.text)")
+                #expect(copy.isSuccess == expected.isSuccess, "\(destination), \(isUpload): \(copy.text)")
+                #expect(same.isSuccess, "\(destination), \(isUpload): \(same.text)")
             }
         }
     }

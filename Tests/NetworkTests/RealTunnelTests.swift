@@ -84,7 +84,7 @@ struct RealTunnelTests {
                 loop.state.withLock {
                     for end in 0..<3 {
                         $0.seal.learn(adverts[end].probeKey, of: nodes[end])
-                        $0.core.take(adverts[end], of: nodes[end], site: sites[end], now: ProbeLoop.now)
+                        $0.core.applyAdvert(adverts[end], of: nodes[end], site: sites[end], now: ProbeLoop.now)
                     }
                 }
                 loop.follow(set, isDraining: false)

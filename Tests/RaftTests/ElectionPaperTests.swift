@@ -201,7 +201,7 @@ struct ElectionPaperTests {
         for _ in 0..<60 {
             group.now += .milliseconds(10)
             group[1].tick(now: group.now)
-            while let ready = group[1].ready() { group.wire += ready.prompt }
+            while let ready = group[1].ready() { group.wire += ready.immediateMessages }
             for message in group.wire where message.to != id(1) {
                 group.nodes[message.to]?.receive(message, now: group.now)
                 group.drain(message.to.rawValue)

@@ -46,7 +46,7 @@ struct Group {
     mutating func drain(_ number: UInt64) {
         let id = RaftMemberID(rawValue: number)
         while let ready = nodes[id]?.ready() {
-            wire += ready.prompt
+            wire += ready.immediateMessages
             disks[id]?.take(ready)
             nodes[id]?.persisted(ready.number, now: now)
             wire += ready.messages

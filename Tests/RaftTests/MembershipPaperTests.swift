@@ -170,7 +170,7 @@ struct MembershipPaperTests {
         #expect(throws: ProposalError.transferring) { try group.propose("b", at: 1) }
         group.settle()
         #expect(group[3].isLeader && group.now == now && group.texts(at: 3) == ["a"])
-        for number: UInt64 in 1...3 { #expect(group[number].handedOverTerm == group[3].term) }
+        for number: UInt64 in 1...3 { #expect(group[number].transferTerm == group[3].term) }
     }
 
     @Test func `3.10: if leadership transfer does not complete after about an election timeout, the leader goes on`()
@@ -248,7 +248,7 @@ struct MembershipPaperTests {
     @Test func `A leader with a longer timeout has no lease when those who do not know it elect another`() {
         var group = Group(3)
         group.elect(1)
-        group[1].stretch(waiting: .seconds(3), leading: .zero)
+        group[1].extendTimeouts(ownTimeout: .seconds(3), commonTimeout: .zero)
         group.pass(.milliseconds(100))
         #expect(group[1].holdsLease)
         group.isolated = [id(1)]

@@ -66,7 +66,7 @@ struct MessageEncodingTests {
         ),
         ("snapshot-response", .snapshotResponse(index: 100, byteCount: 7, round: 5)),
         ("timeout-now", .timeoutNow),
-        ("rest", .rest(commit: 6, round: 4)),
+        ("rest", .quiescentHeartbeat(commit: 6, round: 4)),
         ("proposals", .proposals([[1], [], [2, 3]])),
     ]
 
@@ -153,7 +153,7 @@ struct MessageEncodingTests {
     }
 
     @Test func `More members than a group has are refused`() throws {
-        let bytes = Self.large(UInt64(Membership.placeLimit) + 1).encoded()
+        let bytes = Self.large(UInt64(Membership.listEntryLimit) + 1).encoded()
         #expect(throws: DecodeError.self) { try SnapshotMetadata.decode(bytes.span) }
         let full = Self.large(UInt64(Membership.memberLimit)).membership
         #expect(throws: MembershipError.tooManyMembers(count: Membership.memberLimit + 1)) {

@@ -138,7 +138,7 @@ struct ReplicationPaperTests {
         _ = try group[1].propose([[1]], now: group.now)
         let next = group[1].ready()
         let ready = try #require(next)
-        #expect(ready.prompt.count == 2 && ready.entries.count == 1)
+        #expect(ready.immediateMessages.count == 2 && ready.entries.count == 1)
         let match = Message.Body.appendResponse(round: 1, outcome: .matches(2))
         group[1].receive(Message(from: id(2), to: id(1), term: group[1].term, body: match), now: group.now)
         #expect(group[1].commitIndex == 1)
@@ -157,7 +157,7 @@ struct ReplicationPaperTests {
         group[1].tick(now: group.now)
         let next = group[1].ready()
         let ready = try #require(next)
-        #expect(ready.prompt == [] && ready.hardState?.term == term(2) && !ready.messages.isEmpty)
+        #expect(ready.immediateMessages == [] && ready.hardState?.term == term(2) && !ready.messages.isEmpty)
     }
 
     @Test func `Proposals between two Ready values travel together, and the window bounds what is on the way`() throws {
@@ -169,7 +169,7 @@ struct ReplicationPaperTests {
         for _ in 0..<3 { _ = try group[1].propose([[1], [2]], now: group.now) }
         let next = group[1].ready()
         let first = try #require(next)
-        let appends = first.prompt.compactMap { message -> Append? in
+        let appends = first.immediateMessages.compactMap { message -> Append? in
             guard message.to == id(2), case .append(let append) = message.body else { return nil }
             return append
         }

@@ -42,7 +42,7 @@ struct RestTests {
         var group = try restingGroup(mayQuiesce: false)
         group.pass(.seconds(2))
         #expect(group.delivered.count { $0.to == id(2) } >= 32)
-        #expect(!group.delivered.contains { if case .rest = $0.body { true } else { false } })
+        #expect(!group.delivered.contains { if case .quiescentHeartbeat = $0.body { true } else { false } })
     }
 
     @Test(arguments: 0..<5)
@@ -104,7 +104,7 @@ struct RestTests {
         var group = try restingGroup()
         group.pass(group[1].deadline - group.now + .milliseconds(300))
         group.delivered = []
-        try group[1].requestRead(1, mode: .unhurried, now: group.now)
+        try group[1].requestRead(1, mode: .nextHeartbeat, now: group.now)
         group.settle()
         #expect(group.reads.isEmpty && group.delivered.isEmpty)
         var hurried = group
@@ -121,8 +121,8 @@ struct RestTests {
         let numbers = 4..<UInt64(4 + learners)
         for _ in 0..<3 {
             for number in numbers {
-                group[1].wasAsked(by: id(number), now: group.now)
-                group[number].wasAnswered(by: id(1), now: group.now)
+                group[1].recordRequest(from: id(number), now: group.now)
+                group[number].recordReply(from: id(1), now: group.now)
             }
             group.pass(.seconds(1))
         }
@@ -132,8 +132,8 @@ struct RestTests {
 
     @Test func `A learner that stops asking hears again before it forgets the leader`() throws {
         var group = try restingGroup(learners: 1)
-        group[1].wasAsked(by: id(4), now: group.now)
-        group[4].wasAnswered(by: id(1), now: group.now)
+        group[1].recordRequest(from: id(4), now: group.now)
+        group[4].recordReply(from: id(1), now: group.now)
         for _ in 0..<300 {
             group.pass(.milliseconds(10))
             #expect(group[4].leader == id(1))
@@ -142,8 +142,8 @@ struct RestTests {
 
     private func pausingGroup() throws -> Group {
         var group = try restingGroup(learners: 1)
-        group[1].wasAsked(by: id(4), pause: .seconds(4), now: group.now)
-        group[4].wasAnswered(by: id(1), pause: .seconds(4), now: group.now)
+        group[1].recordRequest(from: id(4), pause: .seconds(4), now: group.now)
+        group[4].recordReply(from: id(1), pause: .seconds(4), now: group.now)
         return group
     }
 

@@ -20,7 +20,7 @@ struct RestartTests {
 
         func drain(_ member: UInt64) {
             while let ready = group[member].ready() {
-                group.wire += ready.prompt
+                group.wire += ready.immediateMessages
                 for moment in Moment.allCases {
                     if member == number, turn < lastTurn {
                         count += 1

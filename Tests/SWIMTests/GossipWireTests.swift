@@ -279,6 +279,6 @@ struct GossipWireTests {
         }
         pool.wait(.seconds(30))
         #expect(pool.membership.members.count < 2_000, "seed \(seed)")
-        #expect(pool.membership.elsewhereCount < 2_000, "seed \(seed)")
+        #expect(pool.membership.otherPoolMemberCount < 2_000, "seed \(seed)")
     }
 }

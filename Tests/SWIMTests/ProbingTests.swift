@@ -148,7 +148,7 @@ struct ProbingTests {
         bench.now += .seconds(12)
         bench.membership.tick(now: bench.now)
         #expect(bench.status(target) == .alive)
-        #expect(bench.membership.statistics.standstills == 1)
+        #expect(bench.membership.statistics.stalls == 1)
         #expect(bench.membership.health.score == 1)
     }
 

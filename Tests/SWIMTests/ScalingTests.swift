@@ -88,7 +88,7 @@ struct LocalHealthTests {
         #expect(score(after: [.probeFailed(helpers: 0, nacks: 0)]) == 4)
     }
     @Test("it saturates at S and at 0; the multiplier is the score plus 1") func bounds() {
-        #expect(score(after: Array(repeating: .stoodStill, count: 20)) == 8)
+        #expect(score(after: Array(repeating: .stalled, count: 20)) == 8)
         #expect(score(after: Array(repeating: .probeSucceeded, count: 20)) == 0)
         #expect(LocalHealth(limit: 8).multiplier == 1)
     }

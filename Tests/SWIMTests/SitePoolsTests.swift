@@ -117,7 +117,7 @@ struct SitePoolsTests {
         var dead = Self.claim(1, 9, .dead)
         dead.pool = .common
         try pool.hear([.poolEntry(dead)], from: 2)
-        #expect(pool.status(1) == .alive && pool.membership.elsewhereCount == 0)
+        #expect(pool.status(1) == .alive && pool.membership.otherPoolMemberCount == 0)
     }
 
     @Test("what a bridge learns is told on once, and facts that say the same are no news")
@@ -131,11 +131,11 @@ struct SitePoolsTests {
         try pool.hear([.dead(key(1), incarnation(1), accuser: key(2))], from: 2)
         #expect(changes().map(\.entry.status) == [.dead])
         let facts = NodeFacts(version: 3, bytes: [5])
-        pool.membership.tell([Self.claim(9, 1, .alive, facts: facts)], now: pool.now)
+        pool.membership.mergeBridged([Self.claim(9, 1, .alive, facts: facts)], now: pool.now)
         #expect(changes().map(\.pool) == [Self.coast])
-        pool.membership.tell([Self.claim(9, 1, .alive, facts: NodeFacts(version: 4, bytes: [5]))], now: pool.now)
+        pool.membership.mergeBridged([Self.claim(9, 1, .alive, facts: NodeFacts(version: 4, bytes: [5]))], now: pool.now)
         #expect(changes() == [])
-        pool.membership.tell([Self.claim(9, 1, .alive, facts: NodeFacts(version: 5, bytes: [6]))], now: pool.now)
+        pool.membership.mergeBridged([Self.claim(9, 1, .alive, facts: NodeFacts(version: 5, bytes: [6]))], now: pool.now)
         #expect(changes().map(\.entry.member.facts.version) == [5])
     }
 
@@ -145,11 +145,11 @@ struct SitePoolsTests {
         configuration.deadRetention = .seconds(64)
         var pool = try Bench(of: 3, configuration: configuration)
         try pool.hear([.poolEntry(Self.claim(8, 1, .alive)), .poolEntry(Self.claim(9, 1, .dead))], from: 1)
-        #expect(pool.membership.elsewhereCount == 2)
+        #expect(pool.membership.otherPoolMemberCount == 2)
         pool.wait(.seconds(70))
         #expect(pool.membership.members(of: Self.coast).map(\.node) == [name(8)])
         pool.membership.keep(pools: [Self.hill])
-        #expect(pool.membership.elsewhereCount == 0)
+        #expect(pool.membership.otherPoolMemberCount == 0)
     }
 
     @Test("no datagram is larger than the limit, whatever is said of other pools")
@@ -161,13 +161,13 @@ struct SitePoolsTests {
             for site in 0..<2 {
                 var claim = Self.claim(index, 1, .alive, facts: facts)
                 claim.pool = PoolName(SiteID(rawValue: String(repeating: "s", count: 60) + "-\(site)"))
-                pool.membership.tell([claim], now: pool.now)
+                pool.membership.mergeBridged([claim], now: pool.now)
             }
         }
         for site in 0..<200 {
             var claim = Self.claim(1_000, 1, .alive)
             claim.pool = PoolName(SiteID(rawValue: "site-\(site)"))
-            pool.membership.tell([claim], now: pool.now)
+            pool.membership.mergeBridged([claim], now: pool.now)
         }
         try pool.hear([.poolDigest([], isWhole: true)], from: 1)
         pool.wait(.seconds(30))

@@ -11,9 +11,9 @@ struct NATAdviceTests {
     @Test func `A firewall rule is suggested for a public address, but not for a private one`() async throws {
         try await SiteBench.with { bench in
             let relay = try await bench.start("hw").relay
-            let hidden = try await relay.advice(afterSilenceAt: ["10.2.0.1"], of: station("a1"))
+            let hidden = try await relay.advice(afterSilenceAt: ["10.2.0.1"], of: overlayNode("a1"))
             #expect(hidden.contains("--site h --role gateway") && !hidden.contains("allow TCP port"))
-            let open = try await relay.advice(afterSilenceAt: ["10.3.0.1", "198.51.100.1"], of: station("b1"))
+            let open = try await relay.advice(afterSilenceAt: ["10.3.0.1", "198.51.100.1"], of: overlayNode("b1"))
             #expect(open.contains("allow TCP port 7420 of 198.51.100.1"))
         }
     }
@@ -31,11 +31,11 @@ struct NATAdviceTests {
 
 extension Relay {
     /// Notes failed attempts without dialling.
-    fileprivate func advice(afterSilenceAt hosts: [String], of station: Station) throws -> String {
+    fileprivate func advice(afterSilenceAt hosts: [String], of overlayNode: OverlayNode) throws -> String {
         for address in try hosts.map({ try PeerAddress($0) }) {
             let failure = DialFailure(description: "nothing answers", blocked: address)
-            attempts[Target(address: address, station: station)] = Attempt(failure: failure)
+            attempts[Target(address: address, overlayNode: overlayNode)] = Attempt(failure: failure)
         }
-        return unreachableReasons(to: [station.site]).joined()
+        return unreachableReasons(to: [overlayNode.site]).joined()
     }
 }

@@ -3,20 +3,20 @@ import Overlay
 import Testing
 
 /// `a1` is a gateway of site `a`, `aw` a worker.
-func station(_ name: String) -> Station {
-    Station(NodeID(rawValue: name), site: SiteID(rawValue: String(name.dropLast())), isGateway: name.last != "w")
+func overlayNode(_ name: String) -> OverlayNode {
+    OverlayNode(NodeID(rawValue: name), site: SiteID(rawValue: String(name.dropLast())), isGateway: name.last != "w")
 }
 
 struct OverlayTests {
     private func way(_ from: String, _ to: String, _ adverts: [String: [String: Int]], avoiding: String = "") -> String?
     {
         var map = LinkMap()
-        map.members[station(to).node] = station(to)
+        map.members[overlayNode(to).node] = overlayNode(to)
         for (name, links) in adverts {
             let times = links.map { (NodeID(rawValue: $0.key), Duration.milliseconds($0.value)) }
-            map.take(Dictionary(uniqueKeysWithValues: times), of: station(name), sequence: 1)
+            map.applyAdvert(Dictionary(uniqueKeysWithValues: times), of: overlayNode(name), sequence: 1)
         }
-        let found = map.routes(from: station(from), avoiding: [NodeID(rawValue: avoiding)])[station(to).node]
+        let found = map.routes(from: overlayNode(from), avoiding: [NodeID(rawValue: avoiding)])[overlayNode(to).node]
         return found?.nodes.map(\.rawValue).joined(separator: " ")
     }
 
@@ -41,7 +41,7 @@ struct OverlayTests {
     @Test(arguments: [1, 2] as [UInt64])
     func `A hundred sites find every route that random partitions leave`(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
-        let gateways = (0..<200).map { station("s\($0 / 2)-\($0 % 2)") }
+        let gateways = (0..<200).map { overlayNode("s\($0 / 2)-\($0 % 2)") }
         let index = Dictionary(uniqueKeysWithValues: zip(gateways.map(\.node), 0...))
         let isPublic = (0..<100).map { _ in random.unit() < 0.2 }
         let plan = DialPlan(gateways)
@@ -77,12 +77,12 @@ struct OverlayTests {
                 // Of those beyond a partition it keeps what they said before.
                 for one in reach(2 * observer, { links[$0] }) {
                     let times = links[one].map { (gateways[$0].node, Duration.milliseconds((one ^ $0) % 50)) }
-                    maps[observer].take(
+                    maps[observer].applyAdvert(
                         Dictionary(uniqueKeysWithValues: times),
                         of: gateways[one],
                         sequence: UInt64(round + 1)
                     )
-                    maps[observer].take([:], of: gateways[one], sequence: UInt64(round))
+                    maps[observer].applyAdvert([:], of: gateways[one], sequence: UInt64(round))
                 }
                 let ways = maps[observer].routes(from: gateways[2 * observer]).values.map {
                     $0.nodes.compactMap { index[$0] }
@@ -100,7 +100,7 @@ struct OverlayTests {
         func outlastsASecond(after beats: Int, of period: Duration) -> Bool {
             for _ in 0..<beats {
                 now += period
-                pulse.hear(at: now)
+                pulse.recordArrival(at: now)
                 pulse.measured(.milliseconds(20))
             }
             return pulse.isLive(at: now + .seconds(1), silenceLimit: .milliseconds(450))
@@ -125,7 +125,7 @@ struct OverlayTests {
             queue -= min(queue, line / 100)
             guard step.isMultiple(of: 10) else { continue }
             waits.append(queue / line)
-            pace.beat(queueing: .seconds(waits.suffix(3).min() ?? 0), now: now)
+            pace.adjustRate(queueing: .seconds(waits.suffix(3).min() ?? 0), now: now)
         }
         #expect(waits.dropFirst(100).max() ?? 1 < 0.2)
         #expect(carried / 60 > 0.8 * line)

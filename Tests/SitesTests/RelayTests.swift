@@ -34,8 +34,8 @@ struct RelayTests {
 
             let heard = Mutex("")
             bw.relay.receiveDatagrams { bytes, node in heard.withLock { $0 = "\(node) \(bytes)" } }
-            #expect(aw.relay.send([1, 2], to: station("bw").node))
-            #expect(!aw.relay.send([1, 2], to: station("cw").node))
+            #expect(aw.relay.send([1, 2], to: overlayNode("bw").node))
+            #expect(!aw.relay.send([1, 2], to: overlayNode("cw").node))
             try await until { heard.withLock { $0 == "aw [1, 2]" } }
 
             await aw.peers.shutdown()
@@ -53,10 +53,10 @@ struct RelayTests {
             try await bench.start("aw", joining: [first, second])
             try await until { await (first.relay.linked.count, second.relay.linked.count) == (2, 2) }
             let stream = try await awaited { () -> (any Channel)? in
-                let route = await hub.relay.map.routes(from: station("h1"), avoiding: [station("a2").node])[
-                    station("aw").node
+                let route = await hub.relay.map.routes(from: overlayNode("h1"), avoiding: [overlayNode("a2").node])[
+                    overlayNode("aw").node
                 ]
-                guard let route, route.stations[1] == station("a1") else { return nil }
+                guard let route, route.overlayNodes[1] == overlayNode("a1") else { return nil }
                 return try? await hub.relay.stream(along: route, isBulk: false)
             }
             let hold = DispatchSemaphore(value: 0)
@@ -91,7 +91,7 @@ struct RelayTests {
 
     @Test func `Bulk traffic obeys the limit despite a direct route, and does not delay calls`() async throws {
         try await SiteBench.with { bench in
-            let (here, there) = (station("a1").site, station("b1").site)
+            let (here, there) = (overlayNode("a1").site, overlayNode("b1").site)
             let change = SiteChange(
                 site: here,
                 link: LinkLimit(between: here, and: there, megabits: 1),
@@ -122,9 +122,9 @@ struct RelayTests {
             hub.revocations.replace(with: serials.compactMap { TLS::Revocation(serial: $0) })
             try await until { await !client.echoes() }
             try await until {
-                await gateway.relay.unreachableReasons(to: [station("h1").site]).joined().contains("revoked")
+                await gateway.relay.unreachableReasons(to: [overlayNode("h1").site]).joined().contains("revoked")
             }
-            let told = await hub.relay.unreachableReasons(to: [station("a1").site]).joined()
+            let told = await hub.relay.unreachableReasons(to: [overlayNode("a1").site]).joined()
             #expect(
                 told.contains("port \(hub.address.port ?? 0) of 127.0.0.1, outgoing at site a and incoming at site h")
             )
@@ -140,8 +140,8 @@ struct RelayTests {
             let hub = try await bench.start("h1")
             try await bench.start("hw", joining: [hub, bench.start("h2")])
             let relay = try await bench.start("a1", joining: [hub]).relay
-            var route = try await awaited { relay.routes[station("hw").node] }
-            route.stations = names.split(separator: " ").map { station(String($0)) }
+            var route = try await awaited { relay.routes[overlayNode("hw").node] }
+            route.overlayNodes = names.split(separator: " ").map { overlayNode(String($0)) }
             // An advert that comes meanwhile ends the stream for another reason.
             try await until { [route] in
                 let failure = await #expect(throws: RPCFailure.self) {
@@ -157,10 +157,10 @@ struct RelayTests {
             let hub = try await bench.start("h1")
             let liar = try await bench.start("x1", joining: [hub]).relay
             try await until { await !liar.linked.isEmpty }
-            for name in ["b1", "x1"] { try await liar.advertise(as: name, to: station("h1").node) }
-            try await until { await !hub.relay.map.isNews(.max, of: station("x1").node) }
+            for name in ["b1", "x1"] { try await liar.advertise(as: name, to: overlayNode("h1").node) }
+            try await until { await !hub.relay.map.isNewer(.max, of: overlayNode("x1").node) }
             let map = await hub.relay.map
-            #expect(map.isNews(1, of: station("b1").node))
+            #expect(map.isNewer(1, of: overlayNode("b1").node))
         }
     }
 
@@ -185,7 +185,7 @@ struct RelayTests {
             let worker = try await bench.start("aw", joining: [gateway])
             try await until { await !gateway.relay.linked.isEmpty }
             worker.following.cancel()
-            try await until { await !worker.relay.follow(Roster(stations: [station("a1"), station("aw")])) }
+            try await until { await !worker.relay.follow(Roster(overlayNodes: [overlayNode("a1"), overlayNode("aw")])) }
             try await until { await gateway.relay.ticker == nil }
         }
     }

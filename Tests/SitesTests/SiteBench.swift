@@ -39,7 +39,7 @@ final class SiteBench {
         }
 
         func route(to name: String) async -> [String]? {
-            await relay.trace(from: relay.own, to: station(name), isConnected: true)?.hops.map(\.node)
+            await relay.trace(from: relay.own, to: overlayNode(name), isConnected: true)?.hops.map(\.node)
         }
     }
 
@@ -80,7 +80,7 @@ final class SiteBench {
         clock: Duration = .zero,
         on loop: any EventLoop = MultiThreadedEventLoopGroup.singleton.next()
     ) async throws -> Agent {
-        let (own, revocations, directory) = (station(name), RevocationList(), PeerDirectory())
+        let (own, revocations, directory) = (overlayNode(name), RevocationList(), PeerDirectory())
         let bundle = try authority.issueNode(
             own.node,
             site: own.site,

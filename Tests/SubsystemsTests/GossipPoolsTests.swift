@@ -153,7 +153,7 @@ struct GossipPoolsTests {
         }
         #expect(took < .seconds(20))
         // A machine that stands still for a moment may have others suspected, who refute it.
-        try await Self.wait(far, of: all) { view in view.count { $0.isDoubted } == 1 }
+        try await Self.wait(far, of: all) { view in view.count { $0.mayHaveFailed } == 1 }
 
         // One leaves, and says so to both sites.
         let leaver = agents.remove(at: 3)

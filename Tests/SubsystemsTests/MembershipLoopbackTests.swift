@@ -32,7 +32,7 @@ struct MembershipLoopbackTests {
         configuration.indirectProbeTimeout = .milliseconds(250)
         configuration.roundRobinPeriod = .seconds(1)
         configuration.antiEntropyPeriod = .seconds(1)
-        configuration.settlingPeriod = .milliseconds(200)
+        configuration.fastAntiEntropyPeriod = .milliseconds(200)
         let address = try #require(DatagramAddress(numeric: "127.0.0.1", port: 0))
         var shells: [MembershipShell] = []
         var ports: [GossipPort] = []

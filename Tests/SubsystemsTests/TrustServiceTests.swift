@@ -225,7 +225,7 @@ struct TrustServiceTests {
                     (NID_subject_key_identifier, "hash"), (NID_authority_key_identifier, "keyid:always"),
                 ]
             ).signed(key: key, by: delegate.certificate, issuerKey: delegate.key)
-            let user = try CertificateAuthority(cluster: delegate.cluster, certificate: twin, above: [], key: key)
+            let user = try CertificateAuthority(cluster: delegate.cluster, certificate: twin, issuers: [], key: key)
                 .issueUser(Self.user, right: .admin, now: Self.now)
             let bundle = IdentityBundle(
                 identity: user.identity,

@@ -51,7 +51,7 @@ struct DelegationTests {
         let thief = CertificateAuthority(
             cluster: delegate.cluster,
             certificate: delegate.certificate,
-            above: [],
+            issuers: [],
             key: delegate.key
         )
         let forged = try make(thief)

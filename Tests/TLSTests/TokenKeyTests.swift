@@ -128,10 +128,10 @@ struct TokenKeyTests {
 
     @Test func `Only a root CA vouches for an invited user`() throws {
         let intermediate = try cluster.authority.delegate(now: thisSecond)
-        #expect(cluster.authority.vouches(for: cluster.user.identity, under: list, now: thisSecond))
-        #expect(!intermediate.vouches(for: cluster.user.identity, under: list, now: thisSecond))
-        #expect(intermediate.vouches(for: cluster.node.identity, under: list, now: thisSecond))
+        #expect(cluster.authority.canIssue(for: cluster.user.identity, under: list, now: thisSecond))
+        #expect(!intermediate.canIssue(for: cluster.user.identity, under: list, now: thisSecond))
+        #expect(intermediate.canIssue(for: cluster.node.identity, under: list, now: thisSecond))
         list.replace(with: [.serial(intermediate.certificate.serial)])
-        #expect(!intermediate.vouches(for: cluster.node.identity, under: list, now: thisSecond))
+        #expect(!intermediate.canIssue(for: cluster.node.identity, under: list, now: thisSecond))
     }
 }

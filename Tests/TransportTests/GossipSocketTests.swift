@@ -14,14 +14,14 @@ struct GossipSocketTests {
     /// A socket and the stream of what it receives.
     private static func open(
         _ address: DatagramAddress,
-        complain: @escaping GossipSocket.Complain = { _, _ in }
+        reportError: @escaping GossipSocket.ReportError = { _, _ in }
     ) async throws -> (GossipSocket, AsyncStream<([UInt8], DatagramAddress)>) {
         let (stream, continuation) = AsyncStream.makeStream(of: ([UInt8], DatagramAddress).self)
         let socket = try await GossipSocket.open(
             address,
             datagramByteLimit: 1_230,
             eventLoop: MultiThreadedEventLoopGroup.singleton.next(),
-            complain: complain
+            reportError: reportError
         ) { bytes, source in continuation.yield((bytes, source)) }
         return (socket, stream)
     }

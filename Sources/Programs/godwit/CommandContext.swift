@@ -55,7 +55,7 @@ struct CommandContext: Sendable {
             calendar: .local,
             readStandardInput: { try File.readStandardInput() },
             connect: { try await ControlConnection.open($0, early: identity) },
-            onInterrupt: { Interruption.note.set(Terminal.harmless($0)) },
+            onInterrupt: { Interruption.note.set(Terminal.sanitized($0)) },
             divertInterrupt: { receiver in Interruption.receiver.withLock { $0 = receiver } },
             ask: { question in
                 guard isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1 else { return nil }

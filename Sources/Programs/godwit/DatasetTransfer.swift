@@ -13,14 +13,14 @@ import Transport
 /// Uploads or downloads one version of a data set, and resumes if the connection breaks.
 final class DatasetTransfer {
     /// The most consecutive attempts without progress.
-    private static let tryLimit = 5
+    private static let attemptLimit = 5
 
     /// Whether a new version may have files that were withdrawn.
     var allowsWithdrawn = false
     private var request: WireDatasetOpenRequest
     private let options: ClusterOptions
     private let context: CommandContext
-    private var lastShown: Double
+    private var lastProgressAt: Double
     /// The file bytes transferred, summed over all attempts.
     private var transferred: Int64 = 0
     /// The bytes left to transfer when the latest attempt began.
@@ -30,7 +30,7 @@ final class DatasetTransfer {
         self.request = request
         self.options = options
         self.context = context
-        lastShown = context.now()
+        lastProgressAt = context.now()
     }
 
     /// Creates the data set without uploading a version.
@@ -40,41 +40,41 @@ final class DatasetTransfer {
         guard FileSystem.status(path, followingLinks: true)?.kind == .folder else {
             throw CommandFailure(.failure, "\(path) is no folder on this machine; for one on the nodes add --shared")
         }
-        let folder = try await reporting { SourceFolder(try HeldFile(path)) }
-        let manifest = try await reporting { try folder.manifest { show("reading", $0, of: $1) } }
-        if let link = manifest.entries.first(where: Self.leavesTree) {
+        let folder = try await convertingErrors { SourceFolder(try HeldFile(path)) }
+        let manifest = try await convertingErrors { try folder.manifest { showProgress("reading", $0, of: $1) } }
+        if let link = manifest.entries.first(where: Self.isEscapingLink) {
             throw CommandFailure(
                 .failure,
                 "\(path)/\(link.path) is a link that would lead out of the data set; upload a copy made with `cp -rL`"
             )
         }
         guard manifest.fileCount > 0 else { throw CommandFailure(.failure, "\(path) has no files; is it mounted?") }
-        return try await retrying(.upload) { agent, opened in
-            try await send(manifest, from: folder, to: opened.node, through: agent)
-            return try await commit(manifest.digest, on: opened.node, source: WireDatasetSource(), through: agent)
+        return try await retrying(.upload) { agent, openReply in
+            try await send(manifest, from: folder, to: openReply.node, through: agent)
+            return try await commit(manifest.digest, on: openReply.node, source: WireDatasetSource(), through: agent)
         }
     }
 
     /// Has a node scan a source, and commits the result as a version.
     ///
-    /// If `given` is nil, the newest version's source is rescanned.
-    func scan(_ given: WireDatasetSource?) async throws -> WireDatasetTransferReply {
-        try await retrying(.scan) { agent, opened in
-            guard case let source = given ?? opened.source, !source.place.isEmpty else {
+    /// If `requestedSource` is nil, the newest version's source is rescanned.
+    func scan(_ requestedSource: WireDatasetSource?) async throws -> WireDatasetTransferReply {
+        try await retrying(.scan) { agent, openReply in
+            guard case let source = requestedSource ?? openReply.source, !source.place.isEmpty else {
                 throw CommandFailure(.usage, "\(request.name) refers to no source; name the folder to upload")
             }
             var scan = WireDatasetScanRequest()
             var digest = ""
-            scan.node = opened.node
+            scan.node = openReply.node
             scan.name = request.name
             scan.source = source
             scan.allowWithdrawn = allowsWithdrawn
             try await agent.stream(.datasetScan, scan) {
                 digest = $0.manifest
                 transferred = Int64(clamping: $0.readBytes)
-                show("reading", transferred, of: Int64(clamping: $0.totalBytes))
+                showProgress("reading", transferred, of: Int64(clamping: $0.totalBytes))
             }
-            return try await commit(digest, on: opened.node, source: source, through: agent)
+            return try await commit(digest, on: openReply.node, source: source, through: agent)
         }
     }
 
@@ -83,13 +83,13 @@ final class DatasetTransfer {
         if let status = FileSystem.status(path), status.kind != .folder || (try? FileSystem.list(path)) != [] {
             throw CommandFailure(.failure, "\(path) exists; name a new or empty folder")
         }
-        return try await retrying(.download) { agent, opened in
+        return try await retrying(.download) { agent, openReply in
             var read = WireDatasetReadRequest()
-            read.node = opened.node
-            read.name = opened.version.name
-            read.version = opened.version.version
+            read.node = openReply.node
+            read.name = openReply.version.name
+            read.version = openReply.version.version
             request.name = "\(read.name)@\(read.version)"
-            let manifest = try await manifest(read, digest: opened.version.manifest, through: agent)
+            let manifest = try await manifest(read, digest: openReply.version.manifest, through: agent)
             let target = TargetFolder(root: "\(path).part-\(manifest.digest.prefix(12))", manifest: manifest)
             try FileSystem.createFolder(FileSystem.parent(of: path))
             let isResumed = FileSystem.status(target.root) != nil
@@ -105,16 +105,16 @@ final class DatasetTransfer {
             defer { transferred += writer.received }
             try await agent.stream(.datasetDownload, read) {
                 try writer.append($0.data)
-                show("receiving", writer.received, of: missingBytes)
+                showProgress("receiving", writer.received, of: missingBytes)
             }
             try writer.finish()
             try TargetFolder.flush(target.root)
             try FileSystem.move(target.root, to: path)
-            return opened.version
+            return openReply.version
         }
     }
 
-    private static func leavesTree(_ entry: Manifest.Entry) -> Bool {
+    private static func isEscapingLink(_ entry: Manifest.Entry) -> Bool {
         guard entry.kind == .link else { return false }
         // A link target cannot contain NUL, so it cannot leave this root and enter it again.
         let root = "/\0/"
@@ -169,7 +169,7 @@ final class DatasetTransfer {
             while let piece = try reader.next() {
                 try await call.send(.with { $0.data = piece })
                 transferred += Int64(piece.count)
-                show("sending", transferred - before, of: missingBytes)
+                showProgress("sending", transferred - before, of: missingBytes)
             }
             call.finish()
         }
@@ -198,30 +198,30 @@ final class DatasetTransfer {
         _ body: (any AgentConnection, WireDatasetOpenReply) async throws -> WireDatasetTransferReply
     ) async throws -> WireDatasetTransferReply {
         request.purpose = purpose
-        var tries = 0
-        var leastMissing = Int64.max
+        var attempts = 0
+        var lowestMissingBytes = Int64.max
         var node = String?.none
-        return try await reporting {
+        return try await convertingErrors {
             while true {
                 do {
                     var reply = try await options.withConnection(in: context) { agent in
-                        let opened = try await agent.call(.datasetOpen, request)
+                        let openReply = try await agent.call(.datasetOpen, request)
                         request.create = false
-                        node = opened.node
-                        return try await body(agent, opened)
+                        node = openReply.node
+                        return try await body(agent, openReply)
                     }
                     reply.transferredBytes = UInt64(transferred)
                     return reply
                 } catch {
-                    if missingBytes < leastMissing {
-                        leastMissing = missingBytes
-                        tries = 0
+                    if missingBytes < lowestMissingBytes {
+                        lowestMissingBytes = missingBytes
+                        attempts = 0
                     }
-                    tries += 1
+                    attempts += 1
                     let code = (error as? any AgentFailure)?.rpcFailure.code
-                    guard let node, tries < Self.tryLimit else { throw error }
+                    guard let node, attempts < Self.attemptLimit else { throw error }
                     if code == .unavailable {
-                        try await context.sleep(.seconds(tries))
+                        try await context.sleep(.seconds(attempts))
                         continue
                     }
                     let mayBeDamage = code == .invalid || (error as? ContentError)?.isMismatch == true
@@ -233,7 +233,7 @@ final class DatasetTransfer {
     }
 
     /// Converts errors to `CommandFailure`, and clears the progress line.
-    private func reporting<Value>(_ body: () async throws -> Value) async throws -> Value {
+    private func convertingErrors<Value>(_ body: () async throws -> Value) async throws -> Value {
         defer { if showsProgress { context.diagnostics.write(.line("")) } }
         do {
             return try await body()
@@ -248,9 +248,9 @@ final class DatasetTransfer {
 
     private var showsProgress: Bool { context.diagnostics.isTerminal && options.outputOptions.output == .table }
 
-    private func show(_ verb: String, _ done: Int64, of total: Int64) {
-        guard showsProgress, case let now = context.now(), now - lastShown > 0.2 else { return }
-        lastShown = now
+    private func showProgress(_ verb: String, _ done: Int64, of total: Int64) {
+        guard showsProgress, case let now = context.now(), now - lastProgressAt > 0.2 else { return }
+        lastProgressAt = now
         context.diagnostics.write(.line("\(verb) ... \(ByteCount.bytes(done)) of \(ByteCount.bytes(total))"))
     }
 }

@@ -76,7 +76,7 @@ extension CommandFailure: AgentFailure {
     }
 
     /// Prints the failure on standard error.
-    func tell(in context: CommandContext) {
+    func report(in context: CommandContext) {
         context.diagnostics.write(excerpt)
         context.diagnostics.write("godwit: \(context.calendar.localized(oneLine(message)))\n")
     }

@@ -18,16 +18,16 @@ enum File {
         let temporary = "\(path).\(getpid()).new"
         let descriptor = unsafe open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
         guard descriptor >= 0 else { throw CommandFailure(.failure, "cannot create \(temporary): \(reason())") }
-        let problem = write(bytes, to: descriptor)
+        let errorNumber = write(bytes, to: descriptor)
         close(descriptor)
-        if let problem {
+        if let errorNumber {
             unsafe unlink(temporary)
-            throw CommandFailure(.failure, "cannot write \(path): \(unsafe String(cString: strerror(problem)))")
+            throw CommandFailure(.failure, "cannot write \(path): \(unsafe String(cString: strerror(errorNumber)))")
         }
         if unsafe rename(temporary, path) != 0 {
-            let why = reason()
+            let errorText = reason()
             unsafe unlink(temporary)
-            throw CommandFailure(.failure, "cannot replace \(path): \(why)")
+            throw CommandFailure(.failure, "cannot replace \(path): \(errorText)")
         }
     }
 
@@ -66,8 +66,8 @@ enum File {
             if count >= 0 {
                 offset += count
             } else if errno == EAGAIN {
-                var waited = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
-                _ = unsafe poll(&waited, 1, -1)
+                var pollRequest = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
+                _ = unsafe poll(&pollRequest, 1, -1)
             } else if errno != EINTR {
                 return errno
             }

@@ -12,7 +12,7 @@ struct ForegroundJob {
     let interactive: Bool
     let tty: Bool
 
-    private var isAttended: Bool { interactive || tty }
+    private var isInteractive: Bool { interactive || tty }
 
     /// Follows a submitted job to its end, cancels it at an interruption, and returns its exit status.
     func follow(
@@ -23,8 +23,8 @@ struct ForegroundJob {
         let (interruptions, receiver) = interrupts
         context.onInterrupt("godwit: job \(reply.name) may go on; see 'godwit job show \(reply.id)'\n")
         async let interruption = cancel(reply, at: interruptions, in: context)
-        let end: WireJobShowReply
-        do { end = try await attach(to: reply, in: context) } catch is OutputClosed {
+        let endedJob: WireJobShowReply
+        do { endedJob = try await attach(to: reply, in: context) } catch is OutputClosed {
             // The output pipe was closed, so stop the job, as SIGPIPE would stop a local program.
             try await cancel(reply.id, in: context)
             return .success
@@ -34,8 +34,8 @@ struct ForegroundJob {
         }
         receiver.finish()
         if let status = await interruption { return status }
-        JobFollower.warn(of: end.job, in: context)
-        return try Self.status(of: end)
+        JobFollower.warn(of: endedJob.job, in: context)
+        return try Self.status(of: endedJob)
     }
 
     /// Prints the job's output until it has ended.
@@ -46,8 +46,8 @@ struct ForegroundJob {
             context.diagnostics.write("godwit: \(printable(job.name)) waits: \(reason)\n")
             _ = try await follower.wait(for: job.id, in: context) { $0.state != JobState.queued.rawValue }
         }
-        if isAttended {
-            try await attend(job.id, in: context)
+        if isInteractive {
+            try await runSession(job.id, in: context)
         } else {
             try await LogReader(request: .with { $0.follow = true }, options: options, isJobKnown: true).print(
                 job.id,
@@ -61,10 +61,10 @@ struct ForegroundJob {
     }
 
     /// Starts the job's program on the user's input and terminal; the job ends with it.
-    private func attend(_ id: String, in context: CommandContext) async throws {
+    private func runSession(_ id: String, in context: CommandContext) async throws {
         let follower = JobFollower(options: options)
-        let waiting = [JobState.queued, .starting].map(\.rawValue)
-        if try await follower.wait(for: id, in: context, until: { !waiting.contains($0.state) }).hasEnded {
+        let waitingStates = [JobState.queued, .starting].map(\.rawValue)
+        if try await follower.wait(for: id, in: context, until: { !waitingStates.contains($0.state) }).hasEnded {
             return
         }
         let session = Session(interactive: interactive, tty: tty, isRaw: options.outputOptions.raw)
@@ -82,7 +82,7 @@ struct ForegroundJob {
         for await status in interruptions {
             context.diagnostics.write("godwit: cancelling \(printable(job.name)); another Ctrl-C leaves at once\n")
             do { try await cancel(job.id, in: context) } catch {
-                (error as? CommandFailure)?.tell(in: context)
+                (error as? CommandFailure)?.report(in: context)
             }
             return status
         }
@@ -98,12 +98,12 @@ struct ForegroundJob {
     /// Returns the container's exit code.
     ///
     /// If the job ended in another way, throws a failure that says why.
-    private static func status(of end: WireJobShowReply) throws -> ExitStatus {
-        guard var failure = JobFollower.failure(of: end.job) else { return .success }
-        let exit = Reason(end.exitReason) ?? LegacyMessages.reason(ofExit: end.exit)
+    private static func status(of endedJob: WireJobShowReply) throws -> ExitStatus {
+        guard var failure = JobFollower.failure(of: endedJob.job) else { return .success }
+        let exit = Reason(endedJob.exitReason) ?? LegacyMessages.reason(ofExit: endedJob.exit)
         if let code = exit?.numbers["exitCode"].flatMap(UInt8.init(exactly:)), code > 0 {
             failure.status = ExitStatus(rawValue: Int32(code))
-            if end.job.state == JobState.failed.rawValue { return failure.status }
+            if endedJob.job.state == JobState.failed.rawValue { return failure.status }
         }
         if let signal = exit?.numbers["signal"].flatMap(UInt8.init(exactly:)) {
             failure.status = ExitStatus(rawValue: 128 + (exit?.code == .outOfMemory ? 9 : Int32(signal)))

@@ -20,13 +20,13 @@ enum FormerSpellings {
     /// `arguments` must begin with the command's name.
     static func replaced(in arguments: [String]) -> [String] {
         if arguments.first == "help" { return ["help"] + replaced(in: Array(arguments.dropFirst())) }
-        var words = arguments
-        if let name = commands[Array(words.prefix(2))] { words[1] = name }
-        guard let (former, current) = flags[Array(words.prefix(2))] else { return words }
-        for index in words.prefix(while: { $0 != "--" }).indices
-        where words[index].prefix(while: { $0 != "=" }) == former {
-            words[index] = current + words[index].dropFirst(former.count)
+        var result = arguments
+        if let name = commands[Array(result.prefix(2))] { result[1] = name }
+        guard let (former, current) = flags[Array(result.prefix(2))] else { return result }
+        for index in result.prefix(while: { $0 != "--" }).indices
+        where result[index].prefix(while: { $0 != "=" }) == former {
+            result[index] = current + result[index].dropFirst(former.count)
         }
-        return words
+        return result
     }
 }

@@ -1,23 +1,23 @@
 /// Reorders ArgumentParser's help so that a command's own options come before the global ones.
 enum HelpText {
-    private static let common = "GLOBAL OPTIONS:\n"
-    private static let own = "OPTIONS:\n"
+    private static let globalHeading = "GLOBAL OPTIONS:\n"
+    private static let ownHeading = "OPTIONS:\n"
 
     /// Returns the help with its sections reordered and the global options collapsed in the usage line.
     static func arranged(_ text: String) -> String {
         guard text.hasSuffix("\n") else { return arranged(text + "\n") }
         var sections = sections(of: String(text.dropLast()))
-        if let common = sections.firstIndex(where: { $0.hasPrefix(common) }),
-            let own = sections.firstIndex(where: { $0.hasPrefix(own) }), common < own
+        if let globalIndex = sections.firstIndex(where: { $0.hasPrefix(globalHeading) }),
+            let ownIndex = sections.firstIndex(where: { $0.hasPrefix(ownHeading) }), globalIndex < ownIndex
         {
-            let moved = sections.remove(at: common)
-            sections.insert(moved, at: own)
+            let globalSection = sections.remove(at: globalIndex)
+            sections.insert(globalSection, at: ownIndex)
         }
         guard let usage = sections.firstIndex(where: { $0.hasPrefix("USAGE: ") }) else {
             return sections.joined(separator: "\n\n") + "\n"
         }
-        for first in [" [--agent <host:port> ...]", " [--output <format>]"] {
-            let parts = split(sections[usage], at: first)
+        for firstGlobalOption in [" [--agent <host:port> ...]", " [--output <format>]"] {
+            let parts = split(sections[usage], at: firstGlobalOption)
             guard parts.count == 2 else { continue }
             sections[usage] = parts[0] + " [<global options>]"
             break

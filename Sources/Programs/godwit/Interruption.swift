@@ -16,25 +16,25 @@ enum Interruption {
     }
 
     /// A pipe that passes signal numbers from the handler to a thread, which is not limited to async-signal-safe calls.
-    private static let ends: (read: Int32, write: Int32)? = {
-        var ends: [Int32] = [-1, -1]
-        return unsafe pipe(&ends) == 0 ? (ends[0], ends[1]) : nil
+    private static let signalPipe: (read: Int32, write: Int32)? = {
+        var signalPipe: [Int32] = [-1, -1]
+        return unsafe pipe(&signalPipe) == 0 ? (signalPipe[0], signalPipe[1]) : nil
     }()
 
     /// Installs the signal handlers and starts the signal thread.
     ///
     /// Blocking them for sigwait(3) would not do: Dispatch parks the main thread with no signal blocked.
     static func prepare() {
-        guard ends != nil else { return }
+        guard signalPipe != nil else { return }
         var handle = pthread_t()
         guard unsafe pthread_create(&handle, nil, { _ in Interruption.listen() }, nil) == 0 else { return }
         // A shell may have started this process in the background with Ctrl-C ignored; keep that.
         for number in [SIGINT, SIGTERM] where !isIgnored(number) {
             _ = signal(number) { number in
-                let before = errno
+                let savedErrno = errno
                 var byte = UInt8(truncatingIfNeeded: number)
-                _ = unsafe write(Interruption.ends?.write ?? -1, &byte, 1)
-                errno = before
+                _ = unsafe write(Interruption.signalPipe?.write ?? -1, &byte, 1)
+                errno = savedErrno
             }
         }
     }
@@ -42,7 +42,7 @@ enum Interruption {
     private static func listen() -> Never {
         while true {
             var byte: UInt8 = 0
-            guard unsafe read(ends?.read ?? -1, &byte, 1) == 1 else { continue }
+            guard unsafe read(signalPipe?.read ?? -1, &byte, 1) == 1 else { continue }
             let number = Int32(byte)
             if let receiver = receiver.withLock({ $0.take() }) {
                 receiver.yield(ExitStatus(rawValue: 128 + number))

@@ -10,13 +10,13 @@ extension CommandContext {
     /// After a failure the next request connects anew, so that it can reach another agent.
     func keepingConnection<Result>(_ body: (CommandContext) async throws -> Result) async throws -> Result {
         let cache = ConnectionCache()
-        var keeping = self
-        keeping.connect = { [connect] request in
-            if let kept = cache.take() { return KeptConnection(kept, cache) }
+        var reusingContext = self
+        reusingContext.connect = { [connect] request in
+            if let idleConnection = cache.take() { return KeptConnection(idleConnection, cache) }
             return KeptConnection(try await connect(request), cache)
         }
         do {
-            let result = try await body(keeping)
+            let result = try await body(reusingContext)
             await cache.take()?.close()
             return result
         } catch {
@@ -28,15 +28,15 @@ extension CommandContext {
 
 /// Holds an idle connection.
 private final class ConnectionCache: Sendable {
-    private let kept = Mutex<(any AgentConnection)?>(nil)
+    private let idleConnection = Mutex<(any AgentConnection)?>(nil)
 
-    func take() -> (any AgentConnection)? { kept.withLock { $0.take() } }
+    func take() -> (any AgentConnection)? { idleConnection.withLock { $0.take() } }
 
     /// Stores a connection, and returns the one that it replaces.
     func put(_ connection: any AgentConnection) -> (any AgentConnection)? {
-        kept.withLock { kept in
-            defer { kept = connection }
-            return kept
+        idleConnection.withLock { idleConnection in
+            defer { idleConnection = connection }
+            return idleConnection
         }
     }
 }

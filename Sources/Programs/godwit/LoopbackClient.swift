@@ -11,8 +11,8 @@ struct LoopbackClient {
 
 extension LoopbackClient {
     init(from client: SocketAddress?, to server: SocketAddress?) {
-        self.client = Self.spellings(of: client)
-        self.server = Self.spellings(of: server)
+        self.client = Self.procAddresses(of: client)
+        self.server = Self.procAddresses(of: server)
     }
 
     /// Whether its socket belongs to this process's user or to root.
@@ -38,7 +38,7 @@ extension LoopbackClient {
     }
 
     /// Formats an address as `/proc/net/tcp` and `tcp6` do on a little-endian machine, including the IPv4-mapped form.
-    private static func spellings(of address: SocketAddress?) -> [String] {
+    private static func procAddresses(of address: SocketAddress?) -> [String] {
         func hex(_ number: UInt32, digits: Int) -> String {
             String(("0000000" + String(number, radix: 16, uppercase: true)).suffix(digits))
         }

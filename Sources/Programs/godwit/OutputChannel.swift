@@ -16,7 +16,7 @@ final class OutputChannel: Sendable {
     let height: Int?
     private let writeBytes: @Sendable ([UInt8]) -> Bool
     /// The bytes of an incomplete UTF-8 character at the end of the last write.
-    private let unfinished = Mutex<[UInt8]>([])
+    private let partialCharacter = Mutex<[UInt8]>([])
 
     /// `writeBytes` must write all bytes, and return false if the output is closed.
     init(isTerminal: Bool, width: Int?, height: Int?, writeBytes: @escaping @Sendable ([UInt8]) -> Bool) {
@@ -33,35 +33,35 @@ final class OutputChannel: Sendable {
     func write(_ drawing: Drawing) { try? send(drawing) }
 
     /// Writes text; throws if the output is closed.
-    func send(_ text: String) throws { try pass(Array((isTerminal ? Terminal.harmless(text) : text).utf8)) }
+    func send(_ text: String) throws { try writeOrThrow(Array((isTerminal ? Terminal.sanitized(text) : text).utf8)) }
 
     /// Writes a drawing; throws if the output is closed.
-    func send(_ drawing: Drawing) throws { try pass(Array(drawing.text.utf8)) }
+    func send(_ drawing: Drawing) throws { try writeOrThrow(Array(drawing.text.utf8)) }
 
     /// Writes untrusted bytes, such as a job's log; throws if the output is closed.
     func send(_ bytes: [UInt8]) throws {
-        guard isTerminal, !RawText.isEnabled else { return try pass(bytes) }
-        let text = unfinished.withLock { unfinished in
-            let all = unfinished + bytes
-            unfinished = all.suffix(Self.unfinishedCount(all))
-            return String(decoding: all.dropLast(unfinished.count), as: UTF8.self)
+        guard isTerminal, !RawText.isEnabled else { return try writeOrThrow(bytes) }
+        let text = partialCharacter.withLock { partialCharacter in
+            let all = partialCharacter + bytes
+            partialCharacter = all.suffix(Self.partialCharacterLength(all))
+            return String(decoding: all.dropLast(partialCharacter.count), as: UTF8.self)
         }
-        try pass(Array(escapingControls(text).utf8))
+        try writeOrThrow(Array(escapingControls(text).utf8))
     }
 
     /// Flushes a trailing incomplete UTF-8 character as a replacement character.
     func finish() {
-        write(String(decoding: unfinished.withLock { exchange(&$0, with: []) }, as: UTF8.self))
+        write(String(decoding: partialCharacter.withLock { exchange(&$0, with: []) }, as: UTF8.self))
     }
 
-    private func pass(_ bytes: [UInt8]) throws {
+    private func writeOrThrow(_ bytes: [UInt8]) throws {
         if !bytes.isEmpty, !writeBytes(bytes) { throw OutputClosed() }
     }
 
     /// Counts the bytes of an incomplete UTF-8 character at the end.
     ///
     /// The leading ones of a character's first byte give its length. Continuation bytes have a single leading one.
-    private static func unfinishedCount(_ bytes: [UInt8]) -> Int {
+    private static func partialCharacterLength(_ bytes: [UInt8]) -> Int {
         for (count, byte) in zip(1...3, bytes.reversed()) {
             let ones = (~byte).leadingZeroBitCount
             if ones != 1 { return ones > count ? count : 0 }

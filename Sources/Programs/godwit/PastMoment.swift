@@ -2,7 +2,7 @@ import Reports
 import JobModel
 
 /// A point in time given as an option: an age, a date, or a date and time.
-enum PastMoment: Sendable {
+enum TimeArgument: Sendable {
     case ago(Duration)
     case written(WrittenMoment)
 

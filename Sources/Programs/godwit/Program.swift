@@ -13,12 +13,12 @@ enum Program {
     static func main() async {
         SystemThread.useTwoHeaps()
         let arguments = SlurmProgram.arguments(of: CommandLine.arguments)
-        SlurmProgram.becomeStepIfInJob(arguments)
+        SlurmProgram.execStepIfInJob(arguments)
         let identity = EarlyIdentity(likelyPath: likelyIdentity(in: arguments))
         // Prepare the connection while the arguments are parsed, since nearly every command connects.
         if arguments != ["--version"] {
             try? SystemThread.startBeside(name: "warm-up") {
-                TLSContext.forgoLegacyCiphers()
+                TLSContext.skipLegacyCiphers()
                 ControlClient.warmUp(identity)
             }
         }
@@ -30,9 +30,9 @@ enum Program {
     ///
     /// A wrong guess only costs time.
     static func likelyIdentity(in arguments: [String]) -> String? {
-        let words = arguments.prefix { $0 != "--" }
-        if let place = words.firstIndex(of: "--identity") { return words.dropFirst(place + 1).first }
-        return words.first { $0.hasPrefix("--identity=") }.map { String($0.dropFirst("--identity=".count)) }
+        let leadingArguments = arguments.prefix { $0 != "--" }
+        if let index = leadingArguments.firstIndex(of: "--identity") { return leadingArguments.dropFirst(index + 1).first }
+        return leadingArguments.first { $0.hasPrefix("--identity=") }.map { String($0.dropFirst("--identity=".count)) }
     }
 
     /// Runs one command line, and prints any error as one line on standard error.
@@ -72,7 +72,7 @@ enum Program {
             }
             return try await command.run(in: context)
         } catch let failure as CommandFailure {
-            failure.tell(in: context)
+            failure.report(in: context)
             return failure.status
         } catch is OutputClosed {
             // A closed pipe, as in `godwit job list | head -1`, is not an error.
@@ -135,27 +135,27 @@ enum Program {
     /// container.
     static func hoistingGlobalOptions(_ arguments: [String]) -> [String] {
         guard arguments.prefix(3).contains(where: { $0.hasPrefix("-") }) else { return arguments }
-        let valued = ["--agent", "--identity", "--timeout", "--color", "--output", "-o"]
-        var words = [String]()
-        var hoisted = [String]()
+        let optionsWithValue = ["--agent", "--identity", "--timeout", "--color", "--output", "-o"]
+        var leadingArguments = [String]()
+        var globalOptions = [String]()
         var rest = arguments[...]
         var command: (any ParsableCommand.Type)?
         while let first = rest.first, command?.configuration.subcommands.isEmpty != true {
-            if valued.contains(String(first.prefix { $0 != "=" })) || first == "--raw" {
-                let count = valued.contains(first) ? 2 : 1
-                hoisted += rest.prefix(count)
+            if optionsWithValue.contains(String(first.prefix { $0 != "=" })) || first == "--raw" {
+                let count = optionsWithValue.contains(first) ? 2 : 1
+                globalOptions += rest.prefix(count)
                 rest = rest.dropFirst(count)
             } else if let next = subcommand(first, of: command) {
-                words.append(rest.removeFirst())
+                leadingArguments.append(rest.removeFirst())
                 command = next
             } else {
                 // The word is an unknown command, or an argument of a group's default command. Keep it before the
                 // options, so that an error message can name it.
                 let end = rest.firstIndex(of: "--") ?? rest.endIndex
-                return words + rest[..<end] + hoisted + rest[end...]
+                return leadingArguments + rest[..<end] + globalOptions + rest[end...]
             }
         }
-        return words + hoisted + rest
+        return leadingArguments + globalOptions + rest
     }
 
     /// Finds a subcommand of a group, or of the root if `group` is nil.

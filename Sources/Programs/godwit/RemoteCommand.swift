@@ -11,9 +11,9 @@ import Transport
 struct RemoteCommand: Sendable {
     private let call: RPCExchange<WirePortConnectRequest, WirePortConnectReply>
 
-    /// Starts the program, on a terminal if a size is given; without `words` it starts the job's own command.
+    /// Starts the program, on a terminal if a size is given; without `arguments` it starts the job's own command.
     init(
-        _ words: [String],
+        _ arguments: [String],
         in job: String,
         terminal: TerminalSize? = nil,
         through agent: any AgentConnection
@@ -22,8 +22,8 @@ struct RemoteCommand: Sendable {
             .jobExec,
             .with {
                 $0.job.nameOrID = job
-                $0.command = words
-                $0.isOwn = words.isEmpty
+                $0.command = arguments
+                $0.isOwn = arguments.isEmpty
             }
         )
         var first = Self.message(terminal)
@@ -71,18 +71,18 @@ struct RemoteCommand: Sendable {
 
 /// The user's terminal in raw mode.
 struct RawTerminal: Sendable {
-    private var before = termios()
+    private var savedModes = termios()
 
     /// Fails if standard input is not a terminal.
     init?() {
-        guard unsafe tcgetattr(STDIN_FILENO, &before) == 0 else { return nil }
-        var modes = before
+        guard unsafe tcgetattr(STDIN_FILENO, &savedModes) == 0 else { return nil }
+        var modes = savedModes
         unsafe cfmakeraw(&modes)
         unsafe tcsetattr(STDIN_FILENO, TCSANOW, &modes)
     }
 
     func restore() {
-        var modes = before
+        var modes = savedModes
         unsafe tcsetattr(STDIN_FILENO, TCSADRAIN, &modes)
     }
 

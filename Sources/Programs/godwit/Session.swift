@@ -12,16 +12,16 @@ struct Session: Sendable {
 
     /// Runs a command until it ends or is interrupted.
     ///
-    /// If `words` is empty, runs the job's own command.
+    /// If `arguments` is empty, runs the job's own command.
     func run(
-        _ words: [String],
+        _ arguments: [String],
         in job: String,
         through agent: any AgentConnection,
         until interruptions: AsyncStream<ExitStatus>? = nil,
         in context: CommandContext
     ) async throws -> ExitStatus {
         let size = tty ? RawTerminal.size : nil
-        let command = try await RemoteCommand(words, in: job, terminal: size, through: agent)
+        let command = try await RemoteCommand(arguments, in: job, terminal: size, through: agent)
         let terminal = tty && interactive ? RawTerminal() : nil
         defer { terminal?.restore() }
         let input = interactive ? BlockingStream(OwnedDescriptor(owning: dup(STDIN_FILENO))) : nil
@@ -51,11 +51,11 @@ struct Session: Sendable {
 
     /// Sends changes of the terminal's size to the program.
     private func follow(_ first: TerminalSize, for command: RemoteCommand) async throws -> ExitStatus? {
-        var reported = first
+        var lastSize = first
         while true {
             try await Task.sleep(for: .milliseconds(250))
-            guard case let size = RawTerminal.size, size != reported else { continue }
-            reported = size
+            guard case let size = RawTerminal.size, size != lastSize else { continue }
+            lastSize = size
             try? await command.resize(to: size)
         }
     }

@@ -13,10 +13,10 @@ struct TarCopy {
         let to = Self.split(destination)
         let isContent = ["", ".", ".."].contains(from.name)
         // A final slash follows a link, and makes anything but a folder an error.
-        let isEntered = isContent || source.hasSuffix("/") || !isFolder && destination.hasSuffix("/")
-        origin = isEntered ? (Self.plain(source), ".") : (from.folder, "./" + from.name)
+        let packsContents = isContent || source.hasSuffix("/") || !isFolder && destination.hasSuffix("/")
+        origin = packsContents ? (Self.explicitPath(source), ".") : (from.folder, "./" + from.name)
         target =
-            isFolder ? (Self.plain(destination), isContent ? "." : "./" + from.name) : (to.folder, "./" + to.name)
+            isFolder ? (Self.explicitPath(destination), isContent ? "." : "./" + from.name) : (to.folder, "./" + to.name)
     }
 
     /// Splits a path into its parent folder and last component.
@@ -25,26 +25,26 @@ struct TarCopy {
         return ((path.hasPrefix("/") ? "/" : "./") + names.dropLast().joined(separator: "/"), String(names.last ?? ""))
     }
 
-    private static func plain(_ path: String) -> String { path.hasPrefix("/") ? path : "./" + path }
+    private static func explicitPath(_ path: String) -> String { path.hasPrefix("/") ? path : "./" + path }
 
     /// The arguments of the local tar and of the container's tar.
     ///
-    /// `isInward` means copying into the container.
-    func arguments(isInward: Bool) -> (own: [String], remote: [String]) {
-        let packing = ["-c", "-f", "-", "-C", origin.folder]
+    /// `isUpload` means copying into the container.
+    func arguments(isUpload: Bool) -> (local: [String], remote: [String]) {
+        let packArguments = ["-c", "-f", "-", "-C", origin.folder]
         // -o: the files are owned by the user who unpacks them.
-        let unpacking = ["-x", "-o", "-f", "-", "-C", target.folder]
-        var own = ["--no-unquote"]
+        let unpackArguments = ["-x", "-o", "-f", "-", "-C", target.folder]
+        var local = ["--no-unquote"]
         if origin.member != target.member {
             let name = target.member.unicodeScalars.map {
                 ("\\,&".unicodeScalars.contains($0) ? "\\" : "") + String($0)
             }
             // S: the targets of symbolic links stay as they are.
-            own.append("--transform=s,^\\.\(origin.member == "." ? "" : "/[^/]*"),\(name.joined()),S")
+            local.append("--transform=s,^\\.\(origin.member == "." ? "" : "/[^/]*"),\(name.joined()),S")
         }
-        if isInward { return (packing + own + [origin.member], unpacking) }
+        if isUpload { return (packArguments + local + [origin.member], unpackArguments) }
         // An archive from a container is untrusted, so limit its permissions and extract only the requested member.
-        own += ["--no-same-permissions", "--no-wildcards"] + (target.member == "." ? ["--no-overwrite-dir"] : [])
-        return (unpacking + own + [origin.member], packing + [origin.member])
+        local += ["--no-same-permissions", "--no-wildcards"] + (target.member == "." ? ["--no-overwrite-dir"] : [])
+        return (unpackArguments + local + [origin.member], packArguments + [origin.member])
     }
 }

@@ -7,19 +7,19 @@ import ClusterModel
 package struct BulkPacer: Sendable {
     private static let tolerableQueueing = Duration.milliseconds(50)
     /// The bounds of the throttled rate, in bytes per second.
-    private static let range = 62_500.0...2e9
+    private static let rateRange = 62_500.0...2e9
     /// How much sending time a late timer may catch up on.
-    private static let slack = Duration.milliseconds(20)
+    private static let catchUpLimit = Duration.milliseconds(20)
 
     /// The administrator's rate limit, in bytes per second.
     package var limit: Double?
     /// The recent rate in bytes per second.
-    package private(set) var flow = 0.0
+    package private(set) var measuredRate = 0.0
     private var throttledRate: Double?
     private var uncongestedCount = 0.0
     private var nextThrottling = Duration.zero
     private var nextSlot = Duration.zero
-    private var sent = 0
+    private var sentBytes = 0
 
     package init() {}
 
@@ -28,24 +28,24 @@ package struct BulkPacer: Sendable {
         let rate = min(limit ?? .infinity, throttledRate ?? .infinity)
         // Slots of 5 ms let streams share the link evenly, without bursts.
         let count = rate.isFinite ? min(count, max(1400, Int(rate / 200))) : count
-        sent += count
-        let start = max(nextSlot, now - Self.slack)
+        sentBytes += count
+        let start = max(nextSlot, now - Self.catchUpLimit)
         nextSlot = start + .seconds(Double(count) / rate)
         return (count, start)
     }
 
     /// Adjusts the rate to the queueing delay; call it once per heartbeat.
-    package mutating func beat(queueing: Duration, now: Duration) {
-        flow = 0.7 * flow + 0.3 * Double(sent) / LinkHealth.period.inSeconds
-        sent = 0
+    package mutating func adjustRate(queueing: Duration, now: Duration) {
+        measuredRate = 0.7 * measuredRate + 0.3 * Double(sentBytes) / LinkHealth.period.inSeconds
+        sentBytes = 0
         if queueing <= Self.tolerableQueueing {
             uncongestedCount += 1
             // Grows slowly near the rate that caused congestion, and then faster.
             throttledRate = throttledRate.flatMap {
-                $0 < Self.range.upperBound ? $0 * (1 + 0.002 * uncongestedCount) : nil
+                $0 < Self.rateRange.upperBound ? $0 * (1 + 0.002 * uncongestedCount) : nil
             }
-        } else if flow > Self.range.lowerBound, now >= nextThrottling {
-            throttledRate = max(Self.range.lowerBound, 0.7 * min(flow, throttledRate ?? flow))
+        } else if measuredRate > Self.rateRange.lowerBound, now >= nextThrottling {
+            throttledRate = max(Self.rateRange.lowerBound, 0.7 * min(measuredRate, throttledRate ?? measuredRate))
             // Until `nextThrottling`, heartbeats still reflect the old rate.
             uncongestedCount = 0
             nextThrottling = now + queueing + LinkHealth.period * 3

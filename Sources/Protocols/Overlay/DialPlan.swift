@@ -8,37 +8,37 @@ package struct DialPlan: Sendable {
     /// With this many links to other sites, a node dials only nodes to which it has no route.
     private static let sufficientLinks = (gateway: 16, worker: 2)
 
-    private let withGateway: Set<SiteID>
+    private let sitesWithGateway: Set<SiteID>
     /// Gateways, and the nodes of sites that have none.
-    private let outward: [Station]
+    private let borderNodes: [OverlayNode]
     /// Whether the cluster has any use for links: a second site and a gateway.
     package let needsLinks: Bool
 
-    /// `stations` must contain all known nodes, including this one.
-    package init(_ stations: [Station]) {
-        let sites = Set(stations.filter(\.isGateway).map(\.site))
-        withGateway = sites
-        outward = stations.filter { $0.isGateway || !sites.contains($0.site) }
-        needsLinks = !sites.isEmpty && stations.contains { $0.site != stations[0].site }
+    /// `overlayNodes` must contain all known nodes, including this one.
+    package init(_ overlayNodes: [OverlayNode]) {
+        let sites = Set(overlayNodes.filter(\.isGateway).map(\.site))
+        sitesWithGateway = sites
+        borderNodes = overlayNodes.filter { $0.isGateway || !sites.contains($0.site) }
+        needsLinks = !sites.isEmpty && overlayNodes.contains { $0.site != overlayNodes[0].site }
     }
 
     /// Whether a node has links to other sites itself.
-    package func isOutward(_ own: Station) -> Bool { own.isGateway || !withGateway.contains(own.site) }
+    package func dialsOtherSites(_ own: OverlayNode) -> Bool { own.isGateway || !sitesWithGateway.contains(own.site) }
 
     /// Whether a node has fewer than `sufficientLinks` links to other sites.
-    package func wantsMoreLinks(_ own: Station, linked: Set<Station>) -> Bool {
+    package func wantsMoreLinks(_ own: OverlayNode, linked: Set<OverlayNode>) -> Bool {
         linked.count { $0.site != own.site }
             < (own.isGateway ? Self.sufficientLinks.gateway : Self.sufficientLinks.worker)
     }
 
     /// The nodes that a node should dial now.
-    package func wanted(by own: Station, linked: Set<Station>, hasRoute: (NodeID) -> Bool) -> [Station] {
-        let isOutward = isOutward(own)
+    package func wanted(by own: OverlayNode, linked: Set<OverlayNode>, hasRoute: (NodeID) -> Bool) -> [OverlayNode] {
+        let dialsOtherSites = dialsOtherSites(own)
         let wantsMoreLinks = wantsMoreLinks(own, linked: linked)
-        return outward.filter { other in
+        return borderNodes.filter { other in
             guard other.node != own.node, !linked.contains(other) else { return false }
             if other.site == own.site { return other.isGateway }
-            guard isOutward, own.isGateway || other.isGateway else { return false }
+            guard dialsOtherSites, own.isGateway || other.isGateway else { return false }
             return wantsMoreLinks && other.isGateway || !hasRoute(other.node)
         }
     }

@@ -3,46 +3,46 @@ package struct LinkHealth: Sendable {
     /// The heartbeat interval.
     package static let period = Duration.milliseconds(100)
     /// The window of the minimum round trip, in heartbeats; it is limited because network paths change.
-    private static let memory = 300
+    private static let windowHeartbeats = 300
 
     /// The time when data last arrived.
-    package private(set) var heard: Duration
+    package private(set) var lastArrival: Duration
     /// The longest recent silence, which decays with a half-life of seven seconds.
-    private var pause = Duration.zero
-    private var latest: [Duration] = []
-    private var least: (now: Duration, before: Duration)?
-    private var count = 0
+    private var longestSilence = Duration.zero
+    private var recentRoundTrips: [Duration] = []
+    private var minimumRoundTrips: (now: Duration, before: Duration)?
+    private var sampleCount = 0
 
-    package init(now: Duration) { heard = now }
+    package init(now: Duration) { lastArrival = now }
 
     /// Records that something has arrived.
-    package mutating func hear(at now: Duration) {
-        pause = max(pause, now - heard)
-        heard = now
+    package mutating func recordArrival(at now: Duration) {
+        longestSilence = max(longestSilence, now - lastArrival)
+        lastArrival = now
     }
 
     /// Discounts the time for which this process was stalled.
-    package mutating func excuse(_ time: Duration, now: Duration) { heard = min(now, heard + time) }
+    package mutating func discountStall(_ time: Duration, now: Duration) { lastArrival = min(now, lastArrival + time) }
 
     /// Records the round trip of one heartbeat.
     package mutating func measured(_ time: Duration) {
-        latest = latest.suffix(2) + [time]
-        count += 1
-        pause = pause * 99 / 100
-        let known = least ?? (time, time)
-        least = count.isMultiple(of: Self.memory) ? (time, known.now) : (min(time, known.now), known.before)
+        recentRoundTrips = recentRoundTrips.suffix(2) + [time]
+        sampleCount += 1
+        longestSilence = longestSilence * 99 / 100
+        let minimums = minimumRoundTrips ?? (time, time)
+        minimumRoundTrips = sampleCount.isMultiple(of: Self.windowHeartbeats) ? (time, minimums.now) : (min(time, minimums.now), minimums.before)
     }
 
     /// The round trip without queueing; nil before the first reply.
-    package var roundTrip: Duration? { least.map { min($0.now, $0.before) } }
+    package var roundTrip: Duration? { minimumRoundTrips.map { min($0.now, $0.before) } }
 
     /// The queueing delay: the shortest of the last three round trips, minus `roundTrip`.
-    package var queueing: Duration { (latest.min() ?? .zero) - (roundTrip ?? .zero) }
+    package var queueing: Duration { (recentRoundTrips.min() ?? .zero) - (roundTrip ?? .zero) }
 
     /// Whether the link answers; `silenceLimit` must leave TCP time to repeat one lost segment.
     ///
     /// A link that has stalled before gets more time, because reconnecting would add to the load of a busy gateway.
     package func isLive(at now: Duration, silenceLimit: Duration) -> Bool {
-        latest.min().map { now - heard <= max(silenceLimit, pause * 2) + $0 } ?? false
+        recentRoundTrips.min().map { now - lastArrival <= max(silenceLimit, longestSilence * 2) + $0 } ?? false
     }
 }

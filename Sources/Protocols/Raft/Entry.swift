@@ -44,7 +44,7 @@ extension Entry.Payload {
         switch self {
         case .empty: 0
         case .proposal(let bytes): bytes.count
-        case .membership(let membership, let context): context.count + 8 * membership.sizeOfLists
+        case .membership(let membership, let context): context.count + 8 * membership.totalListCount
         }
     }
 }

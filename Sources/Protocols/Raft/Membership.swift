@@ -21,7 +21,7 @@ package struct Membership: Sendable, Equatable {
     /// Each holds the whole log and state, and the leader sends each of them every entry.
     package static let memberLimit = 1024
     /// The limit on the total length of all lists; a joint membership has some members in two.
-    package static let placeLimit = memberLimit + 32
+    package static let listEntryLimit = memberLimit + 32
 
     /// Creates a membership with sorted lists.
     ///
@@ -52,7 +52,7 @@ package struct Membership: Sendable, Equatable {
     /// All voters and learners, sorted.
     package var members: [RaftMemberID] { Set(voters).union(outgoingVoters).union(learners).sorted() }
 
-    var sizeOfLists: Int { voters.count + outgoingVoters.count + learners.count + nextLearners.count }
+    var totalListCount: Int { voters.count + outgoingVoters.count + learners.count + nextLearners.count }
 }
 
 /// A change of the voters and learners.
@@ -138,7 +138,7 @@ extension Membership {
             }
         }
         let count = next.members.count
-        guard count <= Self.memberLimit, next.sizeOfLists <= Self.placeLimit else {
+        guard count <= Self.memberLimit, next.totalListCount <= Self.listEntryLimit else {
             throw .tooManyMembers(count: count)
         }
         return next
@@ -147,7 +147,7 @@ extension Membership {
     /// Changes one voter at most, and any number of learners, in one entry (thesis, section 4.1).
     package func changingOneVoter(_ steps: [MembershipChange.Step]) throws(MembershipError) -> Membership {
         guard !isJoint else { throw .alreadyJoint }
-        let next = try carryingOut(steps)
+        let next = try applyingSteps(steps)
         guard Set(voters).symmetricDifference(next.voters).count <= 1 else { throw .manyVoters }
         return next
     }
@@ -162,7 +162,7 @@ extension Membership {
         var joint = self
         joint.outgoingVoters = voters
         joint.leavesAutomatically = leavesAutomatically
-        return try joint.carryingOut(steps)
+        return try joint.applyingSteps(steps)
     }
 
     /// Leaves joint consensus, which completes the change.
@@ -171,7 +171,7 @@ extension Membership {
         return Membership(voters: voters, learners: learners + nextLearners)
     }
 
-    private func carryingOut(_ steps: [MembershipChange.Step]) throws(MembershipError) -> Membership {
+    private func applyingSteps(_ steps: [MembershipChange.Step]) throws(MembershipError) -> Membership {
         var next = self
         for step in steps {
             switch step {
@@ -203,15 +203,15 @@ extension Membership {
 
 extension [RaftMemberID] {
     /// The index of `id` in this sorted list, or its insertion point.
-    private func place(of id: RaftMemberID) -> Int { firstSortedIndex { $0 >= id } }
+    private func insertionIndex(of id: RaftMemberID) -> Int { firstSortedIndex { $0 >= id } }
 
     fileprivate func containsSorted(_ id: RaftMemberID) -> Bool {
-        let place = place(of: id)
-        return place < endIndex && self[place] == id
+        let insertionIndex = insertionIndex(of: id)
+        return insertionIndex < endIndex && self[insertionIndex] == id
     }
 
     fileprivate mutating func insertSorted(_ id: RaftMemberID) {
-        let place = place(of: id)
-        if place == endIndex || self[place] != id { insert(id, at: place) }
+        let insertionIndex = insertionIndex(of: id)
+        if insertionIndex == endIndex || self[insertionIndex] != id { insert(id, at: insertionIndex) }
     }
 }

@@ -21,7 +21,7 @@ extension Message {
         case snapshotResponse = 8
         case timeoutNow = 9
         case proposals = 10
-        case rest = 11
+        case quiescentHeartbeat = 11
     }
 
     /// The message as bytes.
@@ -44,7 +44,7 @@ extension Message {
         case .append: .append
         case .appendResponse: .appendResponse
         case .heartbeat: .heartbeat
-        case .rest: .rest
+        case .quiescentHeartbeat: .quiescentHeartbeat
         case .heartbeatResponse: .heartbeatResponse
         case .snapshotChunk: .snapshotChunk
         case .snapshotResponse: .snapshotResponse
@@ -81,7 +81,7 @@ extension Message {
                 bytes.appendInteger(hintIndex)
                 bytes.appendInteger(hintTerm.rawValue)
             }
-        case .heartbeat(let commit, let round), .rest(let commit, let round):
+        case .heartbeat(let commit, let round), .quiescentHeartbeat(let commit, let round):
             bytes.appendInteger(commit)
             bytes.appendInteger(round)
         case .heartbeatResponse(let round): bytes.appendInteger(round)
@@ -153,9 +153,9 @@ extension Message {
         case .heartbeat:
             let commit: UInt64 = try bytes.readInteger(at: &offset)
             return .heartbeat(commit: commit, round: try bytes.readInteger(at: &offset))
-        case .rest:
+        case .quiescentHeartbeat:
             let commit: UInt64 = try bytes.readInteger(at: &offset)
-            return .rest(commit: commit, round: try bytes.readInteger(at: &offset))
+            return .quiescentHeartbeat(commit: commit, round: try bytes.readInteger(at: &offset))
         case .heartbeatResponse: return .heartbeatResponse(round: try bytes.readInteger(at: &offset))
         case .snapshotChunk: return .snapshotChunk(try decodeChunk(bytes, at: &offset))
         case .snapshotResponse:
@@ -238,7 +238,7 @@ package struct MessageWriter {
             var bytes = last.bytes
             var receiver: [UInt8] = []
             receiver.appendInteger(message.to.rawValue)
-            bytes.replaceSubrange(Self.receiverPlace, with: receiver)
+            bytes.replaceSubrange(Self.receiverByteRange, with: receiver)
             return bytes
         }
         let bytes = message.encoded()
@@ -247,14 +247,14 @@ package struct MessageWriter {
     }
 
     /// The position of the receiver's ID, after the version, kind and sender.
-    private static var receiverPlace: Range<Int> { 10..<18 }
+    private static var receiverByteRange: Range<Int> { 10..<18 }
 }
 
 extension Message.Body {
     fileprivate var payloadByteCount: Int {
         switch self {
         case .append(let append): append.entries.reduce(0) { $0 + 32 + $1.payload.byteCount }
-        case .snapshotChunk(let chunk): chunk.bytes.count + 100 + 8 * chunk.metadata.membership.sizeOfLists
+        case .snapshotChunk(let chunk): chunk.bytes.count + 100 + 8 * chunk.metadata.membership.totalListCount
         case .proposals(let proposals): proposals.reduce(0) { $0 + 4 + $1.count }
         default: 0
         }

@@ -33,7 +33,7 @@ package struct Message: Sendable, Equatable {
         /// Round 0 carries only the commit index, and gets no reply.
         case heartbeat(commit: LogIndex, round: UInt64)
         /// The heartbeat of a quiescent leader; the next follows after `RaftConfiguration.learnerHeartbeatInterval`.
-        case rest(commit: LogIndex, round: UInt64)
+        case quiescentHeartbeat(commit: LogIndex, round: UInt64)
         case heartbeatResponse(round: UInt64)
         /// InstallSnapshot (Raft, figure 13).
         case snapshotChunk(SnapshotChunk)

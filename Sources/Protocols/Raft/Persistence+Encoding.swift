@@ -167,15 +167,15 @@ extension Membership {
 
     /// Checks the invariants of the lists.
     private func validate() throws(DecodeError) {
-        guard sizeOfLists <= Self.placeLimit else {
-            throw .tooLong(field: "membership", count: sizeOfLists, limit: Self.placeLimit)
+        guard totalListCount <= Self.listEntryLimit else {
+            throw .tooLong(field: "membership", count: totalListCount, limit: Self.listEntryLimit)
         }
         for id in learners where isVoter(id) { throw .invalid(field: "learners", value: id.rawValue) }
         for id in nextLearners where !outgoingVoters.contains(id) || voters.contains(id) {
             throw .invalid(field: "next learners", value: id.rawValue)
         }
         guard isJoint || !leavesAutomatically else { throw .invalid(field: "automatic leave", value: 1) }
-        guard !voters.isEmpty || sizeOfLists == 0 else { throw .invalid(field: "voters", value: 0) }
+        guard !voters.isEmpty || totalListCount == 0 else { throw .invalid(field: "voters", value: 0) }
     }
 }
 

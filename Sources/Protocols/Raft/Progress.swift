@@ -24,7 +24,7 @@ struct Progress: Sendable {
         /// When the follower last made progress.
         ///
         /// A long pause means that a chunk was lost.
-        var movedAt: ContinuousClock.Instant
+        var progressAt: ContinuousClock.Instant
     }
 
     let id: RaftMemberID
@@ -51,12 +51,12 @@ struct Progress: Sendable {
     /// When the follower was last heard from.
     var contact: ContinuousClock.Instant
     /// When a learner last contacted the leader outside Raft, plus the pause that it announced.
-    var askedAt: ContinuousClock.Instant?
+    var requestAt: ContinuousClock.Instant?
     /// The time from which the follower's silence is measured.
-    var heardUntil: ContinuousClock.Instant { max(contact, askedAt ?? contact) }
+    var heardUntil: ContinuousClock.Instant { max(contact, requestAt ?? contact) }
     /// The heartbeat round and time at which the follower was last sent an update.
-    private(set) var newsRound: UInt64 = 0
-    private(set) var newsAt: ContinuousClock.Instant
+    private(set) var updateRound: UInt64 = 0
+    private(set) var updatedAt: ContinuousClock.Instant
     /// Whether to send an empty append, which the follower rejects if an earlier append was lost.
     var needsCheck = false
     /// The index of the entry that removed the follower, which still receives that entry but no longer votes.
@@ -68,7 +68,7 @@ struct Progress: Sendable {
         self.next = next
         self.contact = contact
         countsSince = contact
-        newsAt = contact
+        updatedAt = contact
     }
 
     var isReplicating: Bool {
@@ -82,13 +82,13 @@ struct Progress: Sendable {
     }
 
     /// Records that the follower was sent an update, which it confirms by replying to a later round.
-    mutating func noteNews(round: UInt64, at now: ContinuousClock.Instant) {
-        newsRound = round
-        newsAt = now
+    mutating func recordUpdate(round: UInt64, at now: ContinuousClock.Instant) {
+        updateRound = round
+        updatedAt = now
     }
 
     /// Whether the follower has acknowledged the whole log and every update.
-    func isSettled(at lastIndex: LogIndex) -> Bool { isReplicating && match >= lastIndex && round > newsRound }
+    func isUpToDate(at lastIndex: LogIndex) -> Bool { isReplicating && match >= lastIndex && round > updateRound }
 
     mutating func noteSent(through index: LogIndex, byteCount: Int) {
         next = index + 1
@@ -131,7 +131,7 @@ struct Progress: Sendable {
     }
 
     mutating func becomeSnapshot(_ snapshot: Snapshot, now: ContinuousClock.Instant) {
-        enter(.snapshot(Transfer(snapshot: snapshot, movedAt: now)))
+        enter(.snapshot(Transfer(snapshot: snapshot, progressAt: now)))
     }
 
     private mutating func enter(_ state: State) {

@@ -18,9 +18,9 @@ package enum Quorum {
         sorted.reserveCapacity(voters.count)
         for voter in voters {
             let next = value(voter)
-            var place = sorted.count
-            while place > 0, sorted[place - 1] > next { place -= 1 }
-            sorted.insert(next, at: place)
+            var insertionIndex = sorted.count
+            while insertionIndex > 0, sorted[insertionIndex - 1] > next { insertionIndex -= 1 }
+            sorted.insert(next, at: insertionIndex)
         }
         return sorted[(voters.count - 1) / 2]
     }

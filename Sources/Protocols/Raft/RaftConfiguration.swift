@@ -78,7 +78,7 @@ package struct RaftConfiguration: Sendable, Equatable {
     var quiescenceSlack: Duration { learnerHeartbeatInterval + quiescentReplyTimeout }
 
     /// An up-to-date learner gets one heartbeat in this many intervals.
-    var learnerHeartbeatTurns: UInt64 { UInt64(max(1, learnerHeartbeatInterval / heartbeatInterval)) }
+    var learnerHeartbeatStride: UInt64 { UInt64(max(1, learnerHeartbeatInterval / heartbeatInterval)) }
 
     /// The validation errors; empty if the configuration is valid.
     package var problems: [String] {

@@ -9,7 +9,7 @@ struct RaftLog: Sendable {
     private(set) var offset: LogIndex
     private(set) var offsetTerm: Term
     /// The last entry that was given to the caller to persist.
-    private(set) var handed: LogIndex
+    private(set) var lastHandedOut: LogIndex
     /// The last entry that the caller has persisted.
     private(set) var persisted: LogIndex
     /// Bytes of all entries, as `Entry.byteCount` counts them.
@@ -20,8 +20,8 @@ struct RaftLog: Sendable {
         self.offsetTerm = offsetTerm
         self.entries = entries
         byteCount = entries.reduce(0) { $0 + $1.byteCount }
-        handed = entries.last?.index ?? offset
-        persisted = handed
+        lastHandedOut = entries.last?.index ?? offset
+        persisted = lastHandedOut
     }
 
     var lastIndex: LogIndex { offset + LogIndex(entries.count) }
@@ -72,7 +72,7 @@ struct RaftLog: Sendable {
         let first = position(index)
         byteCount -= entries[first...].reduce(0) { $0 + $1.byteCount }
         entries.removeSubrange(first...)
-        handed = min(handed, index - 1)
+        lastHandedOut = min(lastHandedOut, index - 1)
         persisted = min(persisted, index - 1)
     }
 
@@ -92,15 +92,15 @@ struct RaftLog: Sendable {
         offset = metadata.index
         offsetTerm = metadata.term
         byteCount = 0
-        handed = metadata.index
+        lastHandedOut = metadata.index
         persisted = min(persisted, metadata.index)
     }
 
     /// Returns the entries that have not been handed out for persisting yet.
-    mutating func takeUnhanded() -> [Entry] {
-        guard handed < lastIndex else { return [] }
-        let new = Array(entries[position(handed + 1)...])
-        handed = lastIndex
+    mutating func takeEntriesToPersist() -> [Entry] {
+        guard lastHandedOut < lastIndex else { return [] }
+        let new = Array(entries[position(lastHandedOut + 1)...])
+        lastHandedOut = lastIndex
         return new
     }
 

@@ -22,13 +22,13 @@ extension RaftNode {
             hardState.term = term.next
             hardState.vote = id
         }
-        if kind == .transfer { handedOverTerm = term }
+        if kind == .transfer { transferTerm = term }
         state = .candidate(kind: kind, votes: [id: true])
         restartElectionTimer()
         if isElected { return win(kind) }
         let request = VoteRequest(kind: kind, lastIndex: log.lastIndex, lastTerm: log.lastTerm)
-        let asked = Set(membership.voters).union(membership.outgoingVoters).sorted()
-        for voter in asked where voter != id {
+        let allVoters = Set(membership.voters).union(membership.outgoingVoters).sorted()
+        for voter in allVoters where voter != id {
             send(.voteRequest(request), to: voter, term: kind == .preVote ? term.next : term)
         }
     }
@@ -51,29 +51,29 @@ extension RaftNode {
     mutating func decideVote(_ request: VoteRequest, of message: Message) {
         // A member votes even if its own log does not list it as a voter, because the candidate's log may be newer
         // (thesis, section 4.2.3).
-        let isFree: Bool
+        let mayVote: Bool
         if request.kind == .preVote {
-            isFree = message.term > term && !hearsFromLeader
+            mayVote = message.term > term && !hearsFromLeader
         } else {
-            isFree =
+            mayVote =
                 hardState.vote == message.from || (hardState.vote == nil && leader == nil)
                 || plantedBugs.contains(.votesTwice)
         }
         let isGranted =
-            isFree
+            mayVote
             && (log.isUpToDate(lastIndex: request.lastIndex, term: request.lastTerm)
                 || plantedBugs.contains(.ignoresOlderLog))
         if isGranted, request.kind != .preVote {
             hardState.vote = message.from
             restartElectionTimer()
         }
-        if isGranted, request.kind == .preVote, defersToOtherCandidates { holdBack(for: message.from, request) }
+        if isGranted, request.kind == .preVote, defersToOtherCandidates { breakTie(for: message.from, request) }
         let answerTerm = isGranted ? message.term : term
         send(.voteResponse(kind: request.kind, isGranted: isGranted), to: message.from, term: answerTerm)
     }
 
     /// Breaks a tie between two pre-candidates in favour of the longer log, or else the lower ID.
-    private mutating func holdBack(for other: RaftMemberID, _ request: VoteRequest) {
+    private mutating func breakTie(for other: RaftMemberID, _ request: VoteRequest) {
         switch state {
         case .follower: restartElectionTimer()
         case .candidate(.preVote, _) where other < id || request.lastIndex > log.lastIndex:

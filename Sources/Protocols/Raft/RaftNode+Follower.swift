@@ -6,7 +6,7 @@ extension RaftNode {
     ///
     /// - Returns: false when this member leads the term itself.
     mutating func follow(_ leader: RaftMemberID) -> Bool {
-        guard holds(!isLeader, "members \(id) and \(leader) both lead term \(term)") else { return false }
+        guard checkInvariant(!isLeader, "members \(id) and \(leader) both lead term \(term)") else { return false }
         state = .follower(leader: leader)
         leaderContact = now
         isLeaderQuiescent = false
@@ -17,7 +17,7 @@ extension RaftNode {
     /// Checks an invariant, and traps if it is broken.
     ///
     /// If a test has planted a bug, returns false instead.
-    private func holds(_ condition: Bool, _ violation: @autoclosure () -> String) -> Bool {
+    private func checkInvariant(_ condition: Bool, _ violation: @autoclosure () -> String) -> Bool {
         precondition(condition || !plantedBugs.isEmpty, violation())
         return condition
     }
@@ -57,7 +57,7 @@ extension RaftNode {
         }
         let lastNew = append.previousIndex + LogIndex(append.entries.count)
         if let conflict = append.entries.firstIndex(where: { log.term(at: $0.index) != $0.term }) {
-            take(append.entries[conflict...])
+            appendReplacingConflicts(append.entries[conflict...])
         }
         // "min(leaderCommit, index of last new entry)": later entries in this log may not match the leader's.
         advanceCommit(to: min(append.commit, lastNew))
@@ -77,11 +77,11 @@ extension RaftNode {
     }
 
     /// Appends entries, first truncating the log if they conflict with it.
-    private mutating func take(_ entries: ArraySlice<Entry>) {
+    private mutating func appendReplacingConflicts(_ entries: ArraySlice<Entry>) {
         guard let first = entries.first else { return }
         if first.index <= log.lastIndex {
             let violation = "entry \(first.index) of term \(first.term) conflicts with a committed one at member \(id)"
-            guard holds(first.index > commitIndex, violation) else { return }
+            guard checkInvariant(first.index > commitIndex, violation) else { return }
             if plantedBugs.contains(.keepsConflicts) {
                 for entry in entries where entry.index > log.lastIndex { appendToLog(entry) }
                 return

@@ -14,7 +14,7 @@ extension RaftNode {
         /// The last index and commit index when appends were last flushed to all followers.
         var flushed: (lastIndex: LogIndex, commitIndex: LogIndex)?
         /// The members that have replied since the last flush, and so may be ready for more entries.
-        var touched: [RaftMemberID] = []
+        var repliedMembers: [RaftMemberID] = []
         /// The cached entries of the last append, and the log's last index when they were cached.
         var lastBatch: [Entry]?
         var lastBatchEnd: LogIndex = 0
@@ -32,13 +32,13 @@ extension RaftNode {
         var hasForfeitedLease = false
         /// Bytes of entries of this term that are not committed.
         var uncommittedByteCount = 0
-        /// The index of the last committed membership entry that `settleMembership` has handled.
-        var settledMembership: LogIndex
+        /// The index of the last committed membership entry that `handleCommittedMembership` has handled.
+        var handledMembershipIndex: LogIndex
 
         /// A member's index in `progress`.
         func position(of id: RaftMemberID) -> Int? {
-            let place = progress.firstSortedIndex { $0.id >= id }
-            return place < progress.count && progress[place].id == id ? place : nil
+            let insertionIndex = progress.firstSortedIndex { $0.id >= id }
+            return insertionIndex < progress.count && progress[insertionIndex].id == id ? insertionIndex : nil
         }
 
         func progress(of id: RaftMemberID) -> Progress? { position(of: id).map { progress[$0] } }
@@ -48,7 +48,7 @@ extension RaftNode {
     struct Transfer: Sendable {
         let target: RaftMemberID
         let deadline: Instant
-        var isTold = false
+        var hasSentTimeoutNow = false
     }
 
     /// A read that waits for a quorum to confirm leadership.
@@ -88,7 +88,7 @@ extension RaftNode {
                 firstIndex: first,
                 heartbeatDeadline: now + configuration.heartbeatInterval,
                 quiescence: Quiescence(lastIndex: first, busyAt: now, wokeAt: now),
-                settledMembership: 0
+                handledMembershipIndex: 0
             )
         )
         let entry = Entry(term: term, index: first, payload: .empty)
@@ -122,8 +122,8 @@ extension RaftNode {
         asLeader.heartbeats += 1
         asLeader.flushed = nil
         asLeader.snapshotReceivers = asLeader.progress.count { !$0.isVoter && $0.receivesSnapshot && isAlive($0) }
-        let turns = configuration.learnerHeartbeatTurns
-        for position in asLeader.progress.indices where isHeartbeatDue(asLeader.progress[position], turns) {
+        let learnerStride = configuration.learnerHeartbeatStride
+        for position in asLeader.progress.indices where isHeartbeatDue(asLeader.progress[position], learnerStride) {
             sendHeartbeat(at: position)
         }
         forgetRemovedMembers()
@@ -133,13 +133,13 @@ extension RaftNode {
     ///
     /// Voters always do, because elections and leases depend on it. Learners take turns, but a live one also gets
     /// heartbeats while it lags or has unconfirmed updates.
-    private func isHeartbeatDue(_ progress: Progress, _ turns: UInt64) -> Bool {
+    private func isHeartbeatDue(_ progress: Progress, _ learnerStride: UInt64) -> Bool {
         if progress.isVoter { return true }
-        if asLeader.quiescence.isQuiescent { return !isExcused(progress) }
-        if asLeader.heartbeats % turns == progress.id.rawValue % turns { return true }
-        guard isAlive(progress), !progress.isSettled(at: log.lastIndex) else { return false }
+        if asLeader.quiescence.isQuiescent { return !needsNoHeartbeat(progress) }
+        if asLeader.heartbeats % learnerStride == progress.id.rawValue % learnerStride { return true }
+        guard isAlive(progress), !progress.isUpToDate(at: log.lastIndex) else { return false }
         // Under load the reply to the next append confirms the update, so no heartbeat is needed.
-        return progress.match < log.lastIndex || progress.newsAt + configuration.heartbeatInterval * 2 <= now
+        return progress.match < log.lastIndex || progress.updatedAt + configuration.heartbeatInterval * 2 <= now
     }
 
     /// When this leader last heard from a quorum.
@@ -175,15 +175,15 @@ extension RaftNode {
         let commit = plantedBugs.contains(.commitsUnmatched) ? commitIndex : min(commitIndex, progress.match)
         asLeader.progress[position].sentCommit = max(progress.sentCommit, commit)
         // A reply to this heartbeat does not prove that the member knows the full commit index.
-        if commit < commitIndex { asLeader.progress[position].noteNews(round: asLeader.round, at: progress.newsAt) }
-        sendPrompt(heartbeat(commit: commit), to: progress.id)
+        if commit < commitIndex { asLeader.progress[position].recordUpdate(round: asLeader.round, at: progress.updatedAt) }
+        sendImmediately(heartbeat(commit: commit), to: progress.id)
     }
 
     /// A heartbeat of the newest round.
     func heartbeat(commit: LogIndex) -> Message.Body {
         let leader = asLeader
         return leader.quiescence.isQuiescent
-            ? .rest(commit: commit, round: leader.round) : .heartbeat(commit: commit, round: leader.round)
+            ? .quiescentHeartbeat(commit: commit, round: leader.round) : .heartbeat(commit: commit, round: leader.round)
     }
 
     /// Records that a member answered a message of this term.
@@ -226,12 +226,12 @@ extension RaftNode {
 
     private mutating func receiveMatch(_ index: LogIndex, at position: Int) {
         guard index <= log.lastIndex else { return }
-        let isNews = asLeader.progress[position].acknowledge(index, round: asLeader.round)
+        let hasAdvanced = asLeader.progress[position].acknowledge(index, round: asLeader.round)
         switch asLeader.progress[position].state {
         case .probe:
             // Stop probing even if `match` did not advance: a restarted leader may find a follower that has every
             // entry.
-            if index + 1 >= asLeader.progress[position].next || isNews {
+            if index + 1 >= asLeader.progress[position].next || hasAdvanced {
                 asLeader.progress[position].becomeReplicate()
             }
         case .snapshot(let transfer):
@@ -245,7 +245,7 @@ extension RaftNode {
             }
         case .replicate: break
         }
-        guard isNews, asLeader.progress[position].isVoter else { return }
+        guard hasAdvanced, asLeader.progress[position].isVoter else { return }
         advanceLeaderCommit()
         if isLeader { continueTransfer() }
     }
@@ -278,7 +278,7 @@ extension RaftNode {
         case .snapshot: break
         }
         if asLeader.transfer?.target == asLeader.progress[position].id {
-            asLeader.transfer?.isTold = false
+            asLeader.transfer?.hasSentTimeoutNow = false
             continueTransfer()
         }
     }
@@ -303,7 +303,7 @@ extension RaftNode {
         }
         advanceCommit(to: agreed)
         releaseReadsAfterFirstCommit()
-        settleMembership()
+        handleCommittedMembership()
     }
 }
 

@@ -60,9 +60,9 @@ extension RaftNode {
     }
 
     /// Leaves a joint membership, or steps down after removal, once the membership is committed.
-    mutating func settleMembership() {
-        guard isMembershipCommitted, asLeader.settledMembership < membershipIndex else { return }
-        asLeader.settledMembership = membershipIndex
+    mutating func handleCommittedMembership() {
+        guard isMembershipCommitted, asLeader.handledMembershipIndex < membershipIndex else { return }
+        asLeader.handledMembershipIndex = membershipIndex
         if membership.isJoint {
             guard membership.leavesAutomatically, let next = try? membership.leavingJoint() else { return }
             enter(next, context: [])
@@ -71,7 +71,7 @@ extension RaftNode {
             // others first.
             flushAppends()
             let best = asLeader.progress.filter { membership.voters.contains($0.id) }.max { $0.match < $1.match }
-            if let best { sendPrompt(.timeoutNow, to: best.id) }
+            if let best { sendImmediately(.timeoutNow, to: best.id) }
             becomeFollower(term: term, leader: nil)
         }
     }
@@ -111,14 +111,14 @@ extension RaftNode {
 
     /// Sends TimeoutNow as soon as the target has the whole log.
     mutating func continueTransfer() {
-        guard let transfer = asLeader.transfer, !transfer.isTold,
+        guard let transfer = asLeader.transfer, !transfer.hasSentTimeoutNow,
             let target = asLeader.progress(of: transfer.target), target.match == log.lastIndex
         else { return }
-        asLeader.transfer?.isTold = true
+        asLeader.transfer?.hasSentTimeoutNow = true
         // Give up the lease for the rest of this term: TimeoutNow may arrive at any later time and get the target
         // elected.
         asLeader.hasForfeitedLease = true
-        sendPrompt(.timeoutNow, to: target.id)
+        sendImmediately(.timeoutNow, to: target.id)
     }
 }
 

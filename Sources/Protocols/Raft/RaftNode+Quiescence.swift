@@ -55,8 +55,8 @@ extension RaftNode {
     }
 
     private mutating func endPause(at position: Int) {
-        if let askedAt = asLeader.progress[position].askedAt, askedAt > now {
-            asLeader.progress[position].askedAt = now
+        if let requestAt = asLeader.progress[position].requestAt, requestAt > now {
+            asLeader.progress[position].requestAt = now
         }
     }
 
@@ -78,7 +78,7 @@ extension RaftNode {
             guard progress.removedBy == nil else { return false }
             // A failed learner does not prevent quiescence.
             guard isAlive(progress) else { return !progress.isVoter }
-            return progress.isSettled(at: log.lastIndex)
+            return progress.isUpToDate(at: log.lastIndex)
         }
         if mayQuiesce, isDone, commitIndex == log.lastIndex {
             asLeader.quiescence.isQuiescent = true
@@ -88,23 +88,23 @@ extension RaftNode {
     }
 
     /// Whether a learner needs no heartbeat, because it contacts the leader regularly itself.
-    func isExcused(_ progress: Progress) -> Bool {
-        guard let askedAt = progress.askedAt, progress.isSettled(at: log.lastIndex) else { return false }
+    func needsNoHeartbeat(_ progress: Progress) -> Bool {
+        guard let requestAt = progress.requestAt, progress.isUpToDate(at: log.lastIndex) else { return false }
         // Even after the wait for the next heartbeat, the learner's silence stays within `learnerTimeout`.
-        return now < askedAt + configuration.learnerHeartbeatInterval * 5 / 2
+        return now < requestAt + configuration.learnerHeartbeatInterval * 5 / 2
     }
 
     /// Records a learner's request outside Raft, whose reply serves as a heartbeat.
     ///
     /// This applies only during quiescence; otherwise replies must show that the leader can reach the learner. The
     /// learner's next request comes within two of its heartbeat intervals plus `pause`.
-    package mutating func wasAsked(by learner: RaftMemberID, pause: Duration = .zero, now: Instant) {
+    package mutating func recordRequest(from learner: RaftMemberID, pause: Duration = .zero, now: Instant) {
         self.now = max(self.now, now)
         guard isQuiescent, let position = asLeader.position(of: learner) else { return }
-        guard !asLeader.progress[position].isVoter, asLeader.progress[position].isSettled(at: log.lastIndex) else {
+        guard !asLeader.progress[position].isVoter, asLeader.progress[position].isUpToDate(at: log.lastIndex) else {
             return
         }
-        asLeader.progress[position].askedAt = self.now + pause
+        asLeader.progress[position].requestAt = self.now + pause
         asLeader.progress[position].contact = self.now
     }
 
@@ -120,7 +120,7 @@ extension RaftNode {
     /// On a learner, treats the leader's reply to a request outside Raft as a heartbeat.
     ///
     /// `pause` is the extra delay before its next request, which the learner announced in this one.
-    package mutating func wasAnswered(by member: RaftMemberID, pause: Duration = .zero, now: Instant) {
+    package mutating func recordReply(from member: RaftMemberID, pause: Duration = .zero, now: Instant) {
         self.now = max(self.now, now)
         if !mayCampaign, !isLeader, leader == member {
             leaderContact = self.now

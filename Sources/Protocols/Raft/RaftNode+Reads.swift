@@ -9,7 +9,7 @@ package enum ReadMode: Sendable, Equatable, CaseIterable {
     /// Clock drift must stay within `RaftConfiguration.leaseMargin`.
     case lease
     /// Like `lease`, but waits for the next heartbeat of a quiescent group instead of sending one.
-    case unhurried
+    case nextHeartbeat
 }
 
 /// Why a read is refused.
@@ -50,7 +50,7 @@ extension RaftNode {
         }
         guard asLeader.reads.count < configuration.readLimit else { throw .busy }
         // All reads that come before the next `Ready` share one round.
-        if mode != .unhurried || !asLeader.quiescence.isQuiescent { asLeader.needsRound = true }
+        if mode != .nextHeartbeat || !asLeader.quiescence.isQuiescent { asLeader.needsRound = true }
         let index = knowsCommit ? commitIndex : nil
         asLeader.reads.append(PendingRead(context: context, index: index, round: asLeader.round + 1))
         // A sole voter is a quorum.
@@ -73,7 +73,7 @@ extension RaftNode {
             ? Quorum.agreed(by: membership.members, roundStart) : membership.agreed(roundStart)
         guard let start else { return false }
         // Uses the initial timeout, because a restarted voter may not know of a longer one yet.
-        return now < start + shortest.electionTimeout - configuration.leaseMargin
+        return now < start + initialConfiguration.electionTimeout - configuration.leaseMargin
     }
 
     /// Assigns a read index to the reads that waited for the term's first commit.

@@ -7,25 +7,25 @@ extension RaftNode {
         if isLeader { flushAppends() }
         var ready = Ready(number: lastReadyNumber + 1)
         ready.snapshot = pendingSnapshot
-        ready.entries = log.takeUnhanded()
-        let isPromise = hardState.term != handedHardState.term || hardState.vote != handedHardState.vote
+        ready.entries = log.takeEntriesToPersist()
+        let hasNewTermOrVote = hardState.term != handedHardState.term || hardState.vote != handedHardState.vote
         // A change of only the commit index is not persisted, because the leader resends it after a restart.
-        if isPromise || ((ready.snapshot != nil || !ready.entries.isEmpty) && hardState != handedHardState) {
+        if hasNewTermOrVote || ((ready.snapshot != nil || !ready.entries.isEmpty) && hardState != handedHardState) {
             ready.hardState = hardState
             // Stores no commit index beyond the durable log. After a torn write it would otherwise commit the old
             // entries that this write was to replace.
             ready.hardState?.commit = min(hardState.commit, log.persisted)
             handedHardState = hardState
         }
-        ready.prompt = prompt
+        ready.immediateMessages = immediateMessages
         ready.messages = messages
         ready.reads = reads
-        prompt = []
+        immediateMessages = []
         messages = []
         reads = []
         pendingSnapshot = nil
         ready.committed = takeCommitted()
-        let hasWork = ready.needsPersisting || !ready.prompt.isEmpty || !ready.messages.isEmpty
+        let hasWork = ready.needsPersisting || !ready.immediateMessages.isEmpty || !ready.messages.isEmpty
         guard hasWork || !ready.committed.isEmpty || !ready.reads.isEmpty else { return nil }
         lastReadyNumber = ready.number
         if ready.needsPersisting {

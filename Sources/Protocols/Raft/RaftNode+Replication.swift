@@ -13,14 +13,14 @@ extension RaftNode {
             for position in asLeader.progress.indices where asLeader.progress[position].isVoter {
                 let receiver = asLeader.progress[position].id
                 let commit = min(commitIndex, asLeader.progress[position].match)
-                sendPrompt(heartbeat(commit: commit), to: receiver)
+                sendImmediately(heartbeat(commit: commit), to: receiver)
             }
         }
-        let touched = asLeader.touched
-        asLeader.touched.removeAll(keepingCapacity: true)
+        let repliedMembers = asLeader.repliedMembers
+        asLeader.repliedMembers.removeAll(keepingCapacity: true)
         if let flushed = asLeader.flushed, flushed == (log.lastIndex, commitIndex) {
             // Visits only the members that have replied, because there may be a thousand learners.
-            for id in touched { if let position = asLeader.position(of: id) { replicate(to: position) } }
+            for id in repliedMembers { if let position = asLeader.position(of: id) { replicate(to: position) } }
         } else {
             asLeader.flushed = (log.lastIndex, commitIndex)
             for position in asLeader.progress.indices { replicate(to: position) }
@@ -40,7 +40,7 @@ extension RaftNode {
             case .replicate:
                 guard log.term(at: progress.next - 1) != nil else { return beginSnapshot(to: position) }
                 let hasEntries = progress.next <= log.lastIndex && !progress.isWindowFull(configuration)
-                guard hasEntries || progress.needsCheck else { return tellCommit(at: position) }
+                guard hasEntries || progress.needsCheck else { return sendCommitIndex(at: position) }
                 sendAppend(to: position, isEmpty: !hasEntries)
                 if !hasEntries { return }
             case .snapshot(let transfer): return continueSnapshot(transfer, to: position)
@@ -49,12 +49,12 @@ extension RaftNode {
     }
 
     /// Sends a member its new commit index in a heartbeat that needs no reply.
-    private mutating func tellCommit(at position: Int) {
+    private mutating func sendCommitIndex(at position: Int) {
         let progress = asLeader.progress[position]
         let commit = min(commitIndex, progress.match)
         guard progress.sentCommit < commit else { return }
         asLeader.progress[position].sentCommit = commit
-        sendPrompt(.heartbeat(commit: commit, round: 0), to: progress.id)
+        sendImmediately(.heartbeat(commit: commit, round: 0), to: progress.id)
     }
 
     private mutating func sendAppend(to position: Int, isEmpty: Bool = false) {
@@ -71,12 +71,12 @@ extension RaftNode {
         )
         asLeader.progress[position].sentCommit = min(commitIndex, previous + LogIndex(entries.count))
         asLeader.progress[position].needsCheck = false
-        asLeader.progress[position].noteNews(round: asLeader.round, at: now)
+        asLeader.progress[position].recordUpdate(round: asLeader.round, at: now)
         if progress.isReplicating, let last = entries.last {
             let byteCount = entries.reduce(0) { $0 + $1.byteCount }
             asLeader.progress[position].noteSent(through: last.index, byteCount: byteCount)
         }
-        sendPrompt(.append(append), to: progress.id)
+        sendImmediately(.append(append), to: progress.id)
     }
 
     /// The entries for one append, cached so that followers at the same index share one array.

@@ -35,12 +35,12 @@ extension RaftNode {
         else { return log.offset }
         self.snapshot = snapshot
         if let needed = memberships.lastIndex(where: { $0.index <= index }) { memberships.removeSubrange(..<needed) }
-        log.compact(through: min(index, lastForgettable(keeping: byteCount)))
+        log.compact(through: min(index, lastCompactable(keeping: byteCount)))
         return log.offset
     }
 
     /// The last entry that can be compacted without hurting followers.
-    private func lastForgettable(keeping byteCount: Int) -> LogIndex {
+    private func lastCompactable(keeping byteCount: Int) -> LogIndex {
         var kept = 0
         var index = log.lastIndex
         while index > log.offset, kept < byteCount {
@@ -83,12 +83,12 @@ extension RaftNode {
     mutating func continueSnapshot(_ transfer: Progress.Transfer, to position: Int) {
         var transfer = transfer
         let data = transfer.snapshot.data
-        if transfer.movedAt + configuration.electionTimeout <= now {
+        if transfer.progressAt + configuration.electionTimeout <= now {
             // A chunk or its reply was lost, so resend from the last acknowledged byte.
             guard isAlive(asLeader.progress[position]) else { return }
             transfer.sent = transfer.acknowledged
             transfer.hasBegun = false
-            transfer.movedAt = now
+            transfer.progressAt = now
         }
         let window = configuration.snapshotWindow * configuration.snapshotChunkBytes
         while !transfer.hasBegun || (transfer.sent < data.count && transfer.sent - transfer.acknowledged < window) {
@@ -100,10 +100,10 @@ extension RaftNode {
                 bytes: Array(data[transfer.sent..<end]),
                 round: asLeader.round
             )
-            sendPrompt(.snapshotChunk(chunk), to: asLeader.progress[position].id)
+            sendImmediately(.snapshotChunk(chunk), to: asLeader.progress[position].id)
             transfer.sent = end
             transfer.hasBegun = true
-            asLeader.progress[position].noteNews(round: asLeader.round, at: now)
+            asLeader.progress[position].recordUpdate(round: asLeader.round, at: now)
         }
         asLeader.progress[position].state = .snapshot(transfer)
     }
@@ -116,7 +116,7 @@ extension RaftNode {
         if received > transfer.acknowledged {
             transfer.acknowledged = received
             transfer.sent = max(transfer.sent, received)
-            transfer.movedAt = now
+            transfer.progressAt = now
         } else if received < transfer.acknowledged {
             // The follower restarted and lost its partial snapshot.
             transfer.acknowledged = received
@@ -145,15 +145,15 @@ extension RaftNode {
         {
             incoming = IncomingSnapshot(metadata: metadata, totalByteCount: chunk.totalByteCount, sender: sender)
         }
-        guard var arriving = incoming else { return }
+        guard var partialSnapshot = incoming else { return }
         incoming = nil
-        if chunk.offset == UInt64(arriving.data.count) { arriving.data += chunk.bytes }
-        let received = UInt64(arriving.data.count)
-        if received == arriving.totalByteCount {
-            install(Snapshot(metadata: metadata, data: arriving.data))
+        if chunk.offset == UInt64(partialSnapshot.data.count) { partialSnapshot.data += chunk.bytes }
+        let received = UInt64(partialSnapshot.data.count)
+        if received == partialSnapshot.totalByteCount {
+            install(Snapshot(metadata: metadata, data: partialSnapshot.data))
             send(.appendResponse(round: chunk.round, outcome: .matches(metadata.index)), to: sender)
         } else {
-            incoming = arriving
+            incoming = partialSnapshot
             let body = Message.Body.snapshotResponse(index: metadata.index, byteCount: received, round: chunk.round)
             send(body, to: sender)
         }

@@ -20,10 +20,10 @@ package struct RaftNode: Sendable {
     }
 
     package let id: RaftMemberID
-    /// The current configuration, including the changes of ``stretch(waiting:leading:)``.
+    /// The current configuration, including the changes of ``extendTimeouts(ownTimeout:commonTimeout:)``.
     package private(set) var configuration: RaftConfiguration
     /// The initial configuration, whose timeouts are the minimum on every member, even after a restart.
-    let shortest: RaftConfiguration
+    let initialConfiguration: RaftConfiguration
     /// Whether this member delays its own campaign after it grants a pre-vote.
     ///
     /// Between sites a round trip is a large part of the election timeout, so split votes would be frequent.
@@ -55,7 +55,7 @@ package struct RaftNode: Sendable {
     /// The end of the pause that this learner last announced to its leader.
     var pauseEnd: Instant?
     /// The latest term that began with a leadership transfer; only voters know it.
-    package internal(set) var handedOverTerm: Term?
+    package internal(set) var transferTerm: Term?
 
     // The work handed to the shell, and how much of it the shell has acknowledged.
     var lastReadyNumber: UInt64 = 0
@@ -67,7 +67,7 @@ package struct RaftNode: Sendable {
     package internal(set) var appliedIndex: LogIndex
 
     // The output collected for the next `Ready`.
-    var prompt: [Message] = []
+    var immediateMessages: [Message] = []
     var messages: [Message] = []
     var reads: [ReadAnswer] = []
     var pendingSnapshot: Snapshot?
@@ -100,7 +100,7 @@ package struct RaftNode: Sendable {
         try Self.validate(entries, after: base, term: persisted.hardState.term)
         self.id = id
         self.configuration = configuration
-        shortest = configuration
+        initialConfiguration = configuration
         snapshot = persisted.snapshot
         log = RaftLog(offset: base.index, offsetTerm: base.term, entries: entries)
         memberships = [(base.index, base.membership)]
@@ -237,15 +237,16 @@ extension RaftNode {
     /// Lengthens the timeouts for slow links; none falls below its initial value, and the lease is unchanged.
     ///
     /// - Parameters:
-    ///   - waiting: this member's election timeout.
-    ///   - leading: the election timeout that all voters are known to have; heartbeats become rarer in proportion.
-    package mutating func stretch(waiting: Duration, leading: Duration) {
-        configuration.electionTimeout = max(shortest.electionTimeout, waiting)
-        configuration.persistTimeout = max(shortest.persistTimeout, waiting)
-        configuration.heartbeatInterval = shortest.heartbeatInterval
-        guard leading > shortest.electionTimeout else { return }
-        let interval = shortest.heartbeatInterval * (leading / shortest.electionTimeout)
-        configuration.heartbeatInterval = min(interval, shortest.learnerHeartbeatInterval)
+    ///   - ownTimeout: this member's election timeout.
+    ///   - commonTimeout: the election timeout that all voters are known to have; heartbeats become rarer in
+    ///     proportion.
+    package mutating func extendTimeouts(ownTimeout: Duration, commonTimeout: Duration) {
+        configuration.electionTimeout = max(initialConfiguration.electionTimeout, ownTimeout)
+        configuration.persistTimeout = max(initialConfiguration.persistTimeout, ownTimeout)
+        configuration.heartbeatInterval = initialConfiguration.heartbeatInterval
+        guard commonTimeout > initialConfiguration.electionTimeout else { return }
+        let interval = initialConfiguration.heartbeatInterval * (commonTimeout / initialConfiguration.electionTimeout)
+        configuration.heartbeatInterval = min(interval, initialConfiguration.learnerHeartbeatInterval)
     }
 
     /// Handles a message from another member.
@@ -274,7 +275,7 @@ extension RaftNode {
             countVote(kind, isGranted: isGranted, from: message.from)
         case .append(let append): receiveAppend(append, from: message.from)
         case .heartbeat(let commit, let round): receiveHeartbeat(commit: commit, round: round, from: message.from)
-        case .rest(let commit, let round): receiveQuiescentHeartbeat(commit: commit, round: round, from: message.from)
+        case .quiescentHeartbeat(let commit, let round): receiveQuiescentHeartbeat(commit: commit, round: round, from: message.from)
         case .snapshotChunk(let chunk): receiveChunk(chunk, from: message.from)
         case .timeoutNow: if mayCampaign, !isLeader { campaign(.transfer) }
         case .appendResponse(let round, let outcome):
@@ -300,10 +301,10 @@ extension RaftNode {
             // leader, it does not update its term or grant its vote" (thesis, section 4.2.3).
             if request.kind != .transfer, hearsFromLeader { return false }
             if request.kind != .preVote { becomeFollower(term: message.term, leader: nil) }
-            if request.kind == .transfer { handedOverTerm = term }
+            if request.kind == .transfer { transferTerm = term }
         // Drop pre-votes that were granted for a different campaign.
         case .voteResponse(.preVote, isGranted: true): return message.term == term.next
-        case .append, .heartbeat, .rest, .snapshotChunk: becomeFollower(term: message.term, leader: message.from)
+        case .append, .heartbeat, .quiescentHeartbeat, .snapshotChunk: becomeFollower(term: message.term, leader: message.from)
         default: becomeFollower(term: message.term, leader: nil)
         }
         return true
@@ -312,7 +313,7 @@ extension RaftNode {
     /// Replies to a stale leader or candidate, so that it learns the current term.
     private mutating func answerOlderTerm(of message: Message) {
         switch message.body {
-        case .append, .heartbeat, .rest, .snapshotChunk:
+        case .append, .heartbeat, .quiescentHeartbeat, .snapshotChunk:
             // A leader that missed an election steps down when it sees the newer term (Raft, section 5.1).
             send(.heartbeatResponse(round: 0), to: message.from)
         case .voteRequest(let request):
@@ -333,7 +334,7 @@ extension RaftNode {
         _ body: (inout RaftNode, Int) -> Void
     ) {
         guard let position = leaderPosition(of: sender) else { return }
-        asLeader.touched.append(sender)
+        asLeader.repliedMembers.append(sender)
         noteContact(at: position, round: round)
         body(&self, position)
     }
@@ -374,10 +375,10 @@ extension RaftNode {
     }
 
     /// Queues a leader's message that may be sent at once, provided that its term is durable.
-    mutating func sendPrompt(_ body: Message.Body, to receiver: RaftMemberID) {
+    mutating func sendImmediately(_ body: Message.Body, to receiver: RaftMemberID) {
         // A sole voter leads before its term is durable, and must not send messages in a term that a crash could make
         // it forget.
         guard persistedTerm == term else { return send(body, to: receiver) }
-        prompt.append(Message(from: id, to: receiver, term: term, body: body))
+        immediateMessages.append(Message(from: id, to: receiver, term: term, body: body))
     }
 }

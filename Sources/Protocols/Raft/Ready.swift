@@ -1,16 +1,16 @@
 /// A batch of work for the shell, the code that performs a `RaftNode`'s I/O.
 ///
-/// The shell first sends `prompt`. It then persists `snapshot`, `hardState` and `entries` in one transaction, calls
-/// `RaftNode.persisted(_:now:)`, and sends `messages`. Finally it applies `snapshot` and then `committed`, calls
-/// `RaftNode.applied(through:)`, and answers `reads`.
+/// The shell first sends `immediateMessages`. It then persists `snapshot`, `hardState` and `entries` in one
+/// transaction, calls `RaftNode.persisted(_:now:)`, and sends `messages`. Finally it applies `snapshot` and then
+/// `committed`, calls `RaftNode.applied(through:)`, and answers `reads`.
 ///
 /// A shell that persists in the background may fetch further batches meanwhile, but must process them in order. Only
-/// `prompt` may be sent before earlier writes are durable.
+/// `immediateMessages` may be sent before earlier writes are durable.
 package struct Ready: Sendable, Equatable {
     /// The sequence number from 1, which is passed to `persisted`.
     package var number: UInt64
     /// The leader's messages that may be sent while it writes to its disk (thesis, section 10.2.1).
-    package var prompt: [Message] = []
+    package var immediateMessages: [Message] = []
     /// Replaces the stored snapshot and the whole stored log.
     package var snapshot: Snapshot?
     /// Replaces the stored hard state.

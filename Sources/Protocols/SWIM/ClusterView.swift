@@ -15,7 +15,7 @@ package struct SeenMember: Sendable, Hashable {
     package var isReachable: Bool
 
     /// Whether the node may have failed, and so should get no new jobs.
-    package var isDoubted: Bool { !isReachable || member.status == .suspect || member.status == .dead }
+    package var mayHaveFailed: Bool { !isReachable || member.status == .suspect || member.status == .dead }
 }
 
 /// The view of one of a node's gossip pools.
@@ -23,13 +23,13 @@ package struct PoolSnapshot: Sendable {
     package var pool: PoolName
     package var members: [Member]
     /// The known members of other pools.
-    package var elsewhere: [PoolName: [Member]]
+    package var otherPoolTables: [PoolName: [Member]]
 
     /// Captures the membership's current state.
     package init(_ membership: Membership) {
         pool = membership.pool
         members = membership.allMembers()
-        elsewhere = membership.otherPools.reduce(into: [:]) { $0[$1] = membership.members(of: $1) }
+        otherPoolTables = membership.otherPools.reduce(into: [:]) { $0[$1] = membership.members(of: $1) }
     }
 
     /// Merges the views of an agent's pools into one entry per node, sorted by key.
@@ -51,7 +51,7 @@ package struct PoolSnapshot: Sendable {
         let direct = Set(snapshots.map(\.pool))
         for snapshot in snapshots {
             for member in snapshot.members { take(member, snapshot.pool, isDirect: true) }
-            for (pool, members) in snapshot.elsewhere.sorted(by: { $0.key < $1.key }) where !direct.contains(pool) {
+            for (pool, members) in snapshot.otherPoolTables.sorted(by: { $0.key < $1.key }) where !direct.contains(pool) {
                 for member in members { take(member, pool, isDirect: false) }
             }
         }

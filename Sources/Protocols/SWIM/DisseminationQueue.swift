@@ -32,7 +32,7 @@ package struct DisseminationQueue: Sendable {
     }
 
     /// How many oversized updates are skipped before a packet counts as full.
-    private static let misfitLimit = 8
+    private static let oversizedLimit = 8
 
     private var updates: [MemberKey: Update] = [:]
     private var levels: [Level] = []
@@ -71,22 +71,22 @@ package struct DisseminationQueue: Sendable {
     @discardableResult
     package mutating func take(into packet: inout [UInt8], byteLimit: Int, transmitLimit: Int) -> Int {
         var taken: [(key: MemberKey, update: Update)] = []
-        var misfits: [(key: MemberKey, stamp: UInt64, level: Int)] = []
+        var oversizedUpdates: [(key: MemberKey, stamp: UInt64, level: Int)] = []
         var level = 0
-        while level < levels.count, misfits.count < Self.misfitLimit, packet.count + 13 <= byteLimit {
+        while level < levels.count, oversizedUpdates.count < Self.oversizedLimit, packet.count + 13 <= byteLimit {
             guard let entry = levels[level].pop() else {
                 level += 1
                 continue
             }
             guard let update = updates[entry.key], update.stamp == entry.stamp else { continue }
             guard packet.count + update.bytes.count <= byteLimit else {
-                misfits.append((entry.key, entry.stamp, level))
+                oversizedUpdates.append((entry.key, entry.stamp, level))
                 continue
             }
             packet.append(contentsOf: update.bytes)
             taken.append((entry.key, update))
         }
-        for misfit in misfits { append(misfit.key, stamp: misfit.stamp, level: misfit.level) }
+        for oversized in oversizedUpdates { append(oversized.key, stamp: oversized.stamp, level: oversized.level) }
         for (key, var update) in taken {
             update.sendCount += 1
             if update.sendCount >= transmitLimit {

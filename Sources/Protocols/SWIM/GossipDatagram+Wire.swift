@@ -94,14 +94,14 @@ extension GossipMessage {
         case .buckets(let buckets):
             bytes.append(Kind.buckets.rawValue)
             for bucket in buckets { bytes.appendInteger(bucket) }
-        case .poolEntry(let claim):
-            bytes.appendMessage(Kind.poolEntry.rawValue) { $0.append(claim) }
+        case .poolEntry(let poolEntry):
+            bytes.appendMessage(Kind.poolEntry.rawValue) { $0.append(poolEntry) }
         case .poolDigest(let fingerprints, let isWhole):
             bytes.appendMessage(Kind.poolDigest.rawValue) { bytes in
                 bytes.append(isWhole ? 1 : 0)
-                for print in fingerprints {
-                    bytes.appendInteger(print.tag)
-                    bytes.appendInteger(print.root)
+                for fingerprint in fingerprints {
+                    bytes.appendInteger(fingerprint.tag)
+                    bytes.appendInteger(fingerprint.root)
                 }
             }
         case .poolBuckets(let tag, let buckets):
@@ -162,31 +162,31 @@ extension GossipMessage {
     ) throws(DecodeError) -> GossipMessage {
         let content = try bytes.readShortBytes("message", limit: GossipLimits.unknownByteCount, at: &offset)
         let span = content.span
-        var place = 0
+        var contentOffset = 0
         let message: GossipMessage
         switch Kind(rawValue: number) {
-        case .poolEntry: message = .poolEntry(try span.readPoolEntry(at: &place))
+        case .poolEntry: message = .poolEntry(try span.readPoolEntry(at: &contentOffset))
         case .poolDigest:
-            let isWhole = try span.readInteger(UInt8.self, at: &place)
+            let isWhole = try span.readInteger(UInt8.self, at: &contentOffset)
             guard isWhole < 2 else { throw .invalid(field: "wholeness of a digest", value: UInt64(isWhole)) }
             var fingerprints: [PoolFingerprint] = []
-            while place < span.count {
+            while contentOffset < span.count {
                 guard fingerprints.count < GossipLimits.digestCount else {
                     throw .tooLong(field: "digest", count: fingerprints.count + 1, limit: GossipLimits.digestCount)
                 }
-                let tag: UInt32 = try span.readInteger(at: &place)
-                fingerprints.append(PoolFingerprint(tag: tag, root: try span.readInteger(at: &place)))
+                let tag: UInt32 = try span.readInteger(at: &contentOffset)
+                fingerprints.append(PoolFingerprint(tag: tag, root: try span.readInteger(at: &contentOffset)))
             }
             message = .poolDigest(fingerprints, isWhole: isWhole == 1)
         case .poolBuckets:
-            let tag: UInt32 = try span.readInteger(at: &place)
+            let tag: UInt32 = try span.readInteger(at: &contentOffset)
             var buckets: [UInt32] = []
             buckets.reserveCapacity(MemberTable.bucketCount)
-            for _ in 0..<MemberTable.bucketCount { buckets.append(try span.readInteger(at: &place)) }
+            for _ in 0..<MemberTable.bucketCount { buckets.append(try span.readInteger(at: &contentOffset)) }
             message = .poolBuckets(tag: tag, buckets)
         default: return .unknown(kind: number, content)
         }
-        try span.requireEnd(at: place)
+        try span.requireEnd(at: contentOffset)
         return message
     }
 
@@ -249,13 +249,13 @@ extension [UInt8] {
         appendShortBytes(bytes)
     }
 
-    mutating func append(_ claim: PoolEntry) {
-        let name = claim.pool.rawValue.utf8
+    mutating func append(_ poolEntry: PoolEntry) {
+        let name = poolEntry.pool.rawValue.utf8
         append(UInt8(name.count))
         append(contentsOf: name)
-        append(claim.entry.member)
-        append(claim.entry.status.rawValue)
-        appendInteger(claim.entry.ageSeconds)
+        append(poolEntry.entry.member)
+        append(poolEntry.entry.status.rawValue)
+        appendInteger(poolEntry.entry.ageSeconds)
     }
 }
 

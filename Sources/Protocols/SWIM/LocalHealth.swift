@@ -24,7 +24,7 @@ package struct LocalHealth: Sendable, Equatable {
         /// Somebody suspected this node, which had to refute it: +1.
         case refutedSuspicion
         /// The process was stalled: +1.
-        case stoodStill
+        case stalled
     }
 
     /// Updates the score.
@@ -33,7 +33,7 @@ package struct LocalHealth: Sendable, Equatable {
             switch evidence {
             case .probeSucceeded: -1
             case .probeFailed(let helpers, let nacks): helpers == 0 ? 1 : max(0, helpers - nacks)
-            case .refutedSuspicion, .stoodStill: 1
+            case .refutedSuspicion, .stalled: 1
             }
         score = min(limit, max(0, score + change))
     }

@@ -114,8 +114,8 @@ package struct MemberExchange: Sendable, Hashable {
             }
             guard fits else { break }
         }
-        for claim in pools {
-            guard add({ $0.append(claim) }) else { break }
+        for poolEntry in pools {
+            guard add({ $0.append(poolEntry) }) else { break }
         }
         for index in 0..<4 { bytes[countOffset + index] = UInt8(truncatingIfNeeded: count >> UInt32(24 - 8 * index)) }
         return bytes
@@ -145,9 +145,9 @@ package struct MemberExchange: Sendable, Hashable {
             var pools: [PoolEntry] = []
             pools.reserveCapacity(count)
             for _ in 0..<count {
-                let claim = try bytes.readPoolEntry(at: &offset)
-                guard claim.pool.tag == tag else { throw .invalid(field: "pool of an entry", value: UInt64(tag)) }
-                pools.append(claim)
+                let poolEntry = try bytes.readPoolEntry(at: &offset)
+                guard poolEntry.pool.tag == tag else { throw .invalid(field: "pool of an entry", value: UInt64(tag)) }
+                pools.append(poolEntry)
             }
             try bytes.requireEnd(at: offset)
             return MemberExchange(part: part, sender: sender, tag: tag, buckets: buckets, pools: pools)

@@ -16,17 +16,17 @@ struct Exchange: Sendable {
 /// datagrams. Different views cost a 1 KiB datagram plus the entries of the buckets that differ.
 extension Membership {
     /// The number of consecutive equal comparisons after which the slow interval applies again.
-    private static let settledCount = 3
+    private static let convergenceCount = 3
 
     // MARK: Comparing
 
     mutating func compareViews(generation: UInt32) {
         guard generation == compareGeneration, state != .left else { return }
-        let isSettled = equalViewsInRow >= Self.settledCount
-        let period = isSettled ? timings.antiEntropyPeriod : timings.settlingPeriod
+        let isConverged = equalViewsInRow >= Self.convergenceCount
+        let period = isConverged ? timings.antiEntropyPeriod : timings.fastAntiEntropyPeriod
         after(period / 2 + random(period), .compareViews(generation: generation))
         // Views are expected to differ while updates are spreading, so the comparison is deferred.
-        if !memberNews.isEmpty || !factNews.isEmpty, deferredComparisons < 3 {
+        if !memberUpdates.isEmpty || !factUpdates.isEmpty, deferredComparisons < 3 {
             deferredComparisons += 1
             return
         }
@@ -46,24 +46,24 @@ extension Membership {
         reply.messages.append(.buckets(members.buckets.map { UInt32(truncatingIfNeeded: $0) }))
     }
 
-    mutating func noteEqualViews() { equalViewsInRow = min(equalViewsInRow + 1, Self.settledCount) }
+    mutating func noteEqualViews() { equalViewsInRow = min(equalViewsInRow + 1, Self.convergenceCount) }
 
     private mutating func noteDifference() {
         statistics.differences += 1
-        let wasSettled = equalViewsInRow >= Self.settledCount
+        let wasConverged = equalViewsInRow >= Self.convergenceCount
         equalViewsInRow = 0
-        guard wasSettled else { return }
-        settle()
+        guard wasConverged else { return }
+        speedUpAntiEntropy()
     }
 
     /// Switches to the fast comparison interval.
-    mutating func settle() {
+    mutating func speedUpAntiEntropy() {
         equalViewsInRow = 0
         compareGeneration &+= 1
-        after(timings.settlingPeriod / 2 + random(timings.settlingPeriod), .compareViews(generation: compareGeneration))
+        after(timings.fastAntiEntropyPeriod / 2 + random(timings.fastAntiEntropyPeriod), .compareViews(generation: compareGeneration))
     }
 
-    mutating func takeBuckets(_ buckets: [UInt32], from source: MemberEndpoint) {
+    mutating func compareBuckets(_ buckets: [UInt32], from source: MemberEndpoint) {
         var differing = BucketSet.none
         for (index, bucket) in buckets.enumerated()
         where bucket != UInt32(truncatingIfNeeded: members.buckets[index]) {
@@ -114,13 +114,13 @@ extension Membership {
         for bucket in 0..<MemberTable.bucketCount where buckets.contains(bucket) {
             for member in members.members(inBucket: bucket) where member.key != key {
                 let theirs = peer[member.key]
-                let isNews = theirs.map { theirs in
+                let isNewer = theirs.map { theirs in
                     member.incarnation > theirs.member.incarnation
                         || member.incarnation == theirs.member.incarnation && !member.status.isLive
                             && theirs.status.isLive
                         || member.facts.version > theirs.member.facts.version
                 }
-                if isNews ?? true { found.append(entry(member)) }
+                if isNewer ?? true { found.append(entry(member)) }
             }
         }
         return found
@@ -143,7 +143,7 @@ extension Membership {
         for entry in exchange.entries { theirs[MemberKey(entry.member.node)] = entry }
         // Read the requester's entry before the merge, so that it learns what this node remembered about it.
         let old = exchange.sender == key ? nil : members[exchange.sender]
-        if exchange.sender != key { merge(exchange, isNews: true) }
+        if exchange.sender != key { merge(exchange, shouldGossip: true) }
         var answer = entries(in: exchange.buckets, unknownTo: theirs)
         if let old, !answer.contains(where: { $0.member.node == old.node }),
             old.incarnation >= theirs[old.key]?.member.incarnation ?? old.incarnation
@@ -170,7 +170,7 @@ extension Membership {
         }
         let exchange = exchanges.remove(at: index)
         guard exchange.tag == nil else { return merge(pools: answer.pools) }
-        merge(answer, isNews: !exchange.isJoin)
+        merge(answer, shouldGossip: !exchange.isJoin)
         if exchange.isJoin { finishJoin() }
     }
 
@@ -185,17 +185,17 @@ extension Membership {
     /// Abandons an exchange whose peer was unreachable or sent an invalid reply.
     package mutating func exchangeFailed(_ id: UInt32, now: ContinuousClock.Instant) {
         advance(to: now)
-        loseExchange(id)
+        abandonExchange(id)
     }
 
-    mutating func loseExchange(_ id: UInt32) { exchanges.removeAll { $0.id == id } }
+    mutating func abandonExchange(_ id: UInt32) { exchanges.removeAll { $0.id == id } }
 
-    private mutating func merge(_ exchange: MemberExchange, isNews: Bool) {
+    private mutating func merge(_ exchange: MemberExchange, shouldGossip: Bool) {
         for entry in exchange.entries {
             let target = MemberKey(entry.member.node)
             switch entry.status {
             // Exchanges do not spread suspicions; the members that raised them resolve them.
-            case .alive, .suspect: hearAlive(entry.member, isNews: isNews)
+            case .alive, .suspect: handleAlive(entry.member, shouldGossip: shouldGossip)
             case .dead, .left: mergeEnded(entry, key: target, from: exchange.sender)
             }
         }
@@ -207,23 +207,23 @@ extension Membership {
     /// a confirmed suspicion, which the member can refute.
     private mutating func mergeEnded(_ entry: MemberExchange.Entry, key target: MemberKey, from sender: MemberKey) {
         let incarnation = entry.member.incarnation
-        if target == key { return hearAccusation(incarnation) }
-        guard let member = members[target] else { return remember(entry) }
+        if target == key { return refuteAccusation(incarnation) }
+        guard let member = members[target] else { return storeTombstone(entry) }
         guard member.node == entry.member.node else { return }
         let age = Int64(entry.ageSeconds) * 1_000_000_000
         if entry.status == .left {
-            hearLeave(of: target, incarnation, age: age)
+            handleLeave(of: target, incarnation, age: age)
         } else if member.status.isLive {
-            hearSuspicion(of: target, incarnation, accusers: [sender], isReportedDead: true)
+            handleSuspicion(of: target, incarnation, accusers: [sender], isReportedDead: true)
         }
     }
 
     /// Stores a tombstone for an unknown member, so that old `alive` messages cannot revive it.
-    private mutating func remember(_ entry: MemberExchange.Entry) {
+    private mutating func storeTombstone(_ entry: MemberExchange.Entry) {
         let age = Int64(entry.ageSeconds) * 1_000_000_000
-        let rest = configuration.deadRetention.wholeNanoseconds - age
+        let remainingRetention = configuration.deadRetention.wholeNanoseconds - age
         // Skips old tombstones, which would otherwise circulate for ever among nodes that have just dropped them.
-        guard rest > configuration.deadRetention.wholeNanoseconds / 2, members.count < configuration.memberLimit
+        guard remainingRetention > configuration.deadRetention.wholeNanoseconds / 2, members.count < configuration.memberLimit
         else { return }
         var member = Member(
             node: entry.member.node,
@@ -240,14 +240,14 @@ extension Membership {
     // MARK: Beyond a healed partition
 
     mutating func scheduleReconnect() {
-        guard !reconnectIsSet, !members.deadKeys.isEmpty else { return }
-        reconnectIsSet = true
+        guard !isReconnectScheduled, !members.deadKeys.isEmpty else { return }
+        isReconnectScheduled = true
         after(timings.reconnectPeriod / 2 + random(timings.reconnectPeriod), .reconnect)
     }
 
     /// Contacts a random dead member; if it is alive, it refutes its death and compares views.
     mutating func reconnect() {
-        reconnectIsSet = false
+        isReconnectScheduled = false
         guard state != .left, state != .leaving, !members.deadKeys.isEmpty else { return }
         scheduleReconnect()
         let index = Int(truncatingIfNeeded: generator.next() % UInt64(members.deadKeys.count))

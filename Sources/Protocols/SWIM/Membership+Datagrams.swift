@@ -11,48 +11,48 @@ extension Membership {
         var sawRequest = false
     }
 
-    mutating func take(_ message: GossipMessage, reply: inout Reply) {
+    mutating func handle(_ message: GossipMessage, reply: inout Reply) {
         switch message {
         case .probe(let sequence, let target):
             guard target == UInt32(truncatingIfNeeded: key.rawValue) else { return }
             reply.sawRequest = true
             reply.messages.append(.ack(sequence: sequence))
-        case .ack(let sequence): takeAck(sequence, from: reply.sender)
-        case .nack(let sequence): takeNack(sequence, from: reply.sender)
+        case .ack(let sequence): handleAck(sequence, from: reply.sender)
+        case .nack(let sequence): handleNack(sequence, from: reply.sender)
         case .indirectProbe(let sequence, let target, let endpoint):
             reply.sawRequest = true
-            relayProbe(of: target, at: endpoint, sequence: sequence, askedFrom: reply.source)
-        case .alive(let entry): hearAlive(entry)
+            relayProbe(of: target, at: endpoint, sequence: sequence, requester: reply.source)
+        case .alive(let entry): handleAlive(entry)
         case .suspect(let key, let incarnation, let accusers):
             if key == self.key {
                 reply.mustRefute = true
-                hearAccusation(incarnation)
+                refuteAccusation(incarnation)
             } else {
-                hearSuspicion(of: key, incarnation, accusers: accusers)
+                handleSuspicion(of: key, incarnation, accusers: accusers)
             }
         case .dead(let key, let incarnation, let accuser):
             if key == self.key {
                 reply.mustRefute = true
-                hearAccusation(incarnation)
+                refuteAccusation(incarnation)
             } else {
-                hearDeath(of: key, incarnation, accuser: accuser)
+                handleDeath(of: key, incarnation, accuser: accuser)
             }
         case .left(let key, let incarnation):
             if key == self.key {
                 reply.mustRefute = true
-                hearAccusation(incarnation)
+                refuteAccusation(incarnation)
             } else {
-                hearLeave(of: key, incarnation)
+                handleLeave(of: key, incarnation)
             }
-        case .facts(let key, let facts): hearFacts(facts, of: key)
+        case .facts(let key, let facts): handleFacts(facts, of: key)
         case .digest(let root, let liveCount):
             reply.sawRequest = true
             compare(root: root, liveCount: liveCount, reply: &reply)
         case .viewsAreEqual: noteEqualViews()
-        case .buckets(let buckets): takeBuckets(buckets, from: reply.source)
-        case .poolEntry(let claim): hear(claim)
+        case .buckets(let buckets): compareBuckets(buckets, from: reply.source)
+        case .poolEntry(let poolEntry): mergePoolEntry(poolEntry)
         case .poolDigest(let fingerprints, let isWhole): compare(fingerprints, isWhole: isWhole, reply: &reply)
-        case .poolBuckets(let tag, let buckets): takeBuckets(buckets, ofPool: tag, from: reply.source)
+        case .poolBuckets(let tag, let buckets): compareBuckets(buckets, ofPool: tag, from: reply.source)
         case .unknown: break
         }
     }
@@ -93,7 +93,7 @@ extension Membership {
     mutating func send(_ messages: [GossipMessage], to endpoint: MemberEndpoint) {
         var bytes = GossipDatagram.header(sender: key)
         for message in messages { message.encode(into: &bytes) }
-        fill(&bytes)
+        piggybackUpdates(&bytes)
         emit(bytes, to: endpoint)
     }
 
@@ -106,13 +106,13 @@ extension Membership {
     ///
     /// A quarter of the space is reserved for pending facts, so that a wave of joins cannot starve them.
     @discardableResult
-    mutating func fill(_ bytes: inout [UInt8]) -> Int {
-        guard !memberNews.isEmpty || !factNews.isEmpty else { return 0 }
+    mutating func piggybackUpdates(_ bytes: inout [UInt8]) -> Int {
+        guard !memberUpdates.isEmpty || !factUpdates.isEmpty else { return 0 }
         let limit = configuration.datagramByteLimit
         let transmitLimit = transmitLimit
-        let share = factNews.isEmpty ? limit : limit - (limit - bytes.count) / 4
-        var count = memberNews.take(into: &bytes, byteLimit: share, transmitLimit: transmitLimit)
-        count += factNews.take(into: &bytes, byteLimit: limit, transmitLimit: transmitLimit)
+        let share = factUpdates.isEmpty ? limit : limit - (limit - bytes.count) / 4
+        var count = memberUpdates.take(into: &bytes, byteLimit: share, transmitLimit: transmitLimit)
+        count += factUpdates.take(into: &bytes, byteLimit: limit, transmitLimit: transmitLimit)
         return count
     }
 
@@ -136,9 +136,9 @@ extension Membership {
     /// Queues an update and schedules a gossip round.
     mutating func spread(_ message: GossipMessage, about key: MemberKey) {
         switch message {
-        case .facts: factNews.add(message, about: key)
-        case .poolEntry: poolNews.add(message, about: key)
-        default: memberNews.add(message, about: key)
+        case .facts: factUpdates.add(message, about: key)
+        case .poolEntry: poolUpdates.add(message, about: key)
+        default: memberUpdates.add(message, about: key)
         }
         guard !gossipIsDue else { return }
         gossipIsDue = true
@@ -151,18 +151,18 @@ extension Membership {
         gossipIsDue = false
         var chosen = [key]
         // Random gossip misses a member about once in a hundred times, so a death is also passed along the ring.
-        var neighbour = hasNewVerdict ? subjects.compactMap { members[$0] }.first { $0.status == .alive } : nil
-        hasNewVerdict = false
+        var neighbour = hasNewDeath ? subjects.compactMap { members[$0] }.first { $0.status == .alive } : nil
+        hasNewDeath = false
         for _ in 0..<configuration.gossipFanout {
-            guard hasNews,
+            guard hasPendingUpdates,
                 let peer = neighbour.take() ?? members.randomLiveMember(besides: chosen, using: &generator)
             else { break }
             chosen.append(peer.key)
             // Send one packet of updates to each peer. Updates that do not fit wait for the next period.
             var bytes = GossipDatagram.header(sender: key)
-            if fill(&bytes) > 0 { emit(bytes, to: peer.endpoint) }
+            if piggybackUpdates(&bytes) > 0 { emit(bytes, to: peer.endpoint) }
             bytes = GossipDatagram.header(sender: key)
-            let count = poolNews.take(
+            let count = poolUpdates.take(
                 into: &bytes,
                 byteLimit: configuration.datagramByteLimit,
                 transmitLimit: transmitLimit
@@ -170,7 +170,7 @@ extension Membership {
             if count > 0 { emit(bytes, to: peer.endpoint) }
         }
         if members.liveCount < 2 { dropPendingUpdates() }
-        if hasNews {
+        if hasPendingUpdates {
             gossipIsDue = true
             after(timings.gossipPeriod, .gossip)
         } else if state == .leaving {
@@ -178,12 +178,12 @@ extension Membership {
         }
     }
 
-    private var hasNews: Bool { !memberNews.isEmpty || !factNews.isEmpty || !poolNews.isEmpty }
+    private var hasPendingUpdates: Bool { !memberUpdates.isEmpty || !factUpdates.isEmpty || !poolUpdates.isEmpty }
 
     /// Drops all updates when this node is alone, which is safe because a joining member gets the whole member table.
     private mutating func dropPendingUpdates() {
-        memberNews = DisseminationQueue(limit: configuration.pendingUpdateLimit)
-        factNews = DisseminationQueue(limit: configuration.pendingUpdateLimit)
-        poolNews = DisseminationQueue(limit: configuration.pendingUpdateLimit)
+        memberUpdates = DisseminationQueue(limit: configuration.pendingUpdateLimit)
+        factUpdates = DisseminationQueue(limit: configuration.pendingUpdateLimit)
+        poolUpdates = DisseminationQueue(limit: configuration.pendingUpdateLimit)
     }
 }

@@ -53,7 +53,7 @@ extension Membership {
         report(.joinSucceeded(memberCount: members.liveCount))
         spread(.alive(GossipEntry(own)), about: key)
         // The seed's member table may be incomplete when many nodes join at once, so run anti-entropy more often.
-        settle()
+        speedUpAntiEntropy()
     }
 
     /// Announces that this node leaves; `leaveFinished` is reported once that has spread or timed out.

@@ -4,17 +4,17 @@ import ClusterModel
 extension Membership {
     /// Handles an `alive` message.
     ///
-    /// If `isNews` is true, the message is gossiped further. It is false for a seed's reply, which the whole pool
+    /// If `shouldGossip` is true, the message is gossiped further. It is false for a seed's reply, which the whole pool
     /// already knows.
-    mutating func hearAlive(_ entry: GossipEntry, isNews: Bool = true) {
+    mutating func handleAlive(_ entry: GossipEntry, shouldGossip: Bool = true) {
         let target = MemberKey(entry.node)
         guard entry.facts.bytes.count <= configuration.factsByteLimit else { return }
-        guard target != key else { return hearOfSelf(entry) }
-        guard let member = members[target] else { return admit(entry, isNews: isNews) }
+        guard target != key else { return handleOwnEntry(entry) }
+        guard let member = members[target] else { return admit(entry, shouldGossip: shouldGossip) }
         guard member.node == entry.node else { return report(.keyConflict(member, refused: entry.node)) }
         guard entry.incarnation >= member.incarnation else { return }
         guard entry.incarnation > member.incarnation else {
-            if member.status.isLive { hearFacts(entry.facts, of: target) }
+            if member.status.isLive { handleFacts(entry.facts, of: target) }
             return
         }
         if member.endpoint != entry.endpoint, member.status.isLive {
@@ -28,15 +28,15 @@ extension Membership {
             if entry.facts.version > $0.facts.version { $0.facts = entry.facts }
         }
         revive(member, entry.incarnation)
-        if isNews, let updated = members[target] { spread(.alive(GossipEntry(updated)), about: target) }
+        if shouldGossip, let updated = members[target] { spread(.alive(GossipEntry(updated)), about: target) }
         if entry.facts.version > member.facts.version, let updated = members[target] {
             report(.changed(updated, .factsChanged))
         }
     }
 
-    private mutating func admit(_ entry: GossipEntry, isNews: Bool) {
+    private mutating func admit(_ entry: GossipEntry, shouldGossip: Bool) {
         if members.count >= configuration.memberLimit {
-            guard let oldest = oldestGone() else { return report(.tableFull(refused: entry.node)) }
+            guard let oldest = oldestTombstone() else { return report(.tableFull(refused: entry.node)) }
             forget(oldest)
         }
         var member = Member(
@@ -48,7 +48,7 @@ extension Membership {
         member.changedAt = clock
         insert(member)
         report(.changed(member, .joined))
-        if isNews { spread(.alive(entry), about: member.key) }
+        if shouldGossip { spread(.alive(entry), about: member.key) }
     }
 
     /// Adds a new member to the table without gossiping it.
@@ -59,12 +59,12 @@ extension Membership {
     }
 
     /// The oldest among a random sample of left, or else dead, members; sampling avoids a scan of the full table.
-    private mutating func oldestGone() -> Member? {
-        let gone = members.leftKeys.isEmpty ? members.deadKeys : members.leftKeys
-        guard !gone.isEmpty else { return nil }
+    private mutating func oldestTombstone() -> Member? {
+        let tombstones = members.leftKeys.isEmpty ? members.deadKeys : members.leftKeys
+        guard !tombstones.isEmpty else { return nil }
         var oldest: Member?
         for _ in 0..<8 {
-            guard let member = members[gone[Int(truncatingIfNeeded: generator.next() % UInt64(gone.count))]],
+            guard let member = members[tombstones[Int(truncatingIfNeeded: generator.next() % UInt64(tombstones.count))]],
                 member.key != key
             else { continue }
             if oldest.map({ member.changedAt < $0.changedAt }) ?? true { oldest = member }
@@ -73,7 +73,7 @@ extension Membership {
     }
 
     /// Handles an entry with this node's name, from an earlier run or from a conflicting node.
-    private mutating func hearOfSelf(_ entry: GossipEntry) {
+    private mutating func handleOwnEntry(_ entry: GossipEntry) {
         let own = own
         guard state != .leaving, state != .left, entry.node == own.node else { return }
         if entry.endpoint != own.endpoint, entry.incarnation >= own.incarnation {
@@ -95,7 +95,7 @@ extension Membership {
 
     // MARK: Facts
 
-    mutating func hearFacts(_ facts: NodeFacts, of target: MemberKey) {
+    mutating func handleFacts(_ facts: NodeFacts, of target: MemberKey) {
         guard target != key, facts.bytes.count <= configuration.factsByteLimit, let member = members[target],
             member.status.isLive, facts.version > member.facts.version
         else { return }
@@ -113,12 +113,12 @@ extension Membership {
         advance(to: now)
         guard facts.count <= configuration.factsByteLimit else { return false }
         guard facts != (pendingFacts ?? own.facts.bytes) else { return true }
-        let isSet = pendingFacts != nil
+        let isScheduled = pendingFacts != nil
         pendingFacts = facts
         let next = factsPublishedAt == .min ? clock : factsPublishedAt + factsPeriod
         if next <= clock {
             publishPendingFacts()
-        } else if !isSet {
+        } else if !isScheduled {
             timers.add(.publishFacts, at: next)
         }
         return true

@@ -11,7 +11,7 @@ extension Membership {
     /// The most concurrent exchanges about other pools.
     private static let exchangeLimit = 4
     /// The most changes that are gossiped at once; larger batches, as when two pools meet, are left to anti-entropy.
-    private static let newsLimit = 256
+    private static let gossipBatchLimit = 256
 
     /// Switches to a new configuration, such as the WAN settings when a second site joins.
     ///
@@ -26,26 +26,26 @@ extension Membership {
         self.configuration = configuration
         timings = Timings(configuration)
         refreshSubjects()
-        settle()
+        speedUpAntiEntropy()
     }
 
     /// The known members of any pool, including this one, sorted by key.
     package func members(of pool: PoolName) -> [Member] {
         guard pool != self.pool else { return allMembers() }
-        guard let table = elsewhere[pool] else { return [] }
+        guard let table = otherPoolTables[pool] else { return [] }
         return table.ring.compactMap { table[$0] }
     }
 
     /// The other known pools, sorted by name.
-    package var otherPools: [PoolName] { elsewhere.keys.sorted() }
+    package var otherPools: [PoolName] { otherPoolTables.keys.sorted() }
 
     /// Members of other pools that are known, of every status.
-    package var elsewhereCount: Int { elsewhere.values.reduce(0) { $0 + $1.count } }
+    package var otherPoolMemberCount: Int { otherPoolTables.values.reduce(0) { $0 + $1.count } }
 
     /// Removes all other pools except these.
     package mutating func keep(pools: Set<PoolName>) {
-        elsewhere = elsewhere.filter { pools.contains($0.key) }
-        elsewhereChanges = elsewhereChanges.filter { pools.contains($0.key) }
+        otherPoolTables = otherPoolTables.filter { pools.contains($0.key) }
+        otherPoolChanges = otherPoolChanges.filter { pools.contains($0.key) }
     }
 
     // MARK: Between two pools of one node
@@ -55,70 +55,70 @@ extension Membership {
         guard isBridging != self.isBridging else { return }
         self.isBridging = isBridging
         members.changes = isBridging ? Set(members.ring) : nil
-        elsewhereChanges = [:]
+        otherPoolChanges = [:]
         guard isBridging else { return }
-        for (pool, table) in elsewhere { elsewhereChanges[pool] = Set(table.ring) }
+        for (pool, table) in otherPoolTables { otherPoolChanges[pool] = Set(table.ring) }
     }
 
     /// Returns and clears the changes to pass to this node's other pool; empty unless bridging.
     package mutating func takeChanges() -> [PoolEntry] {
-        guard let changes = members.changes, !changes.isEmpty || !elsewhereChanges.isEmpty else { return [] }
+        guard let changes = members.changes, !changes.isEmpty || !otherPoolChanges.isEmpty else { return [] }
         members.changes = []
         var found: [PoolEntry] = []
         for key in changes.sorted() {
             guard let member = members[key] else { continue }
             found.append(PoolEntry(pool: pool, entry: entry(member)))
         }
-        for pool in elsewhereChanges.keys.sorted() {
-            for key in elsewhereChanges[pool, default: []].sorted() {
-                guard let member = elsewhere[pool]?[key] else { continue }
+        for pool in otherPoolChanges.keys.sorted() {
+            for key in otherPoolChanges[pool, default: []].sorted() {
+                guard let member = otherPoolTables[pool]?[key] else { continue }
                 found.append(PoolEntry(pool: pool, entry: entry(member)))
             }
         }
-        elsewhereChanges = [:]
+        otherPoolChanges = [:]
         return found
     }
 
     /// Applies entries from the node's other pool, and gossips them in this one.
-    package mutating func tell(_ entries: [PoolEntry], now: ContinuousClock.Instant) {
+    package mutating func mergeBridged(_ entries: [PoolEntry], now: ContinuousClock.Instant) {
         advance(to: now)
-        for entry in entries { hear(entry, isNews: entries.count <= Self.newsLimit, ofSameFacts: false) }
+        for entry in entries { mergePoolEntry(entry, shouldGossip: entries.count <= Self.gossipBatchLimit, acceptsSameFacts: false) }
     }
 
     // MARK: Hearing
 
     /// Merges an entry about a member of another pool.
     ///
-    /// `ofSameFacts` accepts a higher version of identical facts. Members of one pool need that for their views to
+    /// `acceptsSameFacts` accepts a higher version of identical facts. Members of one pool need that for their views to
     /// converge. A bridge ignores it, because load changes raise the version but are not sent to other pools.
-    mutating func hear(_ claim: PoolEntry, isNews: Bool = true, ofSameFacts: Bool = true) {
-        guard claim.pool != pool, state != .left else { return }
-        let news = claim.entry.member
-        guard news.facts.bytes.count <= configuration.factsByteLimit else { return }
-        let key = MemberKey(news.node)
-        let age = Int64(claim.entry.ageSeconds) * 1_000_000_000
-        guard let member = elsewhere[claim.pool]?[key] else { return admit(claim, age: age, isNews: isNews) }
-        guard member.node == news.node else { return }
+    mutating func mergePoolEntry(_ poolEntry: PoolEntry, shouldGossip: Bool = true, acceptsSameFacts: Bool = true) {
+        guard poolEntry.pool != pool, state != .left else { return }
+        let update = poolEntry.entry.member
+        guard update.facts.bytes.count <= configuration.factsByteLimit else { return }
+        let key = MemberKey(update.node)
+        let age = Int64(poolEntry.entry.ageSeconds) * 1_000_000_000
+        guard let member = otherPoolTables[poolEntry.pool]?[key] else { return admit(poolEntry, age: age, shouldGossip: shouldGossip) }
+        guard member.node == update.node else { return }
         let isLater =
-            news.incarnation > member.incarnation
-            || news.incarnation == member.incarnation && claim.entry.status.order > member.status.order
+            update.incarnation > member.incarnation
+            || update.incarnation == member.incarnation && poolEntry.entry.status.order > member.status.order
         let hasFacts =
-            news.facts.version > member.facts.version && (ofSameFacts || news.facts.bytes != member.facts.bytes)
+            update.facts.version > member.facts.version && (acceptsSameFacts || update.facts.bytes != member.facts.bytes)
         guard isLater || hasFacts else { return }
         let before = member.status
         let moment = clock - age
-        elsewhere[claim.pool]?.update(key) {
+        otherPoolTables[poolEntry.pool]?.update(key) {
             if isLater {
-                $0.incarnation = news.incarnation
-                $0.status = claim.entry.status
-                $0.endpoint = news.endpoint
+                $0.incarnation = update.incarnation
+                $0.status = poolEntry.entry.status
+                $0.endpoint = update.endpoint
                 if $0.status != before { $0.changedAt = moment }
             }
-            if hasFacts { $0.facts = news.facts }
+            if hasFacts { $0.facts = update.facts }
         }
-        note(key, of: claim.pool, isNews: isNews)
+        note(key, of: poolEntry.pool, shouldGossip: shouldGossip)
         let change: MemberChange? =
-            switch (before, claim.entry.status) {
+            switch (before, poolEntry.entry.status) {
             case _ where !isLater: .factsChanged
             case (.alive, .alive): nil
             case (.suspect, .alive): .refuted
@@ -128,34 +128,34 @@ extension Membership {
             case (_, .dead): .died
             case (_, .left): .left
             }
-        if let change, let member = elsewhere[claim.pool]?[key] {
-            report(.changedElsewhere(claim.pool, member, change))
+        if let change, let member = otherPoolTables[poolEntry.pool]?[key] {
+            report(.changedInOtherPool(poolEntry.pool, member, change))
         }
     }
 
-    private mutating func admit(_ claim: PoolEntry, age: Int64, isNews: Bool) {
-        let rest = configuration.deadRetention.wholeNanoseconds - age
-        // Skip old tombstones, which would otherwise circulate forever, as `remember` does for this pool.
-        guard claim.entry.status.isLive || rest > configuration.deadRetention.wholeNanoseconds / 2 else { return }
-        guard elsewhereCount < configuration.memberLimit,
-            elsewhere[claim.pool] != nil || elsewhere.count < GossipLimits.poolCount
-        else { return report(.tableFull(refused: claim.entry.member.node)) }
+    private mutating func admit(_ poolEntry: PoolEntry, age: Int64, shouldGossip: Bool) {
+        let remainingRetention = configuration.deadRetention.wholeNanoseconds - age
+        // Skip old tombstones, which would otherwise circulate forever, as `storeTombstone` does for this pool.
+        guard poolEntry.entry.status.isLive || remainingRetention > configuration.deadRetention.wholeNanoseconds / 2 else { return }
+        guard otherPoolMemberCount < configuration.memberLimit,
+            otherPoolTables[poolEntry.pool] != nil || otherPoolTables.count < GossipLimits.poolCount
+        else { return report(.tableFull(refused: poolEntry.entry.member.node)) }
         var member = Member(
-            node: claim.entry.member.node,
-            endpoint: claim.entry.member.endpoint,
-            incarnation: claim.entry.member.incarnation,
-            status: claim.entry.status,
-            facts: claim.entry.member.facts
+            node: poolEntry.entry.member.node,
+            endpoint: poolEntry.entry.member.endpoint,
+            incarnation: poolEntry.entry.member.incarnation,
+            status: poolEntry.entry.status,
+            facts: poolEntry.entry.member.facts
         )
         member.changedAt = clock - age
-        elsewhere[claim.pool, default: MemberTable()].insert(member)
-        note(member.key, of: claim.pool, isNews: isNews)
-        if member.status.isLive { report(.changedElsewhere(claim.pool, member, .joined)) }
+        otherPoolTables[poolEntry.pool, default: MemberTable()].insert(member)
+        note(member.key, of: poolEntry.pool, shouldGossip: shouldGossip)
+        if member.status.isLive { report(.changedInOtherPool(poolEntry.pool, member, .joined)) }
     }
 
-    private mutating func note(_ key: MemberKey, of pool: PoolName, isNews: Bool) {
-        if isBridging { elsewhereChanges[pool, default: []].insert(key) }
-        guard isNews, let member = elsewhere[pool]?[key] else { return }
+    private mutating func note(_ key: MemberKey, of pool: PoolName, shouldGossip: Bool) {
+        if isBridging { otherPoolChanges[pool, default: []].insert(key) }
+        guard shouldGossip, let member = otherPoolTables[pool]?[key] else { return }
         // The key combines member and pool, so that each pair has its own pending update.
         spread(
             .poolEntry(PoolEntry(pool: pool, entry: entry(member))),
@@ -164,14 +164,14 @@ extension Membership {
     }
 
     /// Removes the expired tombstones of other pools.
-    mutating func sweepElsewhere() {
+    mutating func sweepOtherPools() {
         let retention = configuration.deadRetention.wholeNanoseconds
-        for (pool, table) in elsewhere {
+        for (pool, table) in otherPoolTables {
             for key in table.deadKeys + table.leftKeys {
                 guard let member = table[key], clock - member.changedAt >= retention else { continue }
-                elsewhere[pool]?.remove(key)
+                otherPoolTables[pool]?.remove(key)
             }
-            if elsewhere[pool]?.count == 0 { elsewhere[pool] = nil }
+            if otherPoolTables[pool]?.count == 0 { otherPoolTables[pool] = nil }
         }
     }
 
@@ -181,8 +181,8 @@ extension Membership {
     ///
     /// Nil if there are no other pools, so that a single-pool cluster sends nothing extra.
     mutating func poolDigest() -> GossipMessage? {
-        guard !elsewhere.isEmpty else { return nil }
-        let pools = elsewhere.sorted { $0.key < $1.key }
+        guard !otherPoolTables.isEmpty else { return nil }
+        let pools = otherPoolTables.sorted { $0.key < $1.key }
         let start = pools.count > GossipLimits.digestCount ? Int(random(Int64(pools.count))) : 0
         let chosen = (0..<min(pools.count, GossipLimits.digestCount)).map { pools[(start + $0) % pools.count] }
         return .poolDigest(
@@ -195,14 +195,14 @@ extension Membership {
     mutating func compare(_ fingerprints: [PoolFingerprint], isWhole: Bool, reply: inout Reply) {
         var differing: [(tag: UInt32, buckets: [UInt64])] = []
         let none = [UInt64](repeating: 0, count: MemberTable.bucketCount)
-        for print in fingerprints where print.tag != pool.tag {
-            let table = elsewhere.first { $0.key.tag == print.tag }?.value
-            if table?.root ?? 0 != print.root { differing.append((print.tag, table?.buckets ?? none)) }
+        for fingerprint in fingerprints where fingerprint.tag != pool.tag {
+            let table = otherPoolTables.first { $0.key.tag == fingerprint.tag }?.value
+            if table?.root ?? 0 != fingerprint.root { differing.append((fingerprint.tag, table?.buckets ?? none)) }
         }
         if isWhole {
-            let told = Set(fingerprints.map(\.tag))
-            for (pool, table) in elsewhere.sorted(by: { $0.key < $1.key })
-            where !told.contains(pool.tag) && table.root != 0 {
+            let senderTags = Set(fingerprints.map(\.tag))
+            for (pool, table) in otherPoolTables.sorted(by: { $0.key < $1.key })
+            where !senderTags.contains(pool.tag) && table.root != 0 {
                 differing.append((pool.tag, table.buckets))
             }
         }
@@ -216,9 +216,9 @@ extension Membership {
         }
     }
 
-    mutating func takeBuckets(_ buckets: [UInt32], ofPool tag: UInt32, from source: MemberEndpoint) {
+    mutating func compareBuckets(_ buckets: [UInt32], ofPool tag: UInt32, from source: MemberEndpoint) {
         guard tag != pool.tag else { return }
-        let table = elsewhere.first { $0.key.tag == tag }?.value ?? MemberTable()
+        let table = otherPoolTables.first { $0.key.tag == tag }?.value ?? MemberTable()
         var differing = BucketSet.none
         for (index, bucket) in buckets.enumerated() where bucket != UInt32(truncatingIfNeeded: table.buckets[index]) {
             differing.insert(index)
@@ -243,16 +243,16 @@ extension Membership {
         in buckets: BucketSet,
         unknownTo peer: [MemberKey: MemberExchange.Entry]
     ) -> [PoolEntry] {
-        guard let (pool, table) = elsewhere.first(where: { $0.key.tag == tag }) else { return [] }
+        guard let (pool, table) = otherPoolTables.first(where: { $0.key.tag == tag }) else { return [] }
         var found: [PoolEntry] = []
         for bucket in 0..<MemberTable.bucketCount where buckets.contains(bucket) {
             for member in table.members(inBucket: bucket) {
-                let isNews = peer[member.key].map { theirs in
+                let isNewer = peer[member.key].map { theirs in
                     member.incarnation > theirs.member.incarnation
                         || member.incarnation == theirs.member.incarnation && member.status.order > theirs.status.order
                         || member.facts.version > theirs.member.facts.version
                 }
-                if isNews ?? true { found.append(PoolEntry(pool: pool, entry: entry(member))) }
+                if isNewer ?? true { found.append(PoolEntry(pool: pool, entry: entry(member))) }
             }
         }
         return found
@@ -260,7 +260,7 @@ extension Membership {
 
     mutating func answerPoolExchange(_ exchange: MemberExchange) -> MemberExchange {
         var theirs: [MemberKey: MemberExchange.Entry] = [:]
-        for claim in exchange.pools { theirs[MemberKey(claim.entry.member.node)] = claim.entry }
+        for poolEntry in exchange.pools { theirs[MemberKey(poolEntry.entry.member.node)] = poolEntry.entry }
         let answer = poolEntries(tag: exchange.tag, in: exchange.buckets, unknownTo: theirs)
         merge(pools: exchange.pools)
         return MemberExchange(
@@ -273,7 +273,7 @@ extension Membership {
     }
 
     mutating func merge(pools: [PoolEntry]) {
-        for claim in pools { hear(claim, isNews: pools.count <= Self.newsLimit) }
+        for poolEntry in pools { mergePoolEntry(poolEntry, shouldGossip: pools.count <= Self.gossipBatchLimit) }
     }
 }
 

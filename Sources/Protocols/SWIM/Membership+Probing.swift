@@ -12,8 +12,8 @@ struct Probe: Sendable {
 /// A probe on behalf of another member.
 struct Relay: Sendable {
     let target: MemberKey
-    let askedFrom: MemberEndpoint
-    let askedSequence: UInt32
+    let requester: MemberEndpoint
+    let requesterSequence: UInt32
 }
 
 /// Failure detection (SWIM, section 3.1; Lifeguard, section IV-A).
@@ -115,7 +115,7 @@ extension Membership {
         statistics.probes += 1
         sendProbe(probe, to: member)
         let wait = timings.probeTimeout * Int64(health.multiplier)
-        after(wait, .askOthers(sequence: probe.sequence))
+        after(wait, .probeIndirectly(sequence: probe.sequence))
     }
 
     /// A suspect is told of the suspicion with the probe: the buddy system (Lifeguard, section IV-C).
@@ -131,7 +131,7 @@ extension Membership {
     }
 
     /// Handles a probe timeout with indirect probes, a stream probe and a second datagram.
-    mutating func askOthers(sequence: UInt32) {
+    mutating func probeIndirectly(sequence: UInt32) {
         guard let index = probes.firstIndex(where: { $0.sequence == sequence }) else { return }
         guard let target = members[probes[index].target], target.status.isLive else {
             probes.remove(at: index)
@@ -167,7 +167,7 @@ extension Membership {
         accuse(probe.target)
     }
 
-    mutating func takeAck(_ sequence: UInt32, from sender: MemberKey) {
+    mutating func handleAck(_ sequence: UInt32, from sender: MemberKey) {
         if let index = probes.firstIndex(where: { $0.sequence == sequence }) {
             let probe = probes[index]
             guard sender == probe.target || probe.helpers.contains(sender) else { return }
@@ -175,11 +175,11 @@ extension Membership {
             health.note(.probeSucceeded)
         } else if let relay = relays[sequence], relay.target == sender {
             relays[sequence] = nil
-            send([.ack(sequence: relay.askedSequence)], to: relay.askedFrom)
+            send([.ack(sequence: relay.requesterSequence)], to: relay.requester)
         }
     }
 
-    mutating func takeNack(_ sequence: UInt32, from sender: MemberKey) {
+    mutating func handleNack(_ sequence: UInt32, from sender: MemberKey) {
         guard let index = probes.firstIndex(where: { $0.sequence == sequence }),
             probes[index].helpers.contains(sender), !probes[index].nacks.contains(sender)
         else { return }
@@ -199,12 +199,12 @@ extension Membership {
     mutating func relayProbe(
         of target: MemberKey,
         at endpoint: MemberEndpoint,
-        sequence asked: UInt32,
-        askedFrom: MemberEndpoint
+        sequence originalSequence: UInt32,
+        requester: MemberEndpoint
     ) {
         guard target != key, relays.count < configuration.relayLimit else { return }
         let own = nextSequence()
-        relays[own] = Relay(target: target, askedFrom: askedFrom, askedSequence: asked)
+        relays[own] = Relay(target: target, requester: requester, requesterSequence: originalSequence)
         send([.probe(sequence: own, target: UInt32(truncatingIfNeeded: target.rawValue))], to: endpoint)
         // Send the nack at 80 % of the requester's timeout, before it gives up (Lifeguard, section IV-A).
         after(timings.indirectProbeTimeout * 8 / 10, .nack(sequence: own))
@@ -213,6 +213,6 @@ extension Membership {
 
     mutating func sendNack(sequence: UInt32) {
         guard let relay = relays[sequence] else { return }
-        send([.nack(sequence: relay.askedSequence)], to: relay.askedFrom)
+        send([.nack(sequence: relay.requesterSequence)], to: relay.requester)
     }
 }

@@ -29,7 +29,7 @@ extension Membership {
         }
     }
 
-    mutating func hearSuspicion(
+    mutating func handleSuspicion(
         of target: MemberKey,
         _ incarnation: MemberIncarnation,
         accusers: [MemberKey],
@@ -77,14 +77,14 @@ extension Membership {
     func end(of suspicion: Suspicion) -> Int64 {
         let minimum = suspicionMinimum
         let others = members.liveCount - 2
-        let wanted = min(configuration.suspicionConfirmationCount, max(0, others))
-        let confirmations = suspicion.isReportedDead ? wanted : suspicion.accusers.count - 1
+        let requiredConfirmations = min(configuration.suspicionConfirmationCount, max(0, others))
+        let confirmations = suspicion.isReportedDead ? requiredConfirmations : suspicion.accusers.count - 1
         let multiplier = suspicion.isOurs ? health.multiplier : 1
         let length = Scaling.suspicionNanoseconds(
             minimum: minimum,
             maximum: Int64(Double(minimum) * configuration.suspicionMaximumMultiplier) * Int64(multiplier),
             confirmations: confirmations,
-            wanted: wanted
+            wanted: requiredConfirmations
         )
         let grace = suspicion.isOurs ? 0 : minimum + timings.gossipPeriod * Int64(transmitLimit)
         return suspicion.startedAt + length + grace
@@ -115,19 +115,19 @@ extension Membership {
 
     /// Repeats the suspicion to the suspect, because only the suspect can refute it.
     mutating func remindSuspect(_ target: MemberKey, stamp: UInt32) {
-        guard let suspicion = suspicions[target], suspicion.stamp == stamp, suspicion.noticeCount < Self.reminderLimit,
+        guard let suspicion = suspicions[target], suspicion.stamp == stamp, suspicion.reminderCount < Self.reminderLimit,
             let member = members[target], member.status == .suspect, let accusation = accusation(of: target)
         else { return }
-        suspicions[target]?.noticeCount += 1
+        suspicions[target]?.reminderCount += 1
         send([accusation], to: member.endpoint)
         let step = suspicionMinimum / Self.remindersInMinimum
-        let wait = suspicion.noticeCount < Int(Self.remindersInMinimum) ? step : step << 3
+        let wait = suspicion.reminderCount < Int(Self.remindersInMinimum) ? step : step << 3
         after(wait, .remindSuspect(target, stamp: stamp))
     }
 
     // MARK: Verdicts
 
-    mutating func hearDeath(of target: MemberKey, _ incarnation: MemberIncarnation, accuser: MemberKey) {
+    mutating func handleDeath(of target: MemberKey, _ incarnation: MemberIncarnation, accuser: MemberKey) {
         guard let member = members[target], incarnation >= member.incarnation else { return }
         guard member.status.isLive else {
             // The member revived and died again unnoticed; only a still higher incarnation may revive it.
@@ -139,11 +139,11 @@ extension Membership {
 
     private mutating func declareDead(_ target: MemberKey, _ incarnation: MemberIncarnation, accuser: MemberKey) {
         end(target, incarnation, as: .dead, age: 0)
-        hasNewVerdict = true
+        hasNewDeath = true
         spread(.dead(target, incarnation, accuser: accuser), about: target)
     }
 
-    mutating func hearLeave(of target: MemberKey, _ incarnation: MemberIncarnation, age: Int64 = 0) {
+    mutating func handleLeave(of target: MemberKey, _ incarnation: MemberIncarnation, age: Int64 = 0) {
         guard let member = members[target], incarnation >= member.incarnation, member.status != .left else { return }
         // A member that is already dead in this incarnation stays dead.
         guard member.status.isLive || incarnation > member.incarnation else { return }
@@ -167,7 +167,7 @@ extension Membership {
     mutating func sweep() {
         let retention = configuration.deadRetention.wholeNanoseconds
         after(retention / 64, .sweep)
-        sweepElsewhere()
+        sweepOtherPools()
         for target in (members.deadKeys + members.leftKeys).sorted() {
             guard let member = members[target], clock - member.changedAt >= retention else { continue }
             forget(member)
@@ -179,15 +179,15 @@ extension Membership {
         guard member.key != key, !member.status.isLive else { return }
         if let slot = members.slot(of: member.key) { probeOrder.remove(slot) }
         members.remove(member.key)
-        memberNews.remove(member.key)
-        factNews.remove(member.key)
+        memberUpdates.remove(member.key)
+        factUpdates.remove(member.key)
         report(.changed(member, .forgotten))
     }
 
     // MARK: Refuting
 
     /// Refutes a claim that this node is suspect, dead or left by raising its incarnation (SWIM, section 4.2).
-    mutating func hearAccusation(_ incarnation: MemberIncarnation) {
+    mutating func refuteAccusation(_ incarnation: MemberIncarnation) {
         let own = own
         guard incarnation >= own.incarnation, state != .leaving, state != .left else { return }
         members.update(key) { $0.incarnation = incarnation.next }
@@ -200,13 +200,13 @@ extension Membership {
     /// Marks a member as alive with a higher incarnation.
     mutating func revive(_ member: Member, _ incarnation: MemberIncarnation) {
         suspicions[member.key] = nil
-        let what: MemberChange? =
+        let reportedChange: MemberChange? =
             switch member.status {
             case .alive: nil
             case .suspect: .refuted
             case .dead, .left: .returned
             }
-        change(member.key, what) {
+        change(member.key, reportedChange) {
             $0.status = .alive
             $0.incarnation = incarnation
         }
@@ -215,7 +215,7 @@ extension Membership {
     /// Updates a member and reports the change.
     ///
     /// A new status also updates `changedAt` and the set of members that this node observes.
-    mutating func change(_ target: MemberKey, _ what: MemberChange?, _ body: (inout Member) -> Void) {
+    mutating func change(_ target: MemberKey, _ reportedChange: MemberChange?, _ body: (inout Member) -> Void) {
         let moment = clock
         let before = members[target]?.status
         members.update(target) {
@@ -223,7 +223,7 @@ extension Membership {
             if $0.status != before { $0.changedAt = moment }
         }
         guard let member = members[target] else { return }
-        if let what { report(.changed(member, what)) }
+        if let reportedChange { report(.changed(member, reportedChange)) }
         if member.status != before, target != key { noteRingChange(at: target) }
     }
 }

@@ -28,7 +28,7 @@ package struct Membership: Sendable {
         /// Probe a member that was just suspected or came under observation.
         case observeNow(MemberKey)
         case roundRobin
-        case askOthers(sequence: UInt32)
+        case probeIndirectly(sequence: UInt32)
         case giveUpProbe(sequence: UInt32)
         case nack(sequence: UInt32)
         case forgetRelay(sequence: UInt32)
@@ -60,7 +60,7 @@ package struct Membership: Sendable {
     /// The local time in nanoseconds, which does not advance while the process is stalled.
     var clock: Int64 = 0
     /// The total time for which the process was stalled.
-    var standstill: Int64 = 0
+    var stallTime: Int64 = 0
     var timers = TimerQueue<Timer>()
     var generator: SeededGenerator
     var effects: [MembershipEffect] = []
@@ -77,23 +77,23 @@ package struct Membership: Sendable {
     var suspicions: [MemberKey: Suspicion] = [:]
     var stamp: UInt32 = 0
 
-    var memberNews: DisseminationQueue
-    var factNews: DisseminationQueue
+    var memberUpdates: DisseminationQueue
+    var factUpdates: DisseminationQueue
     /// Updates about other pools, which are sent separately because older releases drop such datagrams.
-    var poolNews: DisseminationQueue
+    var poolUpdates: DisseminationQueue
     var gossipIsDue = false
     /// Whether a member was declared dead since the last gossip round.
-    var hasNewVerdict = false
+    var hasNewDeath = false
 
     var compareGeneration: UInt32 = 0
     var equalViewsInRow = 0
     var deferredComparisons = 0
-    var reconnectIsSet = false
+    var isReconnectScheduled = false
     var exchanges: [Exchange] = []
 
     /// The member tables of other pools.
-    var elsewhere: [PoolName: MemberTable] = [:]
-    var elsewhereChanges: [PoolName: Set<MemberKey>] = [:]
+    var otherPoolTables: [PoolName: MemberTable] = [:]
+    var otherPoolChanges: [PoolName: Set<MemberKey>] = [:]
     var isBridging = false
 
     var seeds: [MemberEndpoint] = []
@@ -130,9 +130,9 @@ package struct Membership: Sendable {
         health = LocalHealth(limit: configuration.localHealthLimit)
         generator = SeededGenerator(seed: seed)
         sequence = UInt32(truncatingIfNeeded: generator.next())
-        memberNews = DisseminationQueue(limit: configuration.pendingUpdateLimit)
-        factNews = DisseminationQueue(limit: configuration.pendingUpdateLimit)
-        poolNews = DisseminationQueue(limit: configuration.pendingUpdateLimit)
+        memberUpdates = DisseminationQueue(limit: configuration.pendingUpdateLimit)
+        factUpdates = DisseminationQueue(limit: configuration.pendingUpdateLimit)
+        poolUpdates = DisseminationQueue(limit: configuration.pendingUpdateLimit)
         probeOrder = ProbeOrder(slots: [], using: &generator)
         let own = Member(node: node, endpoint: endpoint, incarnation: incarnation)
         if members[key] == nil {
@@ -155,7 +155,7 @@ package struct Membership: Sendable {
 
     /// When `tick` must be called next.
     package var deadline: ContinuousClock.Instant? {
-        timers.first.map { origin + .nanoseconds($0 + standstill) }
+        timers.first.map { origin + .nanoseconds($0 + stallTime) }
     }
 
     /// This node as others should see it.
@@ -172,8 +172,8 @@ package struct Membership: Sendable {
 
     /// The number of pending timers, probes, relays, suspicions and updates, all of which are bounded.
     package var pendingCount: Int {
-        timers.count + probes.count + relays.count + suspicions.count + memberNews.count + factNews.count
-            + poolNews.count
+        timers.count + probes.count + relays.count + suspicions.count + memberUpdates.count + factUpdates.count
+            + poolUpdates.count
     }
 
     /// The member of this name.
@@ -187,7 +187,7 @@ package struct Membership: Sendable {
         advance(to: now)
         while let timer = timers.popDue(at: clock) { fire(timer) }
         // Drops the timeouts of answered probes, to avoid needless wake-ups.
-        while case .askOthers(let sequence)? = timers.next, !probes.contains(where: { $0.sequence == sequence }) {
+        while case .probeIndirectly(let sequence)? = timers.next, !probes.contains(where: { $0.sequence == sequence }) {
             _ = timers.popDue(at: .max)
         }
     }
@@ -205,7 +205,7 @@ package struct Membership: Sendable {
         advance(to: now)
         guard datagram.sender != key else { return }
         var reply = Reply(source: source, sender: datagram.sender)
-        for message in datagram.messages { take(message, reply: &reply) }
+        for message in datagram.messages { handle(message, reply: &reply) }
         answer(&reply)
     }
 
@@ -214,16 +214,16 @@ package struct Membership: Sendable {
     /// A process that was stopped or starved of CPU finds its timers long overdue. Its peers must not be suspected for
     /// replies that it missed, so the local clock pauses from the time when the first timer was due.
     mutating func advance(to now: ContinuousClock.Instant) {
-        let elapsed = (now - origin).wholeNanoseconds - standstill
+        let elapsed = (now - origin).wholeNanoseconds - stallTime
         guard elapsed > clock else { return }
         clock = elapsed
-        guard let due = timers.first, clock - due > timings.standstillLimit else { return }
+        guard let due = timers.first, clock - due > timings.stallThreshold else { return }
         let late = clock - due
-        standstill += late
+        stallTime += late
         clock -= late
-        health.note(.stoodStill)
-        statistics.standstills += 1
-        report(.stoodStill(.nanoseconds(late)))
+        health.note(.stalled)
+        statistics.stalls += 1
+        report(.stalled(.nanoseconds(late)))
     }
 
     private mutating func fire(_ timer: Timer) {
@@ -231,7 +231,7 @@ package struct Membership: Sendable {
         case .observe: observeNext()
         case .observeNow(let key): probeIfLive(key)
         case .roundRobin: probeNextInOrder()
-        case .askOthers(let sequence): askOthers(sequence: sequence)
+        case .probeIndirectly(let sequence): probeIndirectly(sequence: sequence)
         case .giveUpProbe(let sequence): giveUpProbe(sequence: sequence)
         case .nack(let sequence): sendNack(sequence: sequence)
         case .forgetRelay(let sequence): relays[sequence] = nil
@@ -242,7 +242,7 @@ package struct Membership: Sendable {
         case .reconnect: reconnect()
         case .sweep: sweep()
         case .tryToJoin(let generation): tryToJoin(generation: generation)
-        case .giveUpExchange(let id): loseExchange(id)
+        case .giveUpExchange(let id): abandonExchange(id)
         case .endLeave: endLeave()
         case .publishFacts: publishPendingFacts()
         }
@@ -276,9 +276,9 @@ package struct Membership: Sendable {
 /// The configuration's times in nanoseconds.
 struct Timings: Sendable {
     let protocolPeriod, probeTimeout, indirectProbeTimeout, roundRobinPeriod: Int64
-    let gossipPeriod, gossipDelay, antiEntropyPeriod, settlingPeriod, reconnectPeriod: Int64
+    let gossipPeriod, gossipDelay, antiEntropyPeriod, fastAntiEntropyPeriod, reconnectPeriod: Int64
     /// A timer that is overdue by more than this means that the process was stalled.
-    let standstillLimit: Int64
+    let stallThreshold: Int64
 
     init(_ configuration: MembershipConfiguration) {
         protocolPeriod = configuration.protocolPeriod.wholeNanoseconds
@@ -288,8 +288,8 @@ struct Timings: Sendable {
         gossipPeriod = configuration.gossipPeriod.wholeNanoseconds
         gossipDelay = configuration.gossipDelay.wholeNanoseconds
         antiEntropyPeriod = configuration.antiEntropyPeriod.wholeNanoseconds
-        settlingPeriod = configuration.settlingPeriod.wholeNanoseconds
+        fastAntiEntropyPeriod = configuration.fastAntiEntropyPeriod.wholeNanoseconds
         reconnectPeriod = configuration.reconnectPeriod.wholeNanoseconds
-        standstillLimit = probeTimeout / 2
+        stallThreshold = probeTimeout / 2
     }
 }

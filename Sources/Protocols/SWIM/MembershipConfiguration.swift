@@ -56,7 +56,7 @@ package struct MembershipConfiguration: Sendable, Equatable {
     /// How often the member table is compared with a random member's; 1 s to 10 min.
     package var antiEntropyPeriod: Duration
     /// The comparison interval while joining and after a difference; at most `antiEntropyPeriod`.
-    package var settlingPeriod: Duration
+    package var fastAntiEntropyPeriod: Duration
     /// How often a dead member is contacted, in case a partition has healed; 1 s to 10 min.
     package var reconnectPeriod: Duration
     /// How long an exchange of entries over a stream may take; 100 ms to 60 s.
@@ -107,7 +107,7 @@ package struct MembershipConfiguration: Sendable, Equatable {
         gossipPeriod: .milliseconds(100),
         gossipDelay: .milliseconds(20),
         antiEntropyPeriod: .seconds(5),
-        settlingPeriod: .seconds(1),
+        fastAntiEntropyPeriod: .seconds(1),
         reconnectPeriod: .seconds(5),
         leaveTimeout: .seconds(2)
     )
@@ -122,7 +122,7 @@ package struct MembershipConfiguration: Sendable, Equatable {
         gossipPeriod: .milliseconds(300),
         gossipDelay: .milliseconds(50),
         antiEntropyPeriod: .seconds(5),
-        settlingPeriod: .seconds(2),
+        fastAntiEntropyPeriod: .seconds(2),
         reconnectPeriod: .seconds(8),
         leaveTimeout: .seconds(5)
     )
@@ -168,7 +168,7 @@ extension MembershipConfiguration {
         try check("retransmitMargin", retransmitMargin, 0...10)
         try check("pendingUpdateLimit", pendingUpdateLimit, 64...1_000_000)
         try check("antiEntropyPeriod", antiEntropyPeriod, .seconds(1)...(minute * 10))
-        try check("settlingPeriod", settlingPeriod, .milliseconds(100)...antiEntropyPeriod)
+        try check("fastAntiEntropyPeriod", fastAntiEntropyPeriod, .milliseconds(100)...antiEntropyPeriod)
         try check("reconnectPeriod", reconnectPeriod, .seconds(1)...(minute * 10))
         try check("exchangeTimeout", exchangeTimeout, .milliseconds(100)...minute)
         try check("exchangeByteLimit", exchangeByteLimit, 4_096...(64 << 20))

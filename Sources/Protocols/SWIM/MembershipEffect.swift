@@ -38,7 +38,7 @@ package enum MembershipEvent: Sendable, Equatable {
     /// A member after the change.
     case changed(Member, MemberChange)
     /// A member of another pool, after the change that its own pool saw.
-    case changedElsewhere(PoolName, Member, MemberChange)
+    case changedInOtherPool(PoolName, Member, MemberChange)
     /// Another address claims the name of a live member.
     case nameConflict(Member, claimant: MemberEndpoint)
     /// A node was refused because its name hashes to an existing member's key.
@@ -54,7 +54,7 @@ package enum MembershipEvent: Sendable, Equatable {
     /// This node was accused and answers with a higher incarnation.
     case refutedAccusation(MemberIncarnation)
     /// This process was stalled for this long, which does not count against other members.
-    case stoodStill(Duration)
+    case stalled(Duration)
 }
 
 /// Monotonic counters for telemetry.
@@ -78,5 +78,5 @@ package struct MembershipStatistics: Sendable, Equatable {
     /// Exchanges over streams that were begun.
     package var exchanges: UInt64 = 0
     /// Times that the agent stalled because it was not scheduled.
-    package var standstills: UInt64 = 0
+    package var stalls: UInt64 = 0
 }

@@ -54,8 +54,8 @@ package struct PoolPlan: Sendable, Equatable {
     /// The alive member with the lowest key then joins the common pool. `view` has the members of the home pool.
     package func mustStandIn(own: MemberKey, view: [Member], gateways: Set<NodeID>) -> Bool {
         guard home != .common, !isGateway else { return false }
-        let living = view.filter { $0.status == .alive }
-        guard !living.contains(where: { gateways.contains($0.node) }) else { return false }
-        return living.map(\.key).min() == own
+        let aliveMembers = view.filter { $0.status == .alive }
+        guard !aliveMembers.contains(where: { gateways.contains($0.node) }) else { return false }
+        return aliveMembers.map(\.key).min() == own
     }
 }

@@ -14,7 +14,7 @@ struct Suspicion: Sendable {
     /// Whether a peer already considers the suspect dead, which counts as full confirmation.
     var isReportedDead = false
     /// The number of reminders sent to the suspect.
-    var noticeCount = 0
+    var reminderCount = 0
 
     init(incarnation: MemberIncarnation, startedAt: Int64, stamp: UInt32) {
         self.incarnation = incarnation

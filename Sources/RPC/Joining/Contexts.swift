@@ -7,7 +7,7 @@ import Transport
 /// A user's saved clusters (contexts), each with an identity and agent addresses.
 package struct Contexts: Sendable {
     /// The context whose files are in ``folder`` itself, where users put them by hand.
-    package static let standard = "default"
+    package static let defaultName = "default"
 
     /// `$XDG_CONFIG_HOME/godwit`, or `~/.config/godwit`.
     package let folder: String
@@ -22,15 +22,15 @@ package struct Contexts: Sendable {
         override = value("GODWIT_CONTEXT")
     }
 
-    private var choiceFile: String { folder + "/context" }
-    private var choice: String? { (try? FileSystem.readLine(choiceFile)).flatMap { $0.isEmpty ? nil : $0 } }
+    private var selectionFile: String { folder + "/context" }
+    private var selectedName: String? { (try? FileSystem.readLine(selectionFile)).flatMap { $0.isEmpty ? nil : $0 } }
 
     /// The name of the context in use, which may not exist.
-    package var current: String { override ?? choice ?? Self.standard }
+    package var current: String { override ?? selectedName ?? Self.defaultName }
 
     /// The names of all contexts, sorted.
     package var names: [String] {
-        Set(((try? FileSystem.list(folder + "/contexts")) ?? []) + [Self.standard]).filter(contains).sorted()
+        Set(((try? FileSystem.list(folder + "/contexts")) ?? []) + [Self.defaultName]).filter(contains).sorted()
     }
 
     /// Whether a context exists.
@@ -48,7 +48,7 @@ package struct Contexts: Sendable {
         return lines.flatMap { $0.prefix { $0 != "#" }.split { $0 == "," || $0.isWhitespace } }.map(String.init)
     }
 
-    private func folder(of name: String) -> String { name == Self.standard ? folder : "\(folder)/contexts/\(name)" }
+    private func folder(of name: String) -> String { name == Self.defaultName ? folder : "\(folder)/contexts/\(name)" }
 
     /// Throws `RPCFailure` unless a context exists.
     package func require(_ name: String) throws {
@@ -75,7 +75,7 @@ package struct Contexts: Sendable {
     /// Makes a context the current one.
     package func use(_ name: String) throws {
         try require(name)
-        try FileSystem.writeAtomically(name + "\n", to: choiceFile)
+        try FileSystem.writeAtomically(name + "\n", to: selectionFile)
     }
 
     /// Deletes a context with its key.
@@ -83,13 +83,13 @@ package struct Contexts: Sendable {
     /// If it was the current context, `default` becomes current.
     package func remove(_ name: String) throws {
         try require(name)
-        guard name != Self.standard else {
+        guard name != Self.defaultName else {
             throw RPCFailure(
                 .invalid,
                 "the context \(name) is the file \(identityFile(of: name)); delete that yourself"
             )
         }
-        if choice == name { try FileSystem.removeAll(choiceFile) }
+        if selectedName == name { try FileSystem.removeAll(selectionFile) }
         try FileSystem.removeAll(folder(of: name))
     }
 

@@ -16,9 +16,9 @@ package struct Enrolment: Sendable {
     package typealias Connect = @Sendable (_ address: String, TLSContext) async throws -> RPCClient
 
     private let credential: IdentityBundle
-    private let wanted: PeerIdentity
+    private let requestedIdentity: PeerIdentity
     /// The fingerprint of the CA that a token names; nil when the credential holds the CA.
-    private let authority: String?
+    private let caFingerprint: String?
     private let deadline: Timestamp
     /// The file that keeps the new key until the certificate is stored, because a retry must use the same key.
     private let keyFile: String
@@ -36,10 +36,10 @@ package struct Enrolment: Sendable {
     package init?(newcomer bundle: IdentityBundle, file: String) {
         guard case .newcomer(let cluster, let site, let name, _) = bundle.identity else { return nil }
         credential = bundle
-        authority = nil
+        caFingerprint = nil
         deadline = bundle.certificate.notAfter
         keyFile = file + ".key"
-        wanted = .node(cluster: cluster, site: site, node: name, role: .worker)
+        requestedIdentity = .node(cluster: cluster, site: site, node: name, role: .worker)
     }
 
     /// Creates an enrolment with an invitation token.
@@ -47,31 +47,31 @@ package struct Enrolment: Sendable {
     /// `file` is where the identity will be stored.
     package init(_ token: InvitationToken, for identity: PeerIdentity, file: String) throws {
         credential = try token.key.bundle(in: token.cluster)
-        wanted = identity
-        authority = token.authority
+        requestedIdentity = identity
+        caFingerprint = token.authority
         deadline = WallClock.now() + Self.tokenTimeout
         keyFile = file + ".key"
     }
 
     /// Asks the agents in turn until one answers, and hands the new identity to `store`.
     ///
-    /// `tell` is called once for each distinct reason for a retry. After a failure, the key stays on disk only if the
-    /// cluster may have issued a certificate for it, so that the next run can fetch that certificate.
+    /// `onRetry` is called once for each distinct reason for a retry. After a failure, the key stays on disk only if
+    /// the cluster may have issued a certificate for it, so that the next run can fetch that certificate.
     package func run(
         at addresses: [String],
         connect: Connect,
-        tell: (String) -> Void,
+        onRetry: (String) -> Void,
         store: (IdentityBundle) throws -> Void
     ) async throws -> IdentityBundle {
         guard !addresses.isEmpty else {
             throw RPCFailure(.invalid, "specify the agents to contact, with cluster.join or --join")
         }
-        var mayBeGranted = FileSystem.exists(keyFile)
-        defer { if !mayBeGranted { bestEffort("remove an unused key") { try FileSystem.removeAll(keyFile) } } }
-        let pending = try PendingCertificate(of: credential, for: wanted, keyFile: keyFile)
+        var mayBeIssued = FileSystem.exists(keyFile)
+        defer { if !mayBeIssued { bestEffort("remove an unused key") { try FileSystem.removeAll(keyFile) } } }
+        let pending = try PendingCertificate(of: credential, for: requestedIdentity, keyFile: keyFile)
         let tls = try TLSContext(.client, credential)
         let began = ContinuousClock.now
-        var backoff = Backoff(first: .milliseconds(100), maximum: .seconds(authority == nil ? 5 : 1))
+        var backoff = Backoff(first: .milliseconds(100), maximum: .seconds(caFingerprint == nil ? 5 : 1))
         var reportedReasons = Set<String>()
         while WallClock.now() < deadline {
             var refusalCount = 0
@@ -81,23 +81,23 @@ package struct Enrolment: Sendable {
                 do {
                     let client = try await connect(address, tls)
                     isSent = true
-                    identity = try await complete(pending, with: ask(client, pending.request, tls))
+                    identity = try await complete(pending, with: requestCertificate(client, pending.request, tls))
                 } catch {
                     let failure = error as? RPCFailure
                     if let failure, failure.code == .conflict { throw failure }
-                    if isSent, failure?.wasNotBegun != true { mayBeGranted = true }
+                    if isSent, failure?.wasNotBegun != true { mayBeIssued = true }
                     var reason = "\(address): \(error)"
-                    if authority != nil, !isSent, failure?.code == .forbidden {
+                    if caFingerprint != nil, !isSent, failure?.code == .forbidden {
                         guard began.duration(to: .now) > Self.refusalTimeout else { continue }
                         refusalCount += 1
                         reason = "\(address) does not accept this invitation"
                     }
-                    if reportedReasons.count < 100, reportedReasons.insert(reason).inserted { tell(reason) }
+                    if reportedReasons.count < 100, reportedReasons.insert(reason).inserted { onRetry(reason) }
                     continue
                 }
-                mayBeGranted = true
+                mayBeIssued = true
                 try store(identity)
-                mayBeGranted = false
+                mayBeIssued = false
                 return identity
             }
             if refusalCount == addresses.count {
@@ -112,7 +112,7 @@ package struct Enrolment: Sendable {
     }
 
     private var timeout: RPCFailure {
-        guard authority != nil else {
+        guard caFingerprint != nil else {
             return RPCFailure(
                 .forbidden,
                 "it had until \(deadline) to ask; raise the --boot-limit of its class, or set its clock"
@@ -125,7 +125,7 @@ package struct Enrolment: Sendable {
         )
     }
 
-    private func ask(_ client: RPCClient, _ request: [UInt8], _ tls: TLSContext) async throws -> [UInt8] {
+    private func requestCertificate(_ client: RPCClient, _ request: [UInt8], _ tls: TLSContext) async throws -> [UInt8] {
         do {
             let method = Method.enrol
             let payload = try method.payload(.with { $0.request = Data(request) }, signedBy: tls)
@@ -142,7 +142,7 @@ package struct Enrolment: Sendable {
     ///
     /// With a token, the handshake did not authenticate the agent, so this check is the only protection.
     func complete(_ pending: PendingCertificate, with answer: [UInt8]) throws -> IdentityBundle {
-        let named = try readAuthorities(pem: answer, place: "the answer").filter { $0.fingerprintDigits == authority }
-        return try pending.completed(with: answer, trusting: named, now: WallClock.now())
+        let pinnedAuthorities = try readAuthorities(pem: answer, place: "the answer").filter { $0.fingerprintDigits == caFingerprint }
+        return try pending.completed(with: answer, trusting: pinnedAuthorities, now: WallClock.now())
     }
 }

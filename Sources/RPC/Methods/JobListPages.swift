@@ -14,8 +14,8 @@ extension WireJobListRequest {
         while !page.nextPageToken.isEmpty {
             request.pageSize = 1000
             request.pageToken = page.nextPageToken
-            let following = request
-            async let next = ask(following)
+            let nextRequest = request
+            async let next = ask(nextRequest)
             try receive(page)
             page = try await next
         }

@@ -8,7 +8,7 @@ extension Method<WireCheckpointListRequest, WireCheckpointListReply> {
         place: .leaderElseHere,
         right: .user(.read),
         on: .anyJob,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -19,7 +19,7 @@ extension Method<WireCheckpointShowRequest, WireCheckpointShowReply> {
         place: .leaderElseHere,
         right: .user(.read),
         on: .anyJob,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -55,7 +55,7 @@ extension Method<WireCheckpointImportRequest, WireCheckpointImportReply> {
         right: .user(.submit),
         on: .ownJob,
         since: 6,
-        timeout: { $0.isLast ? .forMemory : .seconds(30) }
+        timeout: { $0.isLast ? .memoryTransferTimeout : .seconds(30) }
     )
 }
 

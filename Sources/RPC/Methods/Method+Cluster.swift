@@ -13,7 +13,7 @@ extension Method<WireStatusRequest, WireStatusReply> {
 
 extension Method<WireClusterMembersRequest, WireClusterMembersReply> {
     /// All nodes as the replicated state, consensus and gossip see them.
-    package static let clusterMembers = Self(.clusterMembers, place: .here, right: .user(.read), repeated: { $0 })
+    package static let clusterMembers = Self(.clusterMembers, place: .here, right: .user(.read), idempotentForm: { $0 })
 }
 
 extension Method<WireClusterVotersRequest, WireClusterVotersReply> {
@@ -22,7 +22,7 @@ extension Method<WireClusterVotersRequest, WireClusterVotersReply> {
         .clusterVoters,
         place: .leaderElseHere,
         right: .user(.read),
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -43,7 +43,7 @@ extension Method<WireClusterBackupRequest, WireClusterBackupReply> {
         .clusterBackup,
         place: .leader,
         right: .user(.admin),
-        effect: .act,
+        effect: .write,
         flow: .replies
     )
 }

@@ -19,7 +19,7 @@ extension Method<WireSecretListRequest, WireSecretListReply> {
         right: .user(.submit),
         on: .own,
         since: 9,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -43,9 +43,9 @@ extension Method<WireImageFindRequest, WireImageFindReply> {
         place: .leader,
         right: .user(.submit),
         on: .own,
-        effect: .view,
+        effect: .read,
         since: 9,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -56,9 +56,9 @@ extension Method<WireKeptOutputRequest, WireKeptOutputReply> {
         place: .leader,
         right: .user(.submit),
         on: .ownJob,
-        effect: .view,
+        effect: .read,
         since: 10,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
     /// Tries again to store kept output at its destination.
     package static let keptRetry = Self(
@@ -128,9 +128,9 @@ extension Method<WireFunctionResultRequest, WireFunctionResultListReply> {
         place: .leader,
         right: .user(.submit),
         on: .ownJob,
-        effect: .view,
+        effect: .read,
         since: 10,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 

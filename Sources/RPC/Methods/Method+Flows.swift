@@ -14,7 +14,7 @@ extension Method<WireJobGraphRequest, WireJobGraphReply> {
         right: .user(.read),
         on: .anyJob,
         since: 9,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 

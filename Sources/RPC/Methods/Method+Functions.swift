@@ -9,7 +9,7 @@ extension Method<WireFunctionApplyRequest, WireFunctionApplyReply> {
         right: .user(.submit),
         on: .ownJob,
         since: 10,
-        repeated: { $0 },
+        idempotentForm: { $0 },
         timeout: { _ in .seconds(300) }
     )
 }
@@ -21,7 +21,7 @@ extension Method<WireFunctionListRequest, WireFunctionListReply> {
         place: .leaderElseHere,
         right: .user(.read),
         on: .ownJob,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -32,7 +32,7 @@ extension Method<WireFunctionShowRequest, WireFunctionReply> {
         place: .leaderElseHere,
         right: .user(.read),
         on: .ownJob,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -55,7 +55,7 @@ extension Method<WireFunctionCallRequest, WireFunctionCallReply> {
         right: .user(.submit),
         on: .ownJob,
         since: 10,
-        repeated: { request in
+        idempotentForm: { request in
             var request = request
             if request.idempotencyKey.isEmpty {
                 request.idempotencyKey = String(UInt128.random(in: .min ... .max), radix: 16)
@@ -74,7 +74,7 @@ extension Method<WireFunctionCallListRequest, WireFunctionCallListReply> {
         place: .leaderElseHere,
         right: .user(.read),
         on: .ownJob,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -85,7 +85,7 @@ extension Method<WireFunctionCallShowRequest, WireFunctionCallReply> {
         place: .leaderElseHere,
         right: .user(.read),
         on: .ownJob,
-        repeated: { $0 },
+        idempotentForm: { $0 },
         isEndless: { $0.waitSeconds > 0 },
         timeout: { _ in .seconds(90) }
     )
@@ -98,7 +98,7 @@ extension Method<WireFunctionNotifyRequest, WireFunctionNotifyReply> {
         place: .leader,
         right: .user(.read),
         on: .ownJob,
-        effect: .view,
-        repeated: { $0 }
+        effect: .read,
+        idempotentForm: { $0 }
     )
 }

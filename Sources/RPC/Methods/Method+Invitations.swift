@@ -11,7 +11,7 @@ extension Method<WireInviteRequest, WireInviteReply> {
         right: .user(.submit),
         on: .own,
         since: 10,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -22,7 +22,7 @@ extension Method<WireInvitationListRequest, WireInvitationListReply> {
         place: .leaderElseHere,
         right: .user(.submit),
         on: .own,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -34,6 +34,6 @@ extension Method<WireInvitationRevokeRequest, WireInvitationListReply> {
         right: .user(.submit),
         on: .own,
         since: 10,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }

@@ -8,13 +8,13 @@ extension Method<WireJobSubmitRequest, WireJobSubmitReply> {
         place: .leader,
         right: .user(.submit),
         on: .ownJob,
-        repeated: { $0.withKey }
+        idempotentForm: { $0.withIdempotencyKey }
     )
 }
 
 extension Method<WireJobPlanRequest, WireJobPlanReply> {
     /// A dry run of a submission.
-    package static let jobPlan = Self(.jobPlan, place: .leader, right: .user(.read), effect: .view, repeated: { $0 })
+    package static let jobPlan = Self(.jobPlan, place: .leader, right: .user(.read), effect: .read, idempotentForm: { $0 })
 }
 
 extension Method<WireJobListRequest, WireJobListReply> {
@@ -24,7 +24,7 @@ extension Method<WireJobListRequest, WireJobListReply> {
         place: .leaderElseHere,
         right: .user(.read),
         on: .anyJob,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -36,7 +36,7 @@ extension Method<WireJobShowRequest, WireJobShowReply> {
         right: .user(.read),
         on: .anyJob,
         subject: { MethodSubject($0.job.nameOrID) },
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -61,7 +61,7 @@ extension Method<WireJobExplainRequest, WireJobExplainReply> {
         right: .user(.read),
         on: .anyJob,
         subject: { MethodSubject($0.job.nameOrID) },
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -85,7 +85,7 @@ extension Method<WireJobCheckpointRequest, WireJobCheckpointReply> {
         place: .leader,
         right: .user(.submit),
         on: .ownJob,
-        timeout: { _ in .forMemory }
+        timeout: { _ in .memoryTransferTimeout }
     )
 }
 
@@ -96,7 +96,7 @@ extension Method<WireJobRestoreRequest, WireJobRestoreReply> {
         place: .leader,
         right: .user(.submit),
         on: .ownJob,
-        timeout: { _ in .forMemory }
+        timeout: { _ in .memoryTransferTimeout }
     )
 }
 
@@ -107,7 +107,7 @@ extension Method<WireJobResizeRequest, WireJobResizeReply> {
         place: .jobsNode(elseHere: false),
         right: .user(.submit),
         on: .ownJob,
-        effect: .handedOn(verb: "resize"),
+        effect: .forwarded(verb: "resize"),
         subject: { MethodSubject($0.job.nameOrID) }
     )
 }
@@ -120,7 +120,7 @@ extension Method<WireJobMigrateRequest, WireJobMigrateReply> {
         right: .user(.submit),
         on: .ownJob,
         since: 6,
-        timeout: { _ in .forMemory }
+        timeout: { _ in .memoryTransferTimeout }
     )
 }
 
@@ -139,7 +139,7 @@ extension Method<WireJobCancelRequest, WireJobCancelReply> {
 
 extension WireJobSubmitRequest {
     /// The submission with an idempotency key (`Submission.idempotencyKey`).
-    fileprivate var withKey: Self {
+    fileprivate var withIdempotencyKey: Self {
         guard idempotencyKey.isEmpty else { return self }
         var submission = self
         submission.idempotencyKey = "agent-" + String(UInt128.random(in: .min ... .max), radix: 16)

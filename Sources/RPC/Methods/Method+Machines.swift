@@ -3,7 +3,7 @@ import TLS
 
 extension Method<WireScaleShowRequest, WireScaleReply> {
     /// The autoscaler's machine classes, machines, planned actions and past decisions.
-    package static let scaleShow = Self(.scaleShow, place: .leaderElseHere, right: .user(.read), repeated: { $0 })
+    package static let scaleShow = Self(.scaleShow, place: .leaderElseHere, right: .user(.read), idempotentForm: { $0 })
 }
 
 extension Method<WireScaleSetRequest, WireScaleReply> {
@@ -25,7 +25,7 @@ extension Method<WireEnrolRequest, WireCertifyReply> {
         place: .leader,
         right: .newcomer,
         on: .caller,
-        effect: .view,
-        repeated: { $0 }
+        effect: .read,
+        idempotentForm: { $0 }
     )
 }

@@ -3,7 +3,7 @@ import TLS
 
 extension Method<WireNetworkShowRequest, WireNetworkReply> {
     /// The address assignments of the cluster's network.
-    package static let networkShow = Self(.networkShow, place: .here, right: .user(.read), repeated: { $0 })
+    package static let networkShow = Self(.networkShow, place: .here, right: .user(.read), idempotentForm: { $0 })
 }
 
 extension Method<WireNetworkSetRequest, WireNetworkReply> {

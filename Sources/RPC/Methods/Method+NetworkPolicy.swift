@@ -13,7 +13,7 @@ extension Method<WireSiteListRequest, WireSiteRuleListReply> {
         place: .leaderElseHere,
         right: .user(.read),
         since: 9,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -34,7 +34,7 @@ extension Method<WireSiteListRequest, WireGuestListReply> {
         place: .leaderElseHere,
         right: .user(.read),
         since: 9,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 

@@ -3,7 +3,7 @@ import TLS
 
 extension Method<WireNodeListRequest, WireNodeListReply> {
     /// All nodes.
-    package static let nodeList = Self(.nodeList, place: .leaderElseHere, right: .user(.read), repeated: { $0 })
+    package static let nodeList = Self(.nodeList, place: .leaderElseHere, right: .user(.read), idempotentForm: { $0 })
 }
 
 extension Method<WireNodeShowRequest, WireNodeShowReply> {
@@ -14,7 +14,7 @@ extension Method<WireNodeShowRequest, WireNodeShowReply> {
         right: .user(.read),
         on: .node,
         subject: { MethodSubject($0.node) },
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -25,7 +25,7 @@ extension Method<WireNodeCordonRequest, WireNodeCordonReply> {
         place: .leader,
         right: .user(.submit),
         on: .ownNode,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -36,7 +36,7 @@ extension Method<WireNodeDrainRequest, WireNodeDrainReply> {
         place: .leader,
         right: .user(.submit),
         on: .ownNode,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -47,7 +47,7 @@ extension Method<WireNodeUndrainRequest, WireNodeUndrainReply> {
         place: .leader,
         right: .user(.submit),
         on: .ownNode,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -65,7 +65,7 @@ extension Method<WireNodeLeaveRequest, WireNodeLeaveReply> {
         place: .namedNode(elseHere: false),
         right: .user(.admin),
         on: .node,
-        effect: .handedOn(verb: "take out"),
+        effect: .forwarded(verb: "take out"),
         subject: { MethodSubject($0.node) },
         timeout: { _ in .seconds(60) }
     )

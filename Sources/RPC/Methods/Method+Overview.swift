@@ -8,7 +8,7 @@ extension Method<WireJobSearchRequest, WireJobSearchReply> {
         place: .leaderElseHere,
         right: .user(.read),
         on: .anyJob,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -19,7 +19,7 @@ extension Method<WireOverviewRequest, WireOverviewReply> {
         place: .leaderElseHere,
         right: .user(.read),
         on: .anyJob,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 

@@ -6,7 +6,7 @@ import TLS
 
 extension Method<WireAuditSearchRequest, WireAuditSearchReply> {
     /// One page of the audit log on disk.
-    package static let auditSearch = Self(.auditSearch, place: .leaderElseHere, right: .user(.read), repeated: { $0 })
+    package static let auditSearch = Self(.auditSearch, place: .leaderElseHere, right: .user(.read), idempotentForm: { $0 })
 }
 
 extension Method<WireRecordRetentionRequest, WireRecordRetentionReply> {
@@ -16,5 +16,5 @@ extension Method<WireRecordRetentionRequest, WireRecordRetentionReply> {
 
 extension Method<WireUsageRequest, WireUsageReply> {
     /// The resource usage of jobs in a period.
-    package static let usage = Self(.usage, place: .leaderElseHere, right: .user(.read), repeated: { $0 })
+    package static let usage = Self(.usage, place: .leaderElseHere, right: .user(.read), idempotentForm: { $0 })
 }

@@ -9,7 +9,7 @@ extension Method<WireServiceApplyRequest, WireServiceApplyReply> {
         right: .user(.submit),
         on: .ownJob,
         since: 10,
-        repeated: { $0 },
+        idempotentForm: { $0 },
         timeout: { _ in .seconds(90) }
     )
 
@@ -21,9 +21,9 @@ extension Method<WireServiceApplyRequest, WireServiceApplyReply> {
         place: .leader,
         right: .user(.submit),
         on: .ownJob,
-        effect: .view,
+        effect: .read,
         since: 10,
-        repeated: { $0 },
+        idempotentForm: { $0 },
         timeout: { _ in .seconds(90) }
     )
 }
@@ -35,7 +35,7 @@ extension Method<WireServiceListRequest, WireServiceListReply> {
         place: .leaderElseHere,
         right: .user(.read),
         on: .anyJob,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -46,7 +46,7 @@ extension Method<WireServiceShowRequest, WireServiceReply> {
         place: .leaderElseHere,
         right: .user(.read),
         on: .anyJob,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 

@@ -3,7 +3,7 @@ import TLS
 
 extension Method<WireKeyringListRequest, WireKeyringListReply> {
     /// The gossip encryption keys, without their secrets.
-    package static let keyringList = Self(.keyringList, place: .leaderElseHere, right: .user(.admin), repeated: { $0 })
+    package static let keyringList = Self(.keyringList, place: .leaderElseHere, right: .user(.admin), idempotentForm: { $0 })
 }
 
 extension Method<WireKeyringRotateRequest, WireKeyringRotateReply> {
@@ -17,7 +17,7 @@ extension Method<WireCertificateRevokeRequest, WireCertificateRevokeReply> {
         .certificateRevoke,
         place: .leader,
         right: .user(.admin),
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -27,7 +27,7 @@ extension Method<WireRevocationListRequest, WireRevocationListReply> {
         .revocationList,
         place: .leaderElseHere,
         right: .user(.read),
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 

@@ -7,7 +7,7 @@ extension Method<WireUnknownListRequest, WireUnknownReply> {
         .unknownList,
         place: .leader,
         right: .user(.admin),
-        effect: .view,
+        effect: .read,
         timeout: { _ in .seconds(60) }
     )
 }

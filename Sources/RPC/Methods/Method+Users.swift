@@ -9,7 +9,7 @@ extension Method<WireTokenCreateRequest, WireTokenReply> {
         right: .user(.read),
         on: .own,
         since: 10,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -20,7 +20,7 @@ extension Method<WireTokenListRequest, WireTokenListReply> {
         place: .leaderElseHere,
         right: .user(.read),
         on: .own,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -36,7 +36,7 @@ extension Method<WireSessionOpenRequest, WireTokenReply> {
         place: .leader,
         right: .newcomer,
         on: .caller,
-        effect: .view,
+        effect: .read,
         since: 10
     )
 }
@@ -53,9 +53,9 @@ extension Method<WireLoginRequest, WireTokenReply> {
         place: .leader,
         right: .newcomer,
         on: .caller,
-        effect: .view,
+        effect: .read,
         since: 10,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -70,13 +70,13 @@ extension Method<WireAccessLoginShowRequest, WireAccessLoginReply> {
         .accessLoginShow,
         place: .leaderElseHere,
         right: .user(.admin),
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
 extension Method<WireUserListRequest, WireUserListReply> {
     /// The users who have logged in, have a token, or are disabled.
-    package static let userList = Self(.userList, place: .leaderElseHere, right: .user(.admin), repeated: { $0 })
+    package static let userList = Self(.userList, place: .leaderElseHere, right: .user(.admin), idempotentForm: { $0 })
 }
 
 extension Method<WireUserShowRequest, WireUserReply> {
@@ -88,7 +88,7 @@ extension Method<WireUserShowRequest, WireUserReply> {
         place: .leaderElseHere,
         right: .user(.read),
         on: .own,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 

@@ -8,7 +8,7 @@ extension Method<WireVolumeListRequest, WireVolumeListReply> {
         place: .leaderElseHere,
         right: .user(.submit),
         on: .own,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -19,7 +19,7 @@ extension Method<WireVolumeRequest, WireVolumeReply> {
         place: .leaderElseHere,
         right: .user(.submit),
         on: .own,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 

@@ -3,12 +3,12 @@ import TLS
 
 extension Method<WireSiteListRequest, WireSiteListReply> {
     /// All sites, and whether the agent that answers reaches them.
-    package static let siteList = Self(.siteList, place: .here, right: .user(.read), repeated: { $0 })
+    package static let siteList = Self(.siteList, place: .here, right: .user(.read), idempotentForm: { $0 })
 }
 
 extension Method<WireSiteShowRequest, WireSiteShowReply> {
     /// One site with its nodes and links.
-    package static let siteShow = Self(.siteShow, place: .here, right: .user(.read), repeated: { $0 })
+    package static let siteShow = Self(.siteShow, place: .here, right: .user(.read), idempotentForm: { $0 })
 }
 
 extension Method<WireSiteTraceRequest, WireSiteTraceReply> {
@@ -19,6 +19,6 @@ extension Method<WireSiteTraceRequest, WireSiteTraceReply> {
         right: .user(.read),
         on: .node,
         subject: { MethodSubject($0.from) },
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }

@@ -9,7 +9,7 @@ extension Method<WireWorkspaceOpenRequest, WireWorkspace> {
         right: .user(.submit),
         on: .own,
         since: 10,
-        repeated: { $0 },
+        idempotentForm: { $0 },
         timeout: { _ in .seconds(90) }
     )
 }
@@ -21,7 +21,7 @@ extension Method<WireWorkspaceListRequest, WireWorkspaceListReply> {
         place: .leaderElseHere,
         right: .user(.submit),
         on: .own,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 
@@ -32,7 +32,7 @@ extension Method<WireWorkspaceShowRequest, WireWorkspace> {
         place: .leaderElseHere,
         right: .user(.submit),
         on: .own,
-        repeated: { $0 }
+        idempotentForm: { $0 }
     )
 }
 

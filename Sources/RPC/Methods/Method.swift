@@ -20,7 +20,7 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
     package let timeout: @Sendable (Request) -> Duration
     /// The lineage field, which the sending connection fills in and the server checks; nil if any lineage may call.
     package let lineage: LineageField?
-    private let repeated: (@Sendable (Request) -> Request)?
+    private let idempotentForm: (@Sendable (Request) -> Request)?
 
     /// Declares a method.
     ///
@@ -51,34 +51,34 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
         since: Int? = nil,
         lineage: LineageField? = nil,
         subject: (@Sendable (Request) -> MethodSubject)? = nil,
-        repeated: (@Sendable (Request) -> Request)? = nil,
+        idempotentForm: (@Sendable (Request) -> Request)? = nil,
         isEndless: (@Sendable (Request) -> Bool)? = nil,
         timeout: @escaping @Sendable (Request) -> Duration = { _ in .seconds(30) }
     ) {
-        precondition(repeated == nil || flow == .once, "what was handed out of a stream cannot be taken back")
+        precondition(idempotentForm == nil || flow == .once, "what was handed out of a stream cannot be taken back")
         self.timeout = timeout
         self.lineage = lineage
-        self.repeated = repeated
+        self.idempotentForm = idempotentForm
         // An undecodable request gets an empty subject here. Its `Route` reports the error to the caller.
         facts = MethodFacts(
             number: number,
             place: place,
             right: right,
             scope: scope,
-            effect: effect ?? (place == .leader && right != .node && flow == .once ? .act : .view),
+            effect: effect ?? (place == .leader && right != .node && flow == .once ? .write : .read),
             flow: flow,
             lane: lane,
             since: since,
             subject: { (try? subject?($0.decode())) ?? MethodSubject("") },
-            repeated: { request in
-                guard let repeated, let message: Request = try? request.decode() else { return nil }
-                let again = repeated(message)
-                if again.isEqualTo(message: message) { return request }
+            idempotentForm: { request in
+                guard let idempotentForm, let message: Request = try? request.decode() else { return nil }
+                let idempotentMessage = idempotentForm(message)
+                if idempotentMessage.isEqualTo(message: message) { return request }
                 // Any change would break the signature.
                 guard SignedRequest(request) == nil else { return nil }
                 return RPCRequest(
                     method: number,
-                    payload: ByteBuffer(message: again),
+                    payload: ByteBuffer(message: idempotentMessage),
                     peer: request.peer,
                     address: request.address
                 )
@@ -91,7 +91,7 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
     package func payload(_ request: Request, signedBy signer: any Signer) throws -> ByteBuffer {
         guard facts.place != .here else { return ByteBuffer(message: request) }
         return try SignedRequest.sign(
-            ByteBuffer(message: repeated?(request) ?? request),
+            ByteBuffer(message: idempotentForm?(request) ?? request),
             of: facts.number,
             by: signer
         )
@@ -111,5 +111,5 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
 
 extension Duration {
     /// The time limit of calls that move a job's memory.
-    static let forMemory = Duration.seconds(900)
+    static let memoryTransferTimeout = Duration.seconds(900)
 }

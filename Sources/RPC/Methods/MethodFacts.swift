@@ -16,7 +16,7 @@ package struct MethodFacts: Sendable {
     /// The job or node that a request names.
     package let subject: @Sendable (RPCRequest) -> MethodSubject
     /// The idempotent form of a request; nil if it is not safe to repeat.
-    package let repeated: @Sendable (RPCRequest) -> RPCRequest?
+    package let idempotentForm: @Sendable (RPCRequest) -> RPCRequest?
     /// Whether a request streams until its caller disconnects.
     package let isEndless: @Sendable (RPCRequest) -> Bool
 }
@@ -80,11 +80,11 @@ package enum MethodScope: Sendable, Equatable {
 /// Whether a user's call changes the cluster, and how it is audited.
 package enum MethodEffect: Sendable, Equatable {
     /// A read, which is not audited.
-    case view
+    case read
     /// An operation that the leader executes; its commands are audited as the user's.
-    case act
+    case write
     /// An operation that the leader audits ("Asked to VERB SUBJECT.") and forwards to the node that executes it.
-    case handedOn(verb: String)
+    case forwarded(verb: String)
 }
 
 /// Whether a call is unary or streaming.

@@ -38,11 +38,11 @@ extension WireStatusReply {
         let spare = ["spareVoters": Double(health.votersAnswering) - Double(quorum)]
         // Leave nodes with expired certificates out of the other problems, since restarting their agents would not
         // help.
-        let expired = health.expiringCertificates.filter { $0.notAfterUnixSeconds <= now }.map(\.node)
+        let expiredNodes = health.expiringCertificates.filter { $0.notAfterUnixSeconds <= now }.map(\.node)
         // A node with a full disk drops out of Raft, but it has answered, and its own problem names the cause.
-        let unwritable = reported.filter { $0.reason.code == .storageFailed }.flatMap(\.nodes).map(\.rawValue)
-        let excluded = Set(health.revokedNodes + expired + unwritable)
-        let silentVoters = health.silentVoters.filter { !excluded.contains($0) }
+        let unwritableNodes = reported.filter { $0.reason.code == .storageFailed }.flatMap(\.nodes).map(\.rawValue)
+        let excludedNodes = Set(health.revokedNodes + expiredNodes + unwritableNodes)
+        let silentVoters = health.silentVoters.filter { !excludedNodes.contains($0) }
         var reasons: [Reason] = []
         func add(_ code: Reason.Code, _ nodes: [String], _ numbers: [String: Double] = [:]) {
             guard !nodes.isEmpty else { return }
@@ -55,19 +55,19 @@ extension WireStatusReply {
             reasons.append(reason)
         } else if leader.isEmpty {
             reasons.append(Reason(.noLeader, numbers: votes))
-        } else if health.leaderlessSeconds > 0, !unwritable.contains(health.answeredBy) {
+        } else if health.leaderlessSeconds > 0, !unwritableNodes.contains(health.answeredBy) {
             var reason = Reason(.leaderUnreachable, node: NodeID(rawValue: health.answeredBy))
             reason.numbers["leaderlessSeconds"] = health.leaderlessSeconds
-            let left = health.partitionTimeoutSeconds - health.leaderlessSeconds
-            if left > 0 { reason.numbers["freezesInSeconds"] = left }
+            let secondsLeft = health.partitionTimeoutSeconds - health.leaderlessSeconds
+            if secondsLeft > 0 { reason.numbers["freezesInSeconds"] = secondsLeft }
             reasons.append(reason)
         }
         if hasQuorum { add(.votersUnreachable, silentVoters, spare) }
         add(.nodesRevoked, health.revokedNodes)
-        add(.nodesLost, health.lostNodes.filter { !excluded.contains($0) })
+        add(.nodesLost, health.lostNodes.filter { !excludedNodes.contains($0) })
         // Without a quorum the silent voters are named already, and no job restarts elsewhere.
         let suspects = health.suspectNodes.filter {
-            !excluded.contains($0) && (hasQuorum || !health.silentVoters.contains($0))
+            !excludedNodes.contains($0) && (hasQuorum || !health.silentVoters.contains($0))
         }
         add(.nodesSuspect, suspects, hasQuorum ? timeout : [:])
         reasons += health.expiringCertificates.map { expiry in

@@ -13,29 +13,29 @@ package final class AuthenticatedCipher {
     /// Bytes of the authentication tag.
     package static let tagByteCount = 16
 
-    private let sealing: OpaquePointer
-    private let opening: OpaquePointer
+    private let encryptionContext: OpaquePointer
+    private let decryptionContext: OpaquePointer
 
     /// Expands a key of `keyByteCount` bytes.
     /// - Throws: `TLSError` with code `library` when libcrypto has no memory.
     package init(key: [UInt8]) throws(TLSError) {
         precondition(key.count == Self.keyByteCount, "a key of \(key.count) bytes, not \(Self.keyByteCount)")
         LibSSL.enter()
-        guard let sealing = unsafe EVP_CIPHER_CTX_new() else { throw TLSError.library("making a cipher") }
-        guard let opening = unsafe EVP_CIPHER_CTX_new() else {
-            unsafe EVP_CIPHER_CTX_free(sealing)
+        guard let encryptionContext = unsafe EVP_CIPHER_CTX_new() else { throw TLSError.library("making a cipher") }
+        guard let decryptionContext = unsafe EVP_CIPHER_CTX_new() else {
+            unsafe EVP_CIPHER_CTX_free(encryptionContext)
             throw TLSError.library("making a cipher")
         }
-        unsafe (self.sealing, self.opening) = (sealing, opening)
-        guard unsafe EVP_EncryptInit_ex(sealing, EVP_aes_256_gcm(), nil, key, nil) == 1,
-            unsafe EVP_DecryptInit_ex(opening, EVP_aes_256_gcm(), nil, key, nil) == 1
+        unsafe (self.encryptionContext, self.decryptionContext) = (encryptionContext, decryptionContext)
+        guard unsafe EVP_EncryptInit_ex(encryptionContext, EVP_aes_256_gcm(), nil, key, nil) == 1,
+            unsafe EVP_DecryptInit_ex(decryptionContext, EVP_aes_256_gcm(), nil, key, nil) == 1
         else { throw TLSError.library("expanding a key") }
     }
 
     deinit {
         // Freeing a context also wipes its key.
-        unsafe EVP_CIPHER_CTX_free(sealing)
-        unsafe EVP_CIPHER_CTX_free(opening)
+        unsafe EVP_CIPHER_CTX_free(encryptionContext)
+        unsafe EVP_CIPHER_CTX_free(decryptionContext)
     }
 
     /// Encrypts `bytes[start...]` in place and appends the tag, which covers `additional` too.
@@ -49,7 +49,7 @@ package final class AuthenticatedCipher {
         precondition(nonce.count == Self.nonceByteCount && start <= bytes.count)
         let count = bytes.count - start
         bytes.append(contentsOf: repeatElement(0, count: Self.tagByteCount))
-        let context = unsafe sealing
+        let context = unsafe encryptionContext
         let isDone = unsafe bytes.withUnsafeMutableBufferPointer { buffer -> Bool in
             guard let base = buffer.baseAddress else { return false }
             let text = unsafe base + start
@@ -74,8 +74,8 @@ package final class AuthenticatedCipher {
         precondition(nonce.count == Self.nonceByteCount)
         let count = bytes.count - start - Self.tagByteCount
         guard start >= 0, count >= 0 else { return false }
-        let context = unsafe opening
-        let isGood = unsafe bytes.withUnsafeMutableBufferPointer { buffer -> Bool in
+        let context = unsafe decryptionContext
+        let isAuthentic = unsafe bytes.withUnsafeMutableBufferPointer { buffer -> Bool in
             guard let base = buffer.baseAddress else { return false }
             let text = unsafe base + start
             var written: Int32 = 0
@@ -86,8 +86,8 @@ package final class AuthenticatedCipher {
                 && EVP_DecryptFinal_ex(context, text + count, &written) == 1
         }
         bytes.removeLast(Self.tagByteCount)
-        if !isGood { ERR_clear_error() }
-        return isGood
+        if !isAuthentic { ERR_clear_error() }
+        return isAuthentic
     }
 }
 

@@ -194,16 +194,16 @@ struct PEMContents {
         key = nil
         certificates = []
         try unsafe text.withUnsafeBufferPointer { bytes in
-            guard let forKey = unsafe BIO_new_mem_buf(bytes.baseAddress, Int32(bytes.count)) else {
+            guard let keyBIO = unsafe BIO_new_mem_buf(bytes.baseAddress, Int32(bytes.count)) else {
                 throw TLSError.library("reading PEM")
             }
-            defer { unsafe BIO_free(forKey) }
-            if let pointer = unsafe Self.firstKey(in: forKey) { unsafe key = PrivateKey(owning: pointer) }
-            guard let forCertificates = unsafe BIO_new_mem_buf(bytes.baseAddress, Int32(bytes.count)) else {
+            defer { unsafe BIO_free(keyBIO) }
+            if let pointer = unsafe Self.firstKey(in: keyBIO) { unsafe key = PrivateKey(owning: pointer) }
+            guard let certificateBIO = unsafe BIO_new_mem_buf(bytes.baseAddress, Int32(bytes.count)) else {
                 throw TLSError.library("reading PEM")
             }
-            defer { unsafe BIO_free(forCertificates) }
-            while certificates.count < 64, let pointer = unsafe PEM_read_bio_X509(forCertificates, nil, nil, nil) {
+            defer { unsafe BIO_free(certificateBIO) }
+            while certificates.count < 64, let pointer = unsafe PEM_read_bio_X509(certificateBIO, nil, nil, nil) {
                 unsafe certificates.append(Certificate(owning: pointer))
             }
         }
@@ -231,11 +231,11 @@ struct PEMContents {
 }
 
 /// Lets libcrypto write text into memory and returns it.
-func withTextBIO(_ doing: String, _ write: (OpaquePointer) -> Bool) throws -> String {
+func withTextBIO(_ operation: String, _ write: (OpaquePointer) -> Bool) throws -> String {
     LibSSL.enter()
-    guard let bio = unsafe BIO_new(BIO_s_mem()) else { throw TLSError.library(doing) }
+    guard let bio = unsafe BIO_new(BIO_s_mem()) else { throw TLSError.library(operation) }
     defer { unsafe BIO_free(bio) }
-    guard unsafe write(bio) else { throw TLSError.library(doing) }
+    guard unsafe write(bio) else { throw TLSError.library(operation) }
     var text: UnsafePointer<CChar>?
     let count = unsafe godwit_bio_text(bio, &text)
     guard count > 0, let start = unsafe text else { return "" }

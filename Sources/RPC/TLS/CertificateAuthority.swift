@@ -20,14 +20,14 @@ package struct CertificateAuthority: Sendable {
     package let cluster: ClusterID
     package let certificate: Certificate
     /// The issuers of an intermediate CA, the root last; empty for a root CA.
-    let above: [Certificate]
+    let issuers: [Certificate]
     let key: PrivateKey
 
     /// The root CA of the chains that it issues.
-    package var root: Certificate { above.last ?? certificate }
+    package var root: Certificate { issuers.last ?? certificate }
 
     /// An intermediate CA's scope; nil if this CA may issue for any identity of its cluster.
-    package var delegation: Delegation? { above.isEmpty ? nil : certificate.delegation }
+    package var delegation: Delegation? { issuers.isEmpty ? nil : certificate.delegation }
 
     /// Makes a new CA for a cluster.
     package static func create(
@@ -51,7 +51,7 @@ package struct CertificateAuthority: Sendable {
                 (NID_subject_alt_name, "URI:spiffe://\(cluster)"),
             ]
         ).signed(key: key, by: nil, issuerKey: key)
-        return CertificateAuthority(cluster: cluster, certificate: certificate, above: [], key: key)
+        return CertificateAuthority(cluster: cluster, certificate: certificate, issuers: [], key: key)
     }
 
     /// Issues an intermediate CA with which an agent renews the certificates of nodes, of one site or of all.
@@ -65,10 +65,10 @@ package struct CertificateAuthority: Sendable {
         lifetime: Duration = defaultDelegateLifetime
     ) throws -> CertificateAuthority {
         if let site, !isLabel(site.rawValue) { throw TLSError(.argument, labelProblem("site", site.rawValue)) }
-        guard above.isEmpty, certificate.authoritiesBelow > 0 else {
+        guard issuers.isEmpty, certificate.pathLengthLimit > 0 else {
             throw TLSError(
                 .argument,
-                above.isEmpty
+                issuers.isEmpty
                     ? "the CA of cluster \(cluster) was created without support for intermediate CAs: give "
                         + "its own folder to the agent that renews, or create a new CA with `godwit ca init`"
                     : "an intermediate CA cannot create another: name the folder of the cluster's CA"
@@ -92,7 +92,7 @@ package struct CertificateAuthority: Sendable {
                 (NID_subject_alt_name, "URI:\(delegation.uri(in: cluster))"),
             ]
         ).signed(key: key, by: self.certificate, issuerKey: self.key)
-        return CertificateAuthority(cluster: cluster, certificate: certificate, above: [self.certificate], key: key)
+        return CertificateAuthority(cluster: cluster, certificate: certificate, issuers: [self.certificate], key: key)
     }
 
     /// Reads `ca.crt` and `ca.key` from a folder.
@@ -113,7 +113,7 @@ package struct CertificateAuthority: Sendable {
         return CertificateAuthority(
             cluster: cluster,
             certificate: certificate,
-            above: certificate.isRoot ? [] : Array(certificates.dropFirst()),
+            issuers: certificate.isRoot ? [] : Array(certificates.dropFirst()),
             key: key
         )
     }
@@ -125,7 +125,7 @@ package struct CertificateAuthority: Sendable {
         try SecretFile.makeFolder(folder, mode: 0o700)
         let hint = "a CA already exists there; name another folder, or issue with the existing one"
         try SecretFile.create("\(folder)/ca.key", mode: 0o600, Array(key.pem.utf8), replaceHint: hint)
-        let certificates = try ([certificate] + above).map { try $0.pem }.joined()
+        let certificates = try ([certificate] + issuers).map { try $0.pem }.joined()
         try SecretFile.create("\(folder)/ca.crt", mode: 0o644, Array(certificates.utf8), replaceHint: hint)
     }
 
@@ -137,8 +137,8 @@ package struct CertificateAuthority: Sendable {
         now: Timestamp,
         lifetime: Duration = defaultIssuedLifetime
     ) throws -> IdentityBundle {
-        for (what, text) in [("node", node.rawValue), ("site", site.rawValue)] where !isLabel(text) {
-            throw TLSError(.argument, labelProblem(what, text))
+        for (subjectKind, text) in [("node", node.rawValue), ("site", site.rawValue)] where !isLabel(text) {
+            throw TLSError(.argument, labelProblem(subjectKind, text))
         }
         return try issue(
             .node(cluster: cluster, site: site, node: node, role: role),
@@ -224,12 +224,12 @@ package struct CertificateAuthority: Sendable {
             throw TLSError(.wrongPeer, "this issuer (\(certificate.subject)) may not sign for \(identity)")
         }
         let issued = try certify(identity, request.publicKey, Self.usage(of: identity), now: now, lifetime: lifetime)
-        let pem = try ([issued, certificate] + above).map { try $0.pem }.joined()
+        let pem = try ([issued, certificate] + issuers).map { try $0.pem }.joined()
         return (Array(pem.utf8), issued)
     }
 
     /// Whether agents that trust this CA's root would accept a certificate that it issued for `identity` now.
-    package func vouches(for identity: PeerIdentity, under revocations: RevocationList, now: Timestamp) -> Bool {
+    package func canIssue(for identity: PeerIdentity, under revocations: RevocationList, now: Timestamp) -> Bool {
         identity.cluster == cluster && now < certificate.notAfter && !revocations.revokes(certificate)
             && revocations.allows(identity, of: root.fingerprintDigits, through: delegation)
     }
@@ -243,19 +243,19 @@ package struct CertificateAuthority: Sendable {
         usage: String,
         now: Timestamp,
         lifetime: Duration,
-        key given: PrivateKey? = nil
+        key existingKey: PrivateKey? = nil
     ) throws -> IdentityBundle {
         if let delegation, !delegation.allows(identity) {
             throw TLSError(.argument, "an intermediate CA (\(certificate.subject)) cannot issue for \(identity)")
         }
-        let key = try given ?? PrivateKey.random()
+        let key = try existingKey ?? PrivateKey.random()
         let issued = try certify(identity, key, usage, now: now, lifetime: lifetime)
-        let line = [certificate] + above
+        let issuerChain = [certificate] + issuers
         return IdentityBundle(
             identity: identity,
             certificate: issued,
-            chain: line.filter { !$0.isRoot },
-            authorities: line.filter(\.isRoot),
+            chain: issuerChain.filter { !$0.isRoot },
+            authorities: issuerChain.filter(\.isRoot),
             key: key
         )
     }
@@ -308,24 +308,24 @@ struct CertificateDraft {
     /// Signs the draft, which becomes self-signed if `issuer` is nil.
     func signed(key: PrivateKey, by issuer: Certificate?, issuerKey: PrivateKey) throws -> Certificate {
         LibSSL.enter()
-        let doing = "making a certificate"
-        guard let pointer = unsafe X509_new() else { throw TLSError.library(doing) }
+        let operation = "making a certificate"
+        guard let pointer = unsafe X509_new() else { throw TLSError.library(operation) }
         let certificate = unsafe Certificate(owning: pointer)
         guard unsafe X509_set_version(pointer, 2) == 1, let name = unsafe X509_get_subject_name(pointer) else {
-            throw TLSError.library(doing)
+            throw TLSError.library(operation)
         }
         for (kind, text) in subject {
             let bytes = Array(text.utf8)
             guard
                 unsafe X509_NAME_add_entry_by_NID(name, kind, MBSTRING_UTF8, bytes, Int32(bytes.count), -1, 0) == 1
-            else { throw TLSError.library(doing) }
+            else { throw TLSError.library(operation) }
         }
         let issuerName = unsafe X509_get_subject_name(issuer?.pointer ?? pointer)
         guard unsafe X509_set_issuer_name(pointer, issuerName) == 1,
             unsafe ASN1_TIME_set(X509_getm_notBefore(pointer), Int(notBefore.rawValue / 1_000_000_000)) != nil,
             unsafe ASN1_TIME_set(X509_getm_notAfter(pointer), Int(notAfter.rawValue / 1_000_000_000)) != nil,
             unsafe X509_set_pubkey(pointer, key.pointer) == 1
-        else { throw TLSError.library(doing) }
+        else { throw TLSError.library(operation) }
         try unsafe setRandomSerial(pointer)
         for (kind, value) in extensions {
             guard unsafe godwit_add_extension(pointer, issuer?.pointer ?? pointer, kind, value) == 1 else {
@@ -334,7 +334,7 @@ struct CertificateDraft {
         }
         // Ed25519 takes no digest.
         let digest = unsafe EVP_PKEY_get_base_id(issuerKey.pointer) == NID_ED25519 ? nil : EVP_sha256()
-        guard unsafe X509_sign(pointer, issuerKey.pointer, digest) > 0 else { throw TLSError.library(doing) }
+        guard unsafe X509_sign(pointer, issuerKey.pointer, digest) > 0 else { throw TLSError.library(operation) }
         return certificate
     }
 
@@ -361,6 +361,6 @@ extension Certificate {
     }
 }
 
-private func labelProblem(_ what: String, _ text: String) -> String {
-    "\(quoted(text)) cannot name a \(what): use 1 to 63 of a-z, 0-9 and -, not beginning or ending with -"
+private func labelProblem(_ subjectKind: String, _ text: String) -> String {
+    "\(quoted(text)) cannot name a \(subjectKind): use 1 to 63 of a-z, 0-9 and -, not beginning or ending with -"
 }

@@ -102,24 +102,24 @@ package func uriName(inRequest pem: [UInt8]) throws -> String { try CertificateR
 package struct PendingCertificate: Sendable {
     /// The PKCS #10 request in PEM, to send to an agent that can issue certificates.
     package let request: [UInt8]
-    private let old: IdentityBundle
-    private let wanted: PeerIdentity
+    private let oldBundle: IdentityBundle
+    private let requestedIdentity: PeerIdentity
     private let key: PrivateKey
 
     /// Generates a key and a request for the bundle's identity, or for `other`, which inherits the bundle's CAs.
     ///
     /// If `keyFile` is given, an existing key in that file is reused, and a new key is saved there.
     package init(of bundle: IdentityBundle, for other: PeerIdentity? = nil, keyFile: String? = nil) throws {
-        old = bundle
-        wanted = other ?? bundle.identity
-        let kept = keyFile.flatMap { try? PEMContents(SecretFile.read($0, isSecret: true, missingHint: "")).key }
-        key = try kept ?? PrivateKey.random()
-        if let keyFile, kept == nil {
+        oldBundle = bundle
+        requestedIdentity = other ?? bundle.identity
+        let storedKey = keyFile.flatMap { try? PEMContents(SecretFile.read($0, isSecret: true, missingHint: "")).key }
+        key = try storedKey ?? PrivateKey.random()
+        if let keyFile, storedKey == nil {
             // A key that a crash left half written was never used in a request.
             _ = unsafe unlink(keyFile)
             try SecretFile.create(keyFile, mode: 0o600, Array(key.pem.utf8), replaceHint: "remove it")
         }
-        request = try CertificateRequest(for: wanted, key: key).pem
+        request = try CertificateRequest(for: requestedIdentity, key: key).pem
     }
 
     /// Verifies the issuer's reply and returns the new identity bundle.
@@ -137,10 +137,10 @@ package struct PendingCertificate: Sendable {
         revocations: RevocationList = RevocationList(),
         now: Timestamp
     ) throws -> IdentityBundle {
-        func refuse(_ what: String) -> TLSError {
+        func refuse(_ reason: String) -> TLSError {
             TLSError(
                 .certificateRefused,
-                "the issuer's answer is not used: \(what); look at the issuer of the agent that answered"
+                "the issuer's answer is not used: \(reason); look at the issuer of the agent that answered"
             )
         }
         let certificates = try PEMContents(pem).certificates
@@ -151,15 +151,15 @@ package struct PendingCertificate: Sendable {
         let identity = try certificate.identity
         // An autoscaled machine requests a worker identity, but gets an owned one if its machine class belongs to a
         // user.
-        let isOwnedInstead = identity.owner != nil && identity.uri == wanted.uri && wanted != old.identity
-        guard identity == wanted || isOwnedInstead else { throw refuse("its certificate is of \(identity)") }
-        guard certificate.notAfter > old.certificate.notAfter || wanted != old.identity, certificate.notAfter > now
+        let isOwnedInstead = identity.owner != nil && identity.uri == requestedIdentity.uri && requestedIdentity != oldBundle.identity
+        guard identity == requestedIdentity || isOwnedInstead else { throw refuse("its certificate is of \(identity)") }
+        guard certificate.notAfter > oldBundle.certificate.notAfter || requestedIdentity != oldBundle.identity, certificate.notAfter > now
         else {
             throw refuse("its certificate expires at \(certificate.notAfter), no later than the current one")
         }
-        let above = certificates.dropFirst().filter(\.isAuthority)
-        let chain = above.filter { !$0.isRoot }
-        guard let authority = certificate.authority(among: old.authorities + authorities, through: chain) else {
+        let issuers = certificates.dropFirst().filter(\.isAuthority)
+        let chain = issuers.filter { !$0.isRoot }
+        guard let authority = certificate.authority(among: oldBundle.authorities + authorities, through: chain) else {
             throw refuse("its certificate was not issued by a CA that this node trusts")
         }
         for link in [certificate] + chain + [authority] {
@@ -180,7 +180,7 @@ package struct PendingCertificate: Sendable {
             chain: chain,
             authorities: [authority],
             key: key
-        ).trusting(old.authorities)
+        ).trusting(oldBundle.authorities)
     }
 }
 
@@ -188,15 +188,15 @@ extension Certificate {
     /// The CA among these at which its chain ends, ignoring validity periods; nil if there is none.
     func authority(among authorities: [Certificate], through chain: [Certificate]) -> Certificate? {
         LibSSL.enter()
-        let between = unsafe chain.map { unsafe Optional($0.pointer) }
+        let intermediates = unsafe chain.map { unsafe Optional($0.pointer) }
         let anchors = unsafe authorities.map { unsafe Optional($0.pointer) }
         var found: OpaquePointer?
-        let result = unsafe between.withUnsafeBufferPointer { between in
+        let result = unsafe intermediates.withUnsafeBufferPointer { intermediates in
             unsafe anchors.withUnsafeBufferPointer { anchors in
                 unsafe godwit_find_anchor(
                     pointer,
-                    between.baseAddress,
-                    between.count,
+                    intermediates.baseAddress,
+                    intermediates.count,
                     anchors.baseAddress,
                     anchors.count,
                     &found
@@ -208,5 +208,5 @@ extension Certificate {
     }
 
     /// The path length constraint: how many intermediate CAs may follow it.
-    var authoritiesBelow: Int { unsafe Int(X509_get_pathlen(pointer)) }
+    var pathLengthLimit: Int { unsafe Int(X509_get_pathlen(pointer)) }
 }

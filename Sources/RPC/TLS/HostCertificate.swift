@@ -37,7 +37,7 @@ extension CertificateAuthority {
         guard host.split(separator: ".", omittingEmptySubsequences: false).allSatisfy({ isLabel(String($0)) }) else {
             throw TLSError(.argument, "\(quoted(host)) is not a host name")
         }
-        let own = try PrivateKey.random()
+        let hostKey = try PrivateKey.random()
         let issued = try CertificateDraft(
             subject: [(NID_organizationName, cluster.rawValue), (NID_commonName, String(host.suffix(64)))],
             notBefore: now - Self.clockTolerance,
@@ -50,7 +50,7 @@ extension CertificateAuthority {
                 (NID_authority_key_identifier, "keyid:always"),
                 (NID_subject_alt_name, "DNS:\(host)"),
             ]
-        ).signed(key: own, by: certificate, issuerKey: key)
-        return try HostCertificate([issued] + (above.isEmpty ? [] : [certificate]), own)
+        ).signed(key: hostKey, by: certificate, issuerKey: key)
+        return try HostCertificate([issued] + (issuers.isEmpty ? [] : [certificate]), hostKey)
     }
 }

@@ -51,8 +51,8 @@ package struct IdentityBundle: Sendable {
                 "the private key in \(place) does not belong to its certificate: make the file again with `godwit ca issue`"
             )
         }
-        let above = contents.certificates.dropFirst().filter(\.isAuthority)
-        let authorities = above.filter(\.isRoot)
+        let issuers = contents.certificates.dropFirst().filter(\.isAuthority)
+        let authorities = issuers.filter(\.isRoot)
         guard !authorities.isEmpty else {
             throw TLSError(
                 .file,
@@ -62,7 +62,7 @@ package struct IdentityBundle: Sendable {
         self.init(
             identity: try certificate.identity,
             certificate: certificate,
-            chain: above.filter { !$0.isRoot },
+            chain: issuers.filter { !$0.isRoot },
             authorities: authorities,
             key: key
         )
@@ -111,8 +111,8 @@ package struct IdentityBundle: Sendable {
     /// (`newcomer`) identity.
     package func replace(_ path: String) throws {
         let old = try IdentityBundle.load(path)
-        let hasGrown = if case .newcomer(_, _, let node, _) = old.identity { node == identity.node } else { false }
-        guard old.identity == identity || hasGrown else {
+        let replacesBootstrapIdentity = if case .newcomer(_, _, let node, _) = old.identity { node == identity.node } else { false }
+        guard old.identity == identity || replacesBootstrapIdentity else {
             throw TLSError(
                 .argument,
                 "\(path) holds the identity of \(old.identity), not of \(identity): name the file that is to be renewed"

@@ -17,11 +17,11 @@ enum LibSSL {
     /// Prepares the library and empties this thread's error queue, so that the next error is our own.
     static func enter() {
         precondition(isReady, "libssl cannot be initialised: the process has no memory, or the library is damaged")
-        forgetErrors()
+        clearErrors()
     }
 
     /// Empties this thread's error queue; checking first is cheaper than clearing its sixteen slots.
-    static func forgetErrors() {
+    static func clearErrors() {
         if ERR_peek_error() != 0 { ERR_clear_error() }
     }
 }

@@ -93,7 +93,7 @@ package final class ReloadableTLSContext: Sendable {
     package var bundle: IdentityBundle { state.withLock(\.bundle) }
 
     /// CAs that are trusted besides those in the file.
-    package var furtherAuthorities: [Certificate] { state.withLock(\.authorities) }
+    package var additionalAuthorities: [Certificate] { state.withLock(\.authorities) }
 
     /// Fingerprints (digits) of all CAs that are trusted now.
     package var trusted: Set<String> {

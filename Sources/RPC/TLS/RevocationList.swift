@@ -51,7 +51,7 @@ package enum Revocation: Sendable, Hashable {
 /// The registered keys and disabled users that handshakes consult.
 package struct RegisteredUsers: Sendable, Equatable {
     /// How long an anonymous connection for logging in may stay open.
-    static let visitLimit = Duration.seconds(60)
+    static let anonymousConnectionLimit = Duration.seconds(60)
 
     /// The holder of each token, link, session and login, by the hash of its key.
     package var keys: [String: PeerIdentity] = [:]
@@ -151,7 +151,7 @@ package final class RevocationList: Sendable {
         let claimed = try certificate.summary(issuer: issuer, anchor: anchor)
         guard certificate.isSelfIssued else { return claimed }
         if claimed.identity.isVisitor {
-            let end = Timestamp(seconds: Double(time(nil))) + RegisteredUsers.visitLimit
+            let end = Timestamp(seconds: Double(time(nil))) + RegisteredUsers.anonymousConnectionLimit
             return CertificateSummary(identity: claimed.identity, serial: "", issued: .epoch, notAfter: end)
         }
         if case .invitee = claimed.identity { return claimed }

@@ -32,15 +32,15 @@ package struct SealingKey: Sendable, CustomReflectable {
     ///
     /// Decryption requires the same `purpose`.
     package static func seal(_ message: [UInt8], for recipient: [UInt8], purpose: String) throws(TLSError) -> [UInt8] {
-        let passing = try SealingKey(secret: SecureRandom.bytes(byteCount))
-        let key = try passing.agree(with: recipient, salt: passing.publicKey + recipient)
-        return try passing.publicKey + SealedMessage.seal(message, under: key, purpose: purpose)
+        let ephemeral = try SealingKey(secret: SecureRandom.bytes(byteCount))
+        let key = try ephemeral.agree(with: recipient, salt: ephemeral.publicKey + recipient)
+        return try ephemeral.publicKey + SealedMessage.seal(message, under: key, purpose: purpose)
     }
 
     /// Decrypts a message; nil if it was altered, or encrypted for a different key or purpose.
     package func open(_ box: [UInt8], purpose: String) -> [UInt8]? {
-        let passing = Array(box.prefix(Self.byteCount))
-        guard let key = try? agree(with: passing, salt: passing + publicKey) else { return nil }
+        let ephemeral = Array(box.prefix(Self.byteCount))
+        guard let key = try? agree(with: ephemeral, salt: ephemeral + publicKey) else { return nil }
         return SealedMessage.open(Array(box.dropFirst(Self.byteCount)), under: key, purpose: purpose)
     }
 

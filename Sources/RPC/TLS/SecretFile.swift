@@ -57,20 +57,20 @@ enum SecretFile {
     static func replace(_ path: String, mode: mode_t, _ bytes: [UInt8]) throws {
         var status = stat()
         guard unsafe stat(path, &status) == 0 else { throw failure("replace", path) }
-        let fresh = "\(path).\(getpid()).new"
-        try create(fresh, mode: mode, bytes, replaceHint: "it is left from an interrupted renewal: remove it")
+        let temporaryPath = "\(path).\(getpid()).new"
+        try create(temporaryPath, mode: mode, bytes, replaceHint: "it is left from an interrupted renewal: remove it")
         do {
             // Root may renew other users' files; any other user already owns the file.
             let user = geteuid()
             let group = getegid()
             if status.st_uid != user || status.st_gid != group {
-                guard unsafe chown(fresh, status.st_uid, status.st_gid) == 0 else {
-                    throw failure("give the owner of \(path) to", fresh)
+                guard unsafe chown(temporaryPath, status.st_uid, status.st_gid) == 0 else {
+                    throw failure("give the owner of \(path) to", temporaryPath)
                 }
             }
-            guard unsafe rename(fresh, path) == 0 else { throw failure("replace", path) }
+            guard unsafe rename(temporaryPath, path) == 0 else { throw failure("replace", path) }
         } catch {
-            unsafe unlink(fresh)
+            unsafe unlink(temporaryPath)
             throw error
         }
         // Sync the folder, or a power loss could undo the rename.
@@ -141,8 +141,8 @@ enum SecretFile {
         guard unsafe mkdir(path, mode) == 0 || errno == EEXIST else { throw failure("create the folder", path) }
     }
 
-    private static func failure(_ doing: String, _ path: String) -> TLSError {
-        TLSError(.file, "cannot \(doing) \(path): \(reason(errno)); check the file and the space on its disk")
+    private static func failure(_ operation: String, _ path: String) -> TLSError {
+        TLSError(.file, "cannot \(operation) \(path): \(reason(errno)); check the file and the space on its disk")
     }
 
     private static func reason(_ number: Int32) -> String { unsafe String(cString: strerror(number)) }

@@ -12,17 +12,17 @@ package struct ServerCertificate: Sendable {
     /// Reads a certificate chain and its key from PEM files, which may be the same file.
     package init(certificateFile: String, keyFile: String) throws {
         let remedy = "name a PEM file"
-        let all = try PEMContents(SecretFile.read(certificateFile, isSecret: false, missingHint: remedy)).certificates
+        let certificates = try PEMContents(SecretFile.read(certificateFile, isSecret: false, missingHint: remedy)).certificates
         // The file's mode is not checked, because administrators often make HTTPS keys group-readable.
         guard let key = try PEMContents(SecretFile.read(keyFile, isSecret: false, missingHint: remedy)).key else {
             throw TLSError(.file, "\(keyFile) holds no private key: name a PEM file without a passphrase")
         }
-        guard let certificate = all.first, certificate.matches(key) else {
+        guard let certificate = certificates.first, certificate.matches(key) else {
             throw TLSError(.file, "\(certificateFile) does not begin with the certificate of the key in \(keyFile)")
         }
         self.certificate = certificate
         self.key = key
-        chain = Array(all.dropFirst())
+        chain = Array(certificates.dropFirst())
     }
 
     /// Reads `https.key` and `https.crt` from a folder, and first creates whichever is missing.
@@ -43,7 +43,7 @@ package struct ServerCertificate: Sendable {
             throw TLSError(.file, "\(keyPath) holds no private key: \(remedy)")
         }
         if unsafe access(path, F_OK) != 0 {
-            let made = try CertificateDraft(
+            let newCertificate = try CertificateDraft(
                 subject: [(NID_organizationName, "Godwit HTTPS"), (NID_commonName, node.rawValue)],
                 notBefore: now - CertificateAuthority.clockTolerance,
                 notAfter: now + CertificateAuthority.defaultLifetime,
@@ -52,7 +52,7 @@ package struct ServerCertificate: Sendable {
                     (NID_subject_key_identifier, "hash"), (NID_subject_alt_name, "DNS:godwit"),
                 ]
             ).signed(key: key, by: nil, issuerKey: key)
-            try SecretFile.create(path, mode: 0o644, Array(made.pem.utf8), replaceHint: remedy)
+            try SecretFile.create(path, mode: 0o644, Array(newCertificate.pem.utf8), replaceHint: remedy)
         }
         let contents = try PEMContents(SecretFile.read(path, isSecret: false, missingHint: remedy))
         guard let certificate = contents.certificates.first, certificate.matches(key) else {

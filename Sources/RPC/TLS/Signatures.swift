@@ -53,7 +53,7 @@ extension TLSContext: Signer {
 
     package func signer(of message: [UInt8], _ signature: Signature) throws -> PeerIdentity {
         let chain = try settings.withLock { $0.signers }
-            .chain(signature.certificates, under: revocations, judge: requireTrusted)
+            .chain(signature.certificates, under: revocations, verify: requireTrusted)
         defer { withExtendedLifetime(chain) {} }
         let (context, key) = unsafe (EVP_MD_CTX_new(), X509_get0_pubkey(chain[0].pointer))
         defer { unsafe EVP_MD_CTX_free(context) }
@@ -112,13 +112,13 @@ final class KnownSigners: Sendable {
     private static let byteLimit = 16 << 10
     private let trusted = Mutex<[[UInt8]: Trusted]>([:])
 
-    /// Returns a non-empty chain that `judge` has accepted.
+    /// Returns a non-empty chain that `verify` has accepted.
     ///
     /// The verdict is cached for the current second, unless the revocations change.
     func chain(
         _ pem: [UInt8],
         under list: RevocationList,
-        judge: ([Certificate]) throws -> Void
+        verify: ([Certificate]) throws -> Void
     ) throws -> [Certificate] {
         let known = trusted.withLock { $0[pem] }
         let revocations = list.current
@@ -126,7 +126,7 @@ final class KnownSigners: Sendable {
         if let known, known.second == second, known.revocations == revocations { return known.chain }
         let chain = try known?.chain ?? ((1...Self.byteLimit).contains(pem.count) ? PEMContents(pem).certificates : [])
         guard !chain.isEmpty else { throw TLSError(.certificateRefused, "its certificate cannot be read") }
-        try judge(chain)
+        try verify(chain)
         trusted.withLock { trusted in
             if trusted.count >= Self.limit { trusted = [:] }
             trusted[pem] = Trusted(chain: chain, second: second, revocations: revocations)

@@ -36,7 +36,7 @@ package final class TLSContext: Sendable {
     /// Skips the registration of legacy cipher names, which takes a fifth of libcrypto's startup time.
     ///
     /// Call it before the first use of libcrypto, in a process where nothing else uses that library.
-    package static func forgoLegacyCiphers() {
+    package static func skipLegacyCiphers() {
         OPENSSL_init_crypto(LibSSL.options | UInt64(OPENSSL_INIT_NO_ADD_ALL_CIPHERS), nil)
     }
 

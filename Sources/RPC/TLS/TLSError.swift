@@ -53,11 +53,11 @@ package struct TLSError: Error, Sendable, Equatable, CustomStringConvertible {
 
 extension TLSError {
     /// Empties this thread's libcrypto error queue, and returns its oldest error, which is the root cause.
-    static func library(_ doing: String) -> TLSError {
+    static func library(_ operation: String) -> TLSError {
         let code = ERR_get_error()
         ERR_clear_error()
-        guard code != 0 else { return TLSError(.library, "\(doing) failed without a reason") }
-        return TLSError(.library, "\(doing) failed: \(libraryText(code))")
+        guard code != 0 else { return TLSError(.library, "\(operation) failed without a reason") }
+        return TLSError(.library, "\(operation) failed: \(libraryText(code))")
     }
 
     static func libraryText(_ code: UInt) -> String {

@@ -59,19 +59,19 @@ package final class TLSHandler: ChannelDuplexHandler {
     private var state = State.idle
     private var pending: ByteBuffer?
     private var promises: [EventLoopPromise<Void>] = []
-    private var forPlaintext = ReusedBuffer()
-    private var forCiphertext = ReusedBuffer()
+    private var plaintextBufferCache = ReusedBuffer()
+    private var ciphertextBufferCache = ReusedBuffer()
     private var flushCount = 0
 
     /// Creates a handler for a new connection.
     ///
-    /// A server can present `other` instead of its context's certificate.
+    /// A server can present `serverCertificate` instead of its context's certificate.
     package convenience init(
         context: TLSContext,
         handshakeTimeout: TimeAmount,
-        showing other: ServerCertificate? = nil
+        showing serverCertificate: ServerCertificate? = nil
     ) throws {
-        unsafe try self.init(context.makeConnection(), context, handshakeTimeout, other)
+        unsafe try self.init(context.makeConnection(), context, handshakeTimeout, serverCertificate)
     }
 
     /// Makes a handler for a server whose clients show no certificate.
@@ -83,11 +83,11 @@ package final class TLSHandler: ChannelDuplexHandler {
         _ ssl: OpaquePointer,
         _ context: TLSContext?,
         _ handshakeTimeout: TimeAmount,
-        _ other: ServerCertificate?
+        _ serverCertificate: ServerCertificate?
     ) throws {
         let window = UnsafeMutablePointer<godwit_window>.allocate(capacity: 1)
         unsafe window.initialize(to: godwit_window())
-        guard unsafe other?.install(in: ssl) != false, let bio = unsafe godwit_window_bio(window) else {
+        guard unsafe serverCertificate?.install(in: ssl) != false, let bio = unsafe godwit_window_bio(window) else {
             unsafe window.deallocate()
             unsafe SSL_free(ssl)
             throw TLSError.library("making a TLS connection")
@@ -192,11 +192,11 @@ package final class TLSHandler: ChannelDuplexHandler {
         guard ciphertextLeft > 0 else { return nil }
         // Plaintext is never longer than its ciphertext. The buffer grows only for a record that began in an earlier
         // read.
-        var plaintext = forPlaintext.take(capacity: ciphertextLeft)
+        var plaintext = plaintextBufferCache.take(capacity: ciphertextLeft)
         var result: Int32 = 1
         repeat {
             let writableBytes = max(1, Int(unsafe SSL_pending(ssl)), min(ciphertextLeft, Self.recordPlaintextLimit))
-            LibSSL.forgetErrors()
+            LibSSL.clearErrors()
             unsafe plaintext.writeWithUnsafeMutableBytes(minimumWritableBytes: writableBytes) { bytes in
                 var count = 0
                 unsafe result = SSL_read_ex(ssl, bytes.baseAddress, bytes.count, &count)
@@ -205,7 +205,7 @@ package final class TLSHandler: ChannelDuplexHandler {
         } while unsafe result == 1 && (ciphertextLeft > 0 || SSL_pending(ssl) > 0)
         sendSpill(context)
         if result != 1 { finishReading(context, result) }
-        forPlaintext.keep(plaintext)
+        plaintextBufferCache.keep(plaintext)
         return plaintext
     }
 
@@ -303,9 +303,9 @@ package final class TLSHandler: ChannelDuplexHandler {
         }
         var (issuer, anchor): (OpaquePointer?, OpaquePointer?)
         unsafe godwit_verified_chain(ssl, &issuer, &anchor)
-        let above = (unsafe Certificate(borrowing: issuer), unsafe Certificate(borrowing: anchor))
+        let issuers = (unsafe Certificate(borrowing: issuer), unsafe Certificate(borrowing: anchor))
         let summary = Result {
-            try revocations.summary(of: certificate, issuer: above.0, anchor: above.1)
+            try revocations.summary(of: certificate, issuer: issuers.0, anchor: issuers.1)
         }.mapError { error in
             error as? TLSError ?? TLSError(.identityInvalid, "\(error)")
         }
@@ -347,12 +347,12 @@ package final class TLSHandler: ChannelDuplexHandler {
         }
         let records = (count + Self.recordPlaintextLimit - 1) / Self.recordPlaintextLimit
         let capacity = count + records * Self.recordOverhead
-        var sealed = forCiphertext.take(capacity: capacity)
+        var ciphertext = ciphertextBufferCache.take(capacity: capacity)
         var result: Int32 = 0
         flushCount += 1
         if flushCount == Self.flushesUntilBusy { unsafe godwit_keep_buffers(ssl) }
-        LibSSL.forgetErrors()
-        unsafe sealed.writeWithUnsafeMutableBytes(minimumWritableBytes: capacity) { writableBytes in
+        LibSSL.clearErrors()
+        unsafe ciphertext.writeWithUnsafeMutableBytes(minimumWritableBytes: capacity) { writableBytes in
             unsafe window.pointee.out = writableBytes.baseAddress?.assumingMemoryBound(to: UInt8.self)
             unsafe window.pointee.out_capacity = writableBytes.count
             unsafe window.pointee.out_count = 0
@@ -367,7 +367,7 @@ package final class TLSHandler: ChannelDuplexHandler {
             unsafe window.pointee.out_count = 0
             return count
         }
-        takeSpill(into: &sealed)
+        takeSpill(into: &ciphertext)
         guard result == 1 else {
             let error = TLSError.handshake(ERR_get_error(), peer: peerName)
             failPending(error)
@@ -375,24 +375,24 @@ package final class TLSHandler: ChannelDuplexHandler {
             context.close(promise: nil)
             return
         }
-        forCiphertext.keep(sealed)
-        finishPromises(sealed, context)
+        ciphertextBufferCache.keep(ciphertext)
+        finishPromises(ciphertext, context)
     }
 
-    private func finishPromises(_ sealed: ByteBuffer?, _ context: ChannelHandlerContext) {
+    private func finishPromises(_ ciphertext: ByteBuffer?, _ context: ChannelHandlerContext) {
         guard !promises.isEmpty else {
-            if let sealed { context.write(wrapOutboundOut(sealed), promise: nil) }
+            if let ciphertext { context.write(wrapOutboundOut(ciphertext), promise: nil) }
             return
         }
         let waiting = promises
         promises.removeAll()
-        guard let sealed else {
+        guard let ciphertext else {
             for promise in waiting { promise.succeed() }
             return
         }
         let first = waiting[0]
         for promise in waiting.dropFirst() { first.futureResult.cascade(to: promise) }
-        context.write(wrapOutboundOut(sealed), promise: first)
+        context.write(wrapOutboundOut(ciphertext), promise: first)
     }
 
     private func failPending(_ error: any Error) {

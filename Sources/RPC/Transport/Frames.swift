@@ -121,9 +121,9 @@ struct FrameReader {
         guard let header = try FrameHeader.decode(buffer.readableBytesUInt8Span, payloadLimit: payloadLimit) else {
             return nil
         }
-        let whole = FrameHeader.byteCount + header.payloadByteCount
-        guard buffer.readableBytes >= whole else {
-            buffer.reserveCapacity(minimumWritableBytes: whole - buffer.readableBytes)
+        let frameByteCount = FrameHeader.byteCount + header.payloadByteCount
+        guard buffer.readableBytes >= frameByteCount else {
+            buffer.reserveCapacity(minimumWritableBytes: frameByteCount - buffer.readableBytes)
             return nil
         }
         buffer.moveReaderIndex(forwardBy: FrameHeader.byteCount)

@@ -309,10 +309,10 @@ package final class RPCClient: Sendable {
                 )
             )
         } else {
-            let why =
+            let reason =
                 "this call streams both ways, which takes protocol version \(ProtocolVersion.bothWays), but \(peer)"
                 + " (\(quoted(agentSoftware))) speaks version \(version): upgrade that agent"
-            storage.finish(.failure(RPCFailure(.unimplemented, why, wasNotBegun: true)))
+            storage.finish(.failure(RPCFailure(.unimplemented, reason, wasNotBegun: true)))
         }
         return RPCByteExchange(storage, outbox)
     }
@@ -369,31 +369,31 @@ package final class RPCClient: Sendable {
     }
 
     private static func connectFailure(_ error: any Error, place: String, timeout: TimeAmount) -> RPCFailure {
-        let why: String
+        let reason: String
         switch error {
         case let error as RPCFailure: return error
         case let error as TLSError: return RPCFailure(.forbidden, "\(place): \(error.message)", reason: error.reason)
         case let error as IOError where error.errnoCode == ECONNREFUSED:
-            why = "connection refused: is godwitd running there?"
+            reason = "connection refused: is godwitd running there?"
         case let error as IOError where [EHOSTUNREACH, ENETUNREACH].contains(error.errnoCode):
-            why = "no route to that machine: check the address and the network"
-        case let error as IOError: why = "\(error.description)"
+            reason = "no route to that machine: check the address and the network"
+        case let error as IOError: reason = "\(error.description)"
         case let error as ChannelError:
             if case .connectTimeout = error {
-                why = "nothing answered within \(timeout.seconds) s: check the address, the firewall and the machine"
+                reason = "nothing answered within \(timeout.seconds) s: check the address, the firewall and the machine"
             } else {
-                why = "\(error)"
+                reason = "\(error)"
             }
         case let error as NIOConnectionError:
             if error.dnsAError != nil || error.dnsAAAAError != nil, error.connectionErrors.isEmpty {
-                why = "the name is not known: check it, or use the machine's address"
+                reason = "the name is not known: check it, or use the machine's address"
             } else if let first = error.connectionErrors.first {
                 return connectFailure(first.error, place: place, timeout: timeout)
             } else {
-                why = "no address could be reached"
+                reason = "no address could be reached"
             }
-        default: why = "\(error)"
+        default: reason = "\(error)"
         }
-        return RPCFailure(.unavailable, "no agent answers at \(place): \(why)")
+        return RPCFailure(.unavailable, "no agent answers at \(place): \(reason)")
     }
 }

@@ -33,7 +33,7 @@ final class RPCClientConnection: ChannelInboundHandler {
     private var reader = FrameReader(payloadLimit: helloPayloadLimit)
     private var calls: [UInt32: Call] = [:]
     private var outbound = ByteBuffer()
-    private var forOutbound = ReusedBuffer()
+    private var outboundBufferCache = ReusedBuffer()
     private var isReading = false
     private var isFlushScheduled = false
     private var isDraining = false
@@ -42,7 +42,7 @@ final class RPCClientConnection: ChannelInboundHandler {
     private var agentStreamLimit = 128
     private var wakeUpAt: NIODeadline?
     private var hasHeardSinceCheck = true
-    private var lifeCheck: Scheduled<Void>?
+    private var keepaliveTimer: Scheduled<Void>?
     private var hasGreeted = false
 
     init(
@@ -214,13 +214,13 @@ final class RPCClientConnection: ChannelInboundHandler {
             )
             return
         }
-        let theirs = ProtocolVersion(rawValue: hello.minimumVersion)...ProtocolVersion(rawValue: hello.maximumVersion)
-        guard let version = ProtocolVersion.agreed(configuration.versions, theirs) else {
-            let older = theirs.upperBound < configuration.versions.lowerBound ? "agent" : "client"
+        let agentVersions = ProtocolVersion(rawValue: hello.minimumVersion)...ProtocolVersion(rawValue: hello.maximumVersion)
+        guard let version = ProtocolVersion.agreed(configuration.versions, agentVersions) else {
+            let older = agentVersions.upperBound < configuration.versions.lowerBound ? "agent" : "client"
             abandon(
                 RPCFailure(
                     .unimplemented,
-                    "the agent at \(place) (\(quoted(hello.software))) speaks protocol versions \(theirs.text), this client"
+                    "the agent at \(place) (\(quoted(hello.software))) speaks protocol versions \(agentVersions.text), this client"
                         + " (\(configuration.software)) \(configuration.versions.text): upgrade the \(older), which is older"
                 )
             )
@@ -230,7 +230,7 @@ final class RPCClientConnection: ChannelInboundHandler {
         agentStreamLimit = hello.maximumStreams == 0 ? 128 : Int(hello.maximumStreams)
         reader.payloadLimit = configuration.limits.maximumFrameBytes
         state = .open
-        greetOnce(
+        completeGreeting(
             .success(
                 ClientGreeting(
                     peer: peer,
@@ -349,7 +349,7 @@ final class RPCClientConnection: ChannelInboundHandler {
             return
         }
         calls[stream] = call
-        if lifeCheck == nil { scheduleKeepalive() }
+        if keepaliveTimer == nil { scheduleKeepalive() }
         outbound.writeRequest(
             stream: stream,
             flags: receiver.outbox == nil ? 0 : FrameHeader.bothWaysFlag,
@@ -444,10 +444,10 @@ final class RPCClientConnection: ChannelInboundHandler {
     /// The timer runs only while calls are open, so an idle connection causes no wake-ups.
     private func scheduleKeepalive() {
         let interval = configuration.keepaliveInterval
-        lifeCheck = context?.eventLoop.assumeIsolated().scheduleTask(in: interval) { [weak self] () -> Void in
+        keepaliveTimer = context?.eventLoop.assumeIsolated().scheduleTask(in: interval) { [weak self] () -> Void in
             guard let self else { return }
             if self.calls.isEmpty {
-                self.lifeCheck = nil
+                self.keepaliveTimer = nil
                 self.hasHeardSinceCheck = true
             } else if self.hasHeardSinceCheck {
                 self.hasHeardSinceCheck = false
@@ -483,10 +483,10 @@ final class RPCClientConnection: ChannelInboundHandler {
         if case .ended = state { return }
         if case .awaitingHello(_, let timeout) = state { timeout.cancel() }
         state = .ended(failure)
-        lifeCheck?.cancel()
-        lifeCheck = nil
+        keepaliveTimer?.cancel()
+        keepaliveTimer = nil
         reader = FrameReader(payloadLimit: 0)
-        greetOnce(.failure(failure))
+        completeGreeting(.failure(failure))
         let open = calls
         calls = [:]
         for stream in open.keys.sorted() {
@@ -494,7 +494,7 @@ final class RPCClientConnection: ChannelInboundHandler {
         }
     }
 
-    private func greetOnce(_ result: Result<ClientGreeting, RPCFailure>) {
+    private func completeGreeting(_ result: Result<ClientGreeting, RPCFailure>) {
         guard !hasGreeted else { return }
         hasGreeted = true
         greeting.completeWith(result.mapError { $0 as any Error })
@@ -503,8 +503,8 @@ final class RPCClientConnection: ChannelInboundHandler {
     private func flushFrames() {
         guard outbound.readableBytes > 0, let context else { return }
         let frames = outbound
-        outbound = forOutbound.take(capacity: min(frames.readableBytes, 4096))
-        forOutbound.keep(frames)
+        outbound = outboundBufferCache.take(capacity: min(frames.readableBytes, 4096))
+        outboundBufferCache.keep(frames)
         context.writeAndFlush(wrapOutboundOut(frames), promise: nil)
     }
 }

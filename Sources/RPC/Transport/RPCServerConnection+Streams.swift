@@ -228,7 +228,7 @@ extension RPCServerConnection {
     private func removeIfDone(_ stream: UInt32) {
         guard let entry = streams[stream], entry.isSilent else { return }
         // The caller sends no more: a handler that still reads would wait for ever.
-        if !inboxes.isEmpty { inboxes.removeValue(forKey: stream)?.breakOff() }
+        if !inboxes.isEmpty { inboxes.removeValue(forKey: stream)?.abort() }
         guard entry.task == nil else { return }
         streams[stream] = nil
         requestByteCount -= entry.requestByteCount

@@ -368,7 +368,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
             streams[stream]?.task?.cancel()
         }
         streams.removeAll()
-        for inbox in inboxes.values { inbox.breakOff() }
+        for inbox in inboxes.values { inbox.abort() }
         inboxes.removeAll()
         heldByteCount = 0
         slowReaderCheck?.cancel()

@@ -105,8 +105,8 @@ package struct Authenticator: Authenticating {
             }
         }
         if await replica.votes(agent) {
-            if method.effect == .view { return (named, .assertion(of: agent)) }
-            if case .handedOn = method.effect, isForHolder { return (named, .recorded) }
+            if method.effect == .read { return (named, .assertion(of: agent)) }
+            if case .forwarded = method.effect, isForHolder { return (named, .recorded) }
         }
         do {
             return (named, .signature(try stamp(of: request), through: agent))
@@ -209,7 +209,7 @@ package struct Authenticator: Authenticating {
         var act = UserRequest(user: UserID(rawValue: request.peer.commonName), time: now(), origin: origin)
         switch evidence {
         // Mark the signature as used, so that the node to which the request is forwarded cannot replay it.
-        case .connection where method.effect != .act:
+        case .connection where method.effect != .write:
             act.stamp = SignedRequest(request).map { RequestStamp(time: $0.time, nonce: $0.nonce) }
         case .connection, .recorded: break
         case .signature(let stamp, let agent):
@@ -220,7 +220,7 @@ package struct Authenticator: Authenticating {
             act.origin.isProved = false
         }
         do {
-            if case .handedOn(let verb) = method.effect {
+            if case .forwarded(let verb) = method.effect {
                 try await handOn(act, to: verb, request, method)
                 do { return try await body() } catch var failure as RPCFailure {
                     // The signature is now used, so a retry would be refused as a replay and would hide this failure.
@@ -228,7 +228,7 @@ package struct Authenticator: Authenticating {
                     throw failure
                 }
             }
-            if act.stamp != nil, method.repeated(request) == nil { try await replica.requireNotReplayed(act) }
+            if act.stamp != nil, method.idempotentForm(request) == nil { try await replica.requireNotReplayed(act) }
             try await AuditedOperation.with(act, body)
         } catch {
             throw RPCFailure(refusing: error) ?? error

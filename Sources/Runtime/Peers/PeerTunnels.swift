@@ -65,7 +65,7 @@ extension PeerContext {
                 bytes: client.exchange(.tunnel, payload: request, timeout: nil)
             )
             do {
-                try await socket.carry { data in
+                try await socket.relay { data in
                     guard let data else { throw TunnelEnd() }
                     try await exchange.send(.with { $0.data = data })
                 } receive: {
@@ -117,12 +117,12 @@ extension PeerConnections {
     }
 
     private static func carry(
-        _ socket: CarriedSocket,
+        _ socket: TunnelledSocket,
         _ further: AsyncThrowingMapSequence<RPCIncoming, WireTunnelPiece>,
         _ replies: Replies<WireTunnelPiece>
     ) async throws {
         do {
-            try await socket.carry { data in
+            try await socket.relay { data in
                 guard let data else { throw TunnelEnd() }
                 try await replies.send(.with { $0.data = data })
             } receive: {
@@ -148,7 +148,7 @@ private struct TunnelEnd: Error {}
 private func socketPair(
     on loop: any EventLoop,
     initializer: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>
-) async throws -> (any Channel, CarriedSocket) {
+) async throws -> (any Channel, TunnelledSocket) {
     var ends: [Int32] = [-1, -1]
     guard unsafe socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0 else {
         throw RPCFailure(.exhausted, "no socket is left for a tunnel (errno \(errno)); raise the limit of open files")
@@ -163,6 +163,6 @@ private func socketPair(
     }
     return (
         channel,
-        try await ClientBootstrap(group: loop).withConnectedSocket(ends[1], channelInitializer: CarriedSocket.wrap)
+        try await ClientBootstrap(group: loop).withConnectedSocket(ends[1], channelInitializer: TunnelledSocket.wrap)
     )
 }

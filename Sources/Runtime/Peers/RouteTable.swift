@@ -74,7 +74,7 @@ package struct RouteTable: RPCHandler {
         for user: PeerIdentity
     ) async throws -> Reply {
         precondition(
-            method.facts.effect == .view && method.facts.flow == .once,
+            method.facts.effect == .read && method.facts.flow == .once,
             "only a plain view bypasses the router"
         )
         let held = HeldReply()

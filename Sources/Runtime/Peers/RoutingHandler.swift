@@ -142,7 +142,7 @@ package struct RoutingHandler: RPCHandler {
     }
 
     private func routeAdmitted(_ call: DeclaredCall, _ arrival: Arrival) async throws {
-        guard call.method.effect != .view, call.evidence != .recorded, await authenticator.recordsActs else {
+        guard call.method.effect != .read, call.evidence != .recorded, await authenticator.recordsActs else {
             return try await bringWithinSites(call, arrival)
         }
         try await askLeader(call, arrival, elseHere: false) { call in
@@ -210,7 +210,7 @@ package struct RoutingHandler: RPCHandler {
     private func answer(_ call: DeclaredCall) async throws {
         if let version = call.method.since { try await routing.require(version: version) }
         let rpc = call.rpc
-        guard call.method.effect == .view, rpc.peer.node == nil, let time = await routing.leaderlessTime() else {
+        guard call.method.effect == .read, rpc.peer.node == nil, let time = await routing.leaderlessTime() else {
             return try await routes.handle(rpc)
         }
         let sink = StaleReplySink(rpc.sink, leaderlessFor: time)
@@ -246,7 +246,7 @@ package struct RoutingHandler: RPCHandler {
         // The failure of an attempt that may have been carried out.
         var interruption: RPCFailure?
         // Every attempt sends the same request, so that a submission is deduplicated.
-        lazy var repeatable = call.method.repeated(call.rpc.request)
+        lazy var repeatable = call.method.idempotentForm(call.rpc.request)
         while true {
             let refusal: RPCFailure
             switch await routing.leader() {

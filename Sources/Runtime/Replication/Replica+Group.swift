@@ -72,12 +72,12 @@ extension Replica {
     /// Records a node's lease request, which replaces heartbeats while the group is quiescent.
     package func wasAsked(by other: NodeID, pause: Duration) {
         guard node.isQuiescent, let record = state.node(other), record.owner == nil else { return }
-        node.wasAsked(by: RaftMemberID(rawValue: record.member), pause: pause, now: clock())
+        node.recordRequest(from: RaftMemberID(rawValue: record.member), pause: pause, now: clock())
     }
 
     /// Records that a member has renewed this node's lease, which proves that it leads.
     package func wasAnswered(by leader: RaftMemberID, pause: Duration) {
-        if !isView { node.wasAnswered(by: leader, pause: pause, now: clock()) }
+        if !isView { node.recordReply(from: leader, pause: pause, now: clock()) }
     }
 
     /// Records that the connection to a node has ended, as it does when its agent is killed.

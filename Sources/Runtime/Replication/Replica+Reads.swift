@@ -13,7 +13,7 @@ extension Replica {
         if isAlone { return true }
         nextRead += 1
         let context = nextRead
-        let mode: ReadMode = isUnhurried ? .unhurried : .lease
+        let mode: ReadMode = isUnhurried ? .nextHeartbeat : .lease
         do throws(ReadError) { try node.requestRead(context, mode: mode, now: clock()) } catch { return false }
         return await withCheckedContinuation { continuation in
             reads[context] = continuation

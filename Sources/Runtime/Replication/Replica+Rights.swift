@@ -92,7 +92,7 @@ extension Replica {
             // A former voter may be a few terms ahead and must be able to report that, but not to exhaust the term
             // numbers.
             return message.term <= node.term || message.term.rawValue - node.term.rawValue <= 1000
-        case .append, .heartbeat, .rest, .snapshotChunk, .timeoutNow:
+        case .append, .heartbeat, .quiescentHeartbeat, .snapshotChunk, .timeoutNow:
             // A leader that demotes itself leads until that is committed (Raft thesis, section 4.2.2).
             return message.from == node.leader && message.term == node.term
         case .voteRequest, .proposals: return false

@@ -151,11 +151,11 @@ package actor Replica {
     func pump() {
         guard haltReason == nil, !isClosed else { return }
         let agreed = state.sites.electionTimeout
-        node.stretch(waiting: max(agreed.longer, backedOffElectionTimeout), leading: agreed.shorter)
+        node.extendTimeouts(ownTimeout: max(agreed.longer, backedOffElectionTimeout), commonTimeout: agreed.shorter)
         node.defersToOtherCandidates = state.sites.firstJoined != nil
         node.mayQuiesce = state.has(.quiescence)
         while let ready = node.ready() {
-            if !ready.prompt.isEmpty { link.send(ready.prompt) }
+            if !ready.immediateMessages.isEmpty { link.send(ready.immediateMessages) }
             // Heartbeats are sent inline. Applying may take long, so it runs in a task and does not block the caller.
             if isWorking || !work.isEmpty || ready.needsPersisting || !ready.committed.isEmpty || !ready.reads.isEmpty {
                 work.append(ready)
@@ -328,7 +328,7 @@ package actor Replica {
         if let leader = node.leader {
             lastLeader = leader
             // A learner cannot recognise a leadership transfer, and is never a candidate.
-            if electionBackoff.hasLeader(in: node.term, at: clock(), isHandedOver: node.handedOverTerm == node.term),
+            if electionBackoff.hasLeader(in: node.term, at: clock(), isHandedOver: node.transferTerm == node.term),
                 !isAlone,
                 node.membership.isVoter(member)
             {

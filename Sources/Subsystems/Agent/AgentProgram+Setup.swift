@@ -159,7 +159,7 @@ extension AgentProgram {
                     configuration: RPCClientConfiguration(software: "godwitd \(productVersion)")
                 )
             },
-            tell: { writeError(escapingControls("godwitd: this machine has no certificate yet: \($0)\n")) },
+            onRetry: { writeError(escapingControls("godwitd: this machine has no certificate yet: \($0)\n")) },
             store: store
         )
     }

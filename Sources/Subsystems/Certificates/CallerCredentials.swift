@@ -31,7 +31,7 @@ package struct CallerCredentials: Sendable {
     }
 
     /// The root CAs that this agent trusts.
-    package var authorities: [Certificate] { tls.map { $0.bundle.authorities + $0.furtherAuthorities } ?? [] }
+    package var authorities: [Certificate] { tls.map { $0.bundle.authorities + $0.additionalAuthorities } ?? [] }
 
     /// The certificate that the caller has signed the request with, and the CA that issued it.
     package func certificate(of call: RPCCall) throws -> (own: Certificate, authority: Certificate?) {

@@ -80,7 +80,7 @@ extension Certifier {
     /// Refuses when agents would not accept the certificate.
     private func require(_ issuer: CertificateAuthority, vouchesFor identity: PeerIdentity) throws {
         guard tls?.trusted.contains(issuer.root.fingerprintDigits) ?? true,
-            issuer.vouches(for: identity, under: tls?.revocations ?? RevocationList(), now: now())
+            issuer.canIssue(for: identity, under: tls?.revocations ?? RevocationList(), now: now())
         else { throw RPCFailure(.unavailable, "its issuer may not sign this, has expired or is no longer trusted") }
     }
 

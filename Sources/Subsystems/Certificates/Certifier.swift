@@ -57,7 +57,7 @@ package struct Certifier: Sendable {
         }
         return try await pending.completed(
             with: [UInt8](ask(order, near: settings.site).certificates),
-            trusting: tls.furtherAuthorities,
+            trusting: tls.additionalAuthorities,
             revocations: tls.revocations,
             now: now()
         ).pem

@@ -110,7 +110,7 @@ package final class RenewalService: Service {
                 }
             let bundle = try pending.completed(
                 with: answer,
-                trusting: tls.furtherAuthorities,
+                trusting: tls.additionalAuthorities,
                 revocations: tls.revocations,
                 now: now()
             )

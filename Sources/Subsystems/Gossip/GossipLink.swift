@@ -85,7 +85,7 @@ final class GossipPort: GossipLink {
             address,
             datagramByteLimit: datagramByteLimit + GossipSeal.overheadByteCount + GossipSeal.poolTagByteCount,
             eventLoop: eventLoop,
-            complain: { sentence, count in
+            reportError: { sentence, count in
                 logger.warning("gossip.socket.failed", metadata: ["reason": "\(sentence)", "count": "\(count)"])
             },
             receive: { bytes, source in

@@ -81,12 +81,12 @@ package final class GossipService: Service, GossipStreams {
 
     /// Nodes that are suspect or dead, have left, or are at a partitioned site.
     package func suspects() async -> Set<NodeID> {
-        Set(await view().filter { $0.isDoubted || $0.member.status == .left }.map(\.member.node))
+        Set(await view().filter { $0.mayHaveFailed || $0.member.status == .left }.map(\.member.node))
     }
 
     /// The nodes that gossip considers alive and not suspect; empty while gossip is not running.
     package func heard() async -> Set<NodeID> {
-        Set(await view().filter { $0.member.status == .alive && !$0.isDoubted }.map(\.member.node))
+        Set(await view().filter { $0.member.status == .alive && !$0.mayHaveFailed }.map(\.member.node))
     }
 
     /// The members in `view`, without their pools.

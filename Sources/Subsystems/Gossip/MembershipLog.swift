@@ -38,7 +38,7 @@ struct MembershipLog {
     ) {
         switch event {
         case .changed(let member, let change): write(member, change)
-        case .changedElsewhere(let pool, let member, let change): write(member, change, of: pool)
+        case .changedInOtherPool(let pool, let member, let change): write(member, change, of: pool)
         case .nameConflict(let member, let claimant):
             logger.error(
                 "member.nameConflict",
@@ -69,7 +69,7 @@ struct MembershipLog {
         case .leaveFinished: logger.notice("gossip.left")
         case .refutedAccusation(let incarnation):
             logger.notice("gossip.refuted", metadata: ["incarnation": "\(incarnation)"])
-        case .stoodStill(let duration):
+        case .stalled(let duration):
             guard let count = standstillLine.count(at: now) else { return }
             logger.warning(
                 "gossip.stoodStill",

@@ -17,7 +17,7 @@ struct MembershipMetrics: Sendable {
     private let refutations: Counter
     private let differences: Counter
     private let exchanges: Counter
-    private let standstills: Counter
+    private let stalls: Counter
 
     /// Declares the metrics in a registry.
     init(registry: MetricsRegistry, pool: PoolName = .common) {
@@ -44,7 +44,7 @@ struct MembershipMetrics: Sendable {
         refutations = counter("godwit_membership_refutations_total", "Suspicions of this node that it refuted.")
         differences = counter("godwit_membership_differences_total", "Comparisons of views that found a difference.")
         exchanges = counter("godwit_membership_exchanges_total", "Exchanges over streams that this node began.")
-        standstills = counter(
+        stalls = counter(
             "godwit_membership_standstills_total",
             "Times that the agent stalled because it was not scheduled."
         )
@@ -68,7 +68,7 @@ struct MembershipMetrics: Sendable {
             (probesFailed, now.probesFailed - last.probesFailed), (suspicions, now.suspicions - last.suspicions),
             (verdicts, now.verdicts - last.verdicts), (refutations, now.refutations - last.refutations),
             (differences, now.differences - last.differences), (exchanges, now.exchanges - last.exchanges),
-            (standstills, now.standstills - last.standstills),
+            (stalls, now.stalls - last.stalls),
         ] where difference > 0 { counter.increment(by: Int64(clamping: difference)) }
     }
 }

@@ -272,7 +272,7 @@ actor MembershipShell {
     /// Disseminates entries from the agent's other pool in this one.
     func tell(_ entries: [PoolEntry]) {
         guard isOpen, !isClosed, !entries.isEmpty else { return }
-        membership.tell(entries, now: now)
+        membership.mergeBridged(entries, now: now)
         carryOut()
     }
 

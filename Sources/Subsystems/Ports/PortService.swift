@@ -202,7 +202,7 @@ final class PortService: Sendable {
         _ further: AsyncThrowingMapSequence<RPCIncoming, WirePortConnectRequest>,
         _ replies: Replies<WirePortConnectReply>
     ) async throws {
-        let socket: CarriedSocket
+        let socket: TunnelledSocket
         switch target {
         case .command(let id, let words):
             // No program can start in a container that is still being created or is frozen.
@@ -217,17 +217,17 @@ final class PortService: Sendable {
         case .job(let id, let port):
             let connected = try await JobPort.connect(to: port, of: containers.processes(id))
             socket = try await ClientBootstrap(group: group)
-                .withConnectedSocket(connected, channelInitializer: CarriedSocket.wrap)
+                .withConnectedSocket(connected, channelInitializer: TunnelledSocket.wrap)
         case .address(let address, let port):
             socket = try await ClientBootstrap(group: group).connectTimeout(.seconds(10))
                 .connect(
                     to: SocketAddress(ipAddress: "\(address)", port: Int(port)),
-                    channelInitializer: CarriedSocket.wrap
+                    channelInitializer: TunnelledSocket.wrap
                 )
         }
         // If the caller is gone, forwarding fails too, and closes the socket.
         try? await replies.send(WirePortConnectReply())
-        try await socket.carry { bytes in
+        try await socket.relay { bytes in
             var reply = WirePortConnectReply()
             reply.data = bytes ?? Data()
             reply.isLast = bytes == nil

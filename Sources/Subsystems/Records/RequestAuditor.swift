@@ -74,7 +74,7 @@ package final class RequestAuditor: CallAuditing, Service {
     private static func deniesAccess(_ failure: RPCFailure, _ method: MethodFacts) -> Bool {
         guard failure.code == .notFound else { return failure.code == .forbidden }
         if failure.reason.code == .datasetDenied || method.scope == .output { return true }
-        return method.scope == .ownJob && (method.effect != .view || method.flow == .replies)
+        return method.scope == .ownJob && (method.effect != .read || method.flow == .replies)
     }
 
     private func add(_ kind: RequestNote.Kind, _ what: String, _ request: RPCRequest) {

@@ -20,7 +20,7 @@ final class Link {
     }
 
     let channel: any Channel
-    let peer: Station
+    let peer: OverlayNode
     let certificate: CertificateSummary
     /// How this end dialled the peer, or nil if this end accepted the connection.
     let approach: Approach?
@@ -40,7 +40,7 @@ final class Link {
     var unverifiedAdverts: [String: WireSignedAdvert] = [:]
 
     init?(_ channel: any Channel, _ certificate: CertificateSummary, approach: Approach?) {
-        guard let peer = Station(anyNode: certificate.identity) else { return nil }
+        guard let peer = OverlayNode(anyNode: certificate.identity) else { return nil }
         self.channel = channel
         self.peer = peer
         self.certificate = certificate
@@ -115,7 +115,7 @@ final class LinkReader: ChannelInboundHandler {
     }
 }
 
-extension Station {
+extension OverlayNode {
     /// Describes the node of a certificate, and treats a user-owned node as a worker; nil for a user.
     init?(anyNode identity: PeerIdentity) {
         guard case .owned(_, let site, let node) = identity else {

@@ -24,9 +24,9 @@ extension Relay {
     private var signingPrefix: [UInt8] { Array("godwit advert 1\n\(tls.server.identity.cluster)\n".utf8) }
 
     /// Returns the node that signed an advert; nil unless it is a currently trusted member of this cluster.
-    func signer(of signed: WireSignedAdvert) -> Station? {
+    func signer(of signed: WireSignedAdvert) -> OverlayNode? {
         let signature = Signature(certificates: Array(signed.certificates), bytes: Array(signed.signature))
-        return (try? tls.server.signer(of: signingPrefix + signed.advert, signature)).flatMap { Station($0) }
+        return (try? tls.server.signer(of: signingPrefix + signed.advert, signature)).flatMap { OverlayNode($0) }
     }
 
     /// Verifies, stores and floods an advert that is newer than the known one.
@@ -35,9 +35,9 @@ extension Relay {
             advert.addresses.count <= Self.addressLimit
         else { return link.close() }
         let node = NodeID(rawValue: advert.node)
-        guard map.isNews(advert.sequence, of: node), map.station(node) != nil || adverts.count < Self.limits.adverts
+        guard map.isNewer(advert.sequence, of: node), map.overlayNode(node) != nil || adverts.count < Self.limits.adverts
         else { return }
-        guard let station = signer(of: signed), station.node == node else {
+        guard let overlayNode = signer(of: signed), overlayNode.node == node else {
             if link.unverifiedAdverts.count < 64 { link.unverifiedAdverts[advert.node] = signed }
             return
         }
@@ -46,9 +46,9 @@ extension Relay {
             sequence = max(sequence, min(advert.sequence, .max / 2))
             return scheduleRouteUpdate(advertising: true)
         }
-        map.take(advert.roundTrips, of: station, sequence: advert.sequence)
+        map.applyAdvert(advert.roundTrips, of: overlayNode, sequence: advert.sequence)
         adverts[node] = (signed, advert, eventLoop.uptime)
-        updateAttachment(of: node, signer: station)
+        updateAttachment(of: node, signer: overlayNode)
         for other in links.values where other !== link && (own.isGateway || !other.peer.isGateway) {
             other.send(.advert(signed))
         }
@@ -75,7 +75,7 @@ extension Relay {
             }
             advert.links.append(entry)
         }
-        map.take(advert.roundTrips, of: own, sequence: sequence)
+        map.applyAdvert(advert.roundTrips, of: own, sequence: sequence)
         // A worker's links are listed in the adverts of its gateways.
         guard own.isGateway || adverts[own.node] != nil || linked.contains(where: { $0.site != own.site }) else {
             return
@@ -132,26 +132,26 @@ extension Relay {
         if exchange(&isAdvertDue, with: false) { advertise() }
         let before = self.routes
         let routes = map.routes(from: own)
-        let stations = map.stations
+        let overlayNodes = map.overlayNodes
         shared.withLock { $0.routes = routes }
-        plan = DialPlan(Set(stations + links.values.map(\.peer) + [own]).sorted { $0.node < $1.node })
-        let reached = Set(routes.values.compactMap(\.stations.last?.site))
-        let lost = Set(stations.map(\.site)).subtracting(reached)
+        plan = DialPlan(Set(overlayNodes + links.values.map(\.peer) + [own]).sorted { $0.node < $1.node })
+        let reached = Set(routes.values.compactMap(\.overlayNodes.last?.site))
+        let lost = Set(overlayNodes.map(\.site)).subtracting(reached)
         lostSince = Dictionary(uniqueKeysWithValues: lost.map { ($0, lostSince[$0] ?? now()) })
         for segment in segments.values {
             // Close streams on a broken route, except open bulk transfers, which would have to restart, and streams
             // with no other route. Those wait for the link to recover.
-            guard let route = segment.route, !map.holds(route), let last = route.stations.last else { continue }
+            guard let route = segment.route, !map.isIntact(route), let last = route.overlayNodes.last else { continue }
             if !segment.isOpen || !segment.isBulk, routes[last.node] != nil {
                 end(segment, "a link on the route does not answer")
             }
         }
         // Compare roles too: until its advert arrives, a new node counts as a worker of the site that it has dialled.
-        let found = Set(routes.filter { $0.value.stations.last != before[$0.key]?.stations.last }.keys)
-        for target in attempts.keys where target.station.map({ found.contains($0.node) }) == true {
+        let found = Set(routes.filter { $0.value.overlayNodes.last != before[$0.key]?.overlayNodes.last }.keys)
+        for target in attempts.keys where target.overlayNode.map({ found.contains($0.node) }) == true {
             attempts[target]?.count = 0
         }
-        for node in found where routes[node]?.stations.last?.site != own.site { running?.found(node) }
+        for node in found where routes[node]?.overlayNodes.last?.site != own.site { running?.found(node) }
     }
 }
 

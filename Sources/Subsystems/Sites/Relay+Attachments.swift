@@ -39,7 +39,7 @@ extension Relay {
     }
 
     /// Updates a node's attachment from its advert, or removes it if `signer` is nil.
-    func updateAttachment(of node: NodeID, signer: Station?) {
+    func updateAttachment(of node: NodeID, signer: OverlayNode?) {
         var attachment: Attachment?
         if let signer, let advert = adverts[node]?.advert {
             // Keep the old attachment: a restarted agent has none yet, but its kernel still uses the previous keys.

@@ -15,7 +15,7 @@ extension Relay {
     /// An address to dial and the node expected there; any node may answer at a seed address.
     struct Target: Hashable {
         let address: PeerAddress
-        var station: Station?
+        var overlayNode: OverlayNode?
     }
 
     /// The history of dialling one target.
@@ -26,12 +26,12 @@ extension Relay {
         var at = Duration.zero
         var failure: DialFailure?
         /// The node that last answered at the address.
-        var answered: Station?
+        var answered: OverlayNode?
     }
 
     private static let dialLimit = 64
 
-    var linked: Set<Station> { Set(links.values.filter(\.isLive).map(\.peer)) }
+    var linked: Set<OverlayNode> { Set(links.values.filter(\.isLive).map(\.peer)) }
 
     func dial() {
         guard running != nil, owner != nil || plan.needsLinks || roster.isLeaderless else { return }
@@ -39,7 +39,7 @@ extension Relay {
         let routes = routes
         let due = targets().filter { target in
             guard let attempt = attempts[target] else { return true }
-            let hasRoute = (target.station ?? attempt.answered).map { routes[$0.node] != nil } ?? !roster.isLeaderless
+            let hasRoute = (target.overlayNode ?? attempt.answered).map { routes[$0.node] != nil } ?? !roster.isLeaderless
             return attempt.task == nil
                 && now - attempt.at >= DialPlan.pause(afterFailures: attempt.count, hasRoute: hasRoute && owner == nil)
         }
@@ -57,22 +57,22 @@ extension Relay {
     private func targets() -> Set<Target> {
         guard owner == nil else { return dialledUplink == nil ? Set(settings.seeds.map { Target(address: $0) }) : [] }
         // A link that has just fallen silent is more likely to recover than a new connection is to succeed.
-        let recent = links.values.filter { $0.isLive || eventLoop.uptime - $0.pulse.heard < settings.dialTimeout }
+        let recent = links.values.filter { $0.isLive || eventLoop.uptime - $0.pulse.lastArrival < settings.dialTimeout }
         let routes = routes
         let linked = Set(recent.map(\.peer))
         let wanted = plan.wanted(by: own, linked: linked) { routes[$0] != nil }
         var targets: Set<Target> = []
-        for station in wanted {
-            let advertised = adverts[station.node]?.advert.addresses.compactMap { try? PeerAddress($0) } ?? []
-            let recorded = memberAddresses[station.node].map { [$0] } ?? []
-            let addresses = station.site == own.site ? recorded + advertised.prefix(1) : recorded + advertised
-            targets.formUnion(addresses.map { Target(address: $0, station: station) })
+        for overlayNode in wanted {
+            let advertised = adverts[overlayNode.node]?.advert.addresses.compactMap { try? PeerAddress($0) } ?? []
+            let recorded = memberAddresses[overlayNode.node].map { [$0] } ?? []
+            let addresses = overlayNode.site == own.site ? recorded + advertised.prefix(1) : recorded + advertised
+            targets.formUnion(addresses.map { Target(address: $0, overlayNode: overlayNode) })
         }
         for seed in (settings.seeds + remembered).map({ Target(address: $0) }) {
-            if let station = attempts[seed]?.answered {
-                let mayKnowLeader = roster.isLeaderless && station != own && !linked.contains(station)
-                if mayKnowLeader || wanted.contains(station) { targets.insert(seed) }
-            } else if roster.isLeaderless || plan.isOutward(own) && !wanted.isEmpty {
+            if let overlayNode = attempts[seed]?.answered {
+                let mayKnowLeader = roster.isLeaderless && overlayNode != own && !linked.contains(overlayNode)
+                if mayKnowLeader || wanted.contains(overlayNode) { targets.insert(seed) }
+            } else if roster.isLeaderless || plan.dialsOtherSites(own) && !wanted.isEmpty {
                 targets.insert(seed)
             }
         }
@@ -97,7 +97,7 @@ extension Relay {
         guard let link = Link(channel, certificate, approach: approach) else { return }
         let peer = link.peer
         // Sites may use the same private addresses.
-        if let expected = target.station?.node, expected != peer.node {
+        if let expected = target.overlayNode?.node, expected != peer.node {
             throw DialFailure(description: "\(target.address.text()) is node \(peer.node) here, not \(expected)")
         }
         guard certificate.identity.owner ?? owner == owner, owner == nil || peer.node != own.node else {
@@ -121,7 +121,7 @@ extension Relay {
 
     /// Connects through the proxy if the target may be at another site, and falls back to a direct connection.
     private func connect(_ target: Target) async throws -> (any Channel, isProxied: Bool) {
-        let isProxied = settings.proxy != nil && (target.station ?? attempts[target]?.answered)?.site != own.site
+        let isProxied = settings.proxy != nil && (target.overlayNode ?? attempts[target]?.answered)?.site != own.site
         do { return (try await dialler.connect(to: target.address, throughProxy: isProxied), isProxied) } catch {
             guard isProxied, running != nil,
                 let channel = try? await dialler.connect(to: target.address, throughProxy: false)
@@ -135,9 +135,9 @@ extension Relay {
         if attempts[target]?.failure?.description != failure.description {
             // Most addresses of another site are private, so their failure is expected.
             logger.log(
-                level: target.station == nil ? .info : .debug,
+                level: target.overlayNode == nil ? .info : .debug,
                 "link.failed",
-                metadata: ["reason": "\(advice(failure, to: target.station?.site))"]
+                metadata: ["reason": "\(advice(failure, to: target.overlayNode?.site))"]
             )
         }
         attempts[target]?.failure = failure

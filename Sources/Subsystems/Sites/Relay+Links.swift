@@ -53,7 +53,7 @@ extension Relay {
     }
 
     func receive(_ message: WireLinkMessage, on link: Link) {
-        link.pulse.hear(at: eventLoop.uptime)
+        link.pulse.recordArrival(at: eventLoop.uptime)
         switch message.kind {
         case .beat(let beat): receive(beat, on: link)
         case .advert where isUplink(link), .datagram where isUplink(link): link.close()
@@ -72,7 +72,7 @@ extension Relay {
         beat.timeUnixNanoseconds = now().rawValue
         if let last = link.lastHeartbeat { beat.echo = last.beat.sent &+ UInt64((moment - last.at).nanoseconds) }
         if link.peer.isGateway, link.peer.site == own.site {
-            beat.busySites = paces.filter { $0.value.pace.flow > Self.idleRate }.map(\.key.rawValue)
+            beat.busySites = paces.filter { $0.value.pace.measuredRate > Self.idleRate }.map(\.key.rawValue)
         }
         link.send(.beat(beat))
     }
@@ -117,9 +117,9 @@ extension Relay {
         var queueing: [SiteID: Duration] = [:]
         var sharers: [String: Set<NodeID>] = [:]
         for link in allLinks {
-            link.pulse.excuse(stall, now: moment)
+            link.pulse.discountStall(stall, now: moment)
             sendHeartbeat(on: link)
-            if moment - link.pulse.heard > settings.timeout { link.close() }
+            if moment - link.pulse.lastArrival > settings.timeout { link.close() }
             // There is no alternative route to an uplink, so it is used until it is closed.
             guard link.isLive, !isUplink(link) else { continue }
             if !link.pulse.isLive(at: moment, silenceLimit: settings.silenceLimit) {
@@ -136,7 +136,7 @@ extension Relay {
         }
         for (site, shared) in paces {
             shared.pace.limit = bytesPerSecond(to: site).map { $0 / Double(1 + (sharers[site.rawValue]?.count ?? 0)) }
-            shared.pace.beat(queueing: queueing[site] ?? .zero, now: moment)
+            shared.pace.adjustRate(queueing: queueing[site] ?? .zero, now: moment)
         }
     }
 
@@ -154,7 +154,7 @@ extension Relay {
         }
         attempts = attempts.filter { target, attempt in
             attempt.task != nil || eventLoop.uptime - attempt.at < .seconds(60)
-                || target.station == nil && (settings.seeds + remembered).contains(target.address)
+                || target.overlayNode == nil && (settings.seeds + remembered).contains(target.address)
         }
     }
 }

@@ -24,11 +24,11 @@ extension Relay: PeerRoutes {
         if ownedLinks.neighbours.contains(node) {
             return try await attempt(.over(stream(toNeighbour: node), place: "node \(node)"))
         }
-        guard let route = routes[node], let site = route.stations.last?.site, site != own.site else {
+        guard let route = routes[node], let site = route.overlayNodes.last?.site, site != own.site else {
             return await trackDirect(try await attempt(.direct(within: nil)), isBulk: isBulk)
         }
         // Try a direct connection only for multi-hop routes. A single link is as short, and detects failures sooner.
-        if route.stations.count > 2, settings.proxy == nil, await mayGoDirectly(to: node, at: site, isBulk: isBulk) {
+        if route.overlayNodes.count > 2, settings.proxy == nil, await mayGoDirectly(to: node, at: site, isBulk: isBulk) {
             if let client = try? await attempt(.direct(within: route.roundTrip * 1.5 + .milliseconds(50))) {
                 return await trackDirect(client, isBulk: isBulk)
             }
@@ -44,7 +44,7 @@ extension Relay: PeerRoutes {
             do {
                 let channel = try await stream(along: route, isBulk: isBulk)
                 return try await attempt(.over(channel, place: "node \(node) of site \(site)"))
-            } catch let refusal as RPCFailure where refusal.code == .forbidden && route.stations.count == 2 {
+            } catch let refusal as RPCFailure where refusal.code == .forbidden && route.overlayNodes.count == 2 {
                 throw refusal
             } catch { failure = error }
             // A gateway may send heartbeats and yet relay nothing.
@@ -58,7 +58,7 @@ extension Relay: PeerRoutes {
     private func mayGoDirectly(to node: NodeID, at site: SiteID, isBulk: Bool) -> Bool {
         guard !indirect.contains(node), !isBulk || limit(to: site) == nil else { return false }
         guard let address = memberAddresses[node] else { return true }
-        return !roster.stations.contains { $0.site == own.site && memberAddresses[$0.node] == address }
+        return !roster.overlayNodes.contains { $0.site == own.site && memberAddresses[$0.node] == address }
     }
 
     private func note(_ node: NodeID, isIndirect: Bool) {
@@ -67,7 +67,7 @@ extension Relay: PeerRoutes {
 
     /// Records a direct connection to another site, so that a later bandwidth limit can close it.
     private func trackDirect(_ client: RPCClient, isBulk: Bool) -> RPCClient {
-        guard let peer = Station(client.peer), peer.site != own.site else { return client }
+        guard let peer = OverlayNode(client.peer), peer.site != own.site else { return client }
         indirect.remove(peer.node)
         guard isBulk, !Task.isCancelled else { return client }
         let id = ObjectIdentifier(client)

@@ -46,7 +46,7 @@ extension Relay {
     /// It prefers to name an address that has worked before.
     func unreachableReason(to site: SiteID, evenIfNeverLinked: Bool) -> String? {
         guard !linked.contains(where: { $0.site == site && ($0.isGateway || own.isGateway) }) else { return nil }
-        let failed = attempts.filter { ($0.key.station ?? $0.value.answered)?.site == site && $0.value.failure != nil }
+        let failed = attempts.filter { ($0.key.overlayNode ?? $0.value.answered)?.site == site && $0.value.failure != nil }
             .sorted { $0.key.address.text() < $1.key.address.text() }
         let proven = failed.first { $0.value.answered != nil || remembered.contains($0.key.address) }
         if proven == nil, let address = dialledAs[site] {
@@ -66,7 +66,7 @@ extension Relay {
     /// Explains why this node cannot reach these sites.
     func unreachableReasons(to sites: [SiteID]) -> [String] {
         guard !sites.isEmpty else { return [] }
-        let asked = plan.isOutward(own) ? sites : [own.site]
+        let asked = plan.dialsOtherSites(own) ? sites : [own.site]
         // Two sites that only dial out never had a link, so no firewall rule is missing between them.
         let isAlone = !linked.contains { $0.site != own.site }
         let proven = asked.compactMap { unreachableReason(to: $0, evenIfNeverLinked: false) }

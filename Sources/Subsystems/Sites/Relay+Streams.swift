@@ -62,7 +62,7 @@ extension Relay {
     /// Opens a raw connection to the RPC server at the other end of an uplink.
     func stream(toNeighbour node: NodeID) async throws -> any Channel {
         // Use the link heard from last, because a stale link may remain after that node has restarted.
-        let link = uplinks.values.filter { $0.isLive && $0.peer.node == node }.max { $0.pulse.heard < $1.pulse.heard }
+        let link = uplinks.values.filter { $0.isLive && $0.peer.node == node }.max { $0.pulse.lastArrival < $1.pulse.lastArrival }
         return try await extend([own.node.rawValue, node.rawValue], to: node, over: link, isBulk: false).opened()
     }
 

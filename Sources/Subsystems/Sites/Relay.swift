@@ -40,7 +40,7 @@ struct Roster: Sendable, Equatable {
         var address: PeerAddress
     }
 
-    var stations: [Station] = []
+    var overlayNodes: [OverlayNode] = []
     /// The agents whose release supports links.
     ///
     /// This is an array because comparing an unchanged array takes constant time.
@@ -72,7 +72,7 @@ package actor Relay {
         var attachmentsChanged: (@Sendable () -> Void)?
     }
 
-    nonisolated let own: Station
+    nonisolated let own: OverlayNode
     /// The user who owns this node; nil for a member of the cluster.
     nonisolated let owner: UserID?
     nonisolated let dialler: Dialler
@@ -131,7 +131,7 @@ package actor Relay {
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) {
-        guard let own = Station(anyNode: tls.server.identity) else { preconditionFailure("only a node has links") }
+        guard let own = OverlayNode(anyNode: tls.server.identity) else { preconditionFailure("only a node has links") }
         self.own = own
         self.eventLoop = eventLoop
         self.tls = tls
@@ -167,7 +167,7 @@ package actor Relay {
         if new != roster {
             roster = new
             memberAddresses = Dictionary(new.listings.map { ($0.node, $0.address) }) { first, _ in first }
-            map.members = Dictionary(new.stations.map { ($0.node, $0) }) { first, _ in first }
+            map.members = Dictionary(new.overlayNodes.map { ($0.node, $0) }) { first, _ in first }
             updateRoutes()
         }
         for (site, client) in unpaced.values where limit(to: site) != nil {

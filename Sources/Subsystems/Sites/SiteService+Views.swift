@@ -15,20 +15,20 @@ extension SiteService {
     /// The ping timeout, which is shorter than the time that another agent waits for this agent's problem list.
     private static let peerTimeout = Duration.seconds(1)
 
-    private func stations() async -> [Station] {
-        let members = await replica.state.members.filter { $0.state != .left }.map(Station.init)
+    private func overlayNodes() async -> [OverlayNode] {
+        let members = await replica.state.members.filter { $0.state != .left }.map(OverlayNode.init)
         // A full disk can keep a single node from registering.
         return members.isEmpty ? [own] : members
     }
 
     /// Measures the round-trip time to the first of these nodes that answers, excluding connection setup.
-    private func roundTrip(toAnyOf stations: [Station]) async -> Duration? {
+    private func roundTrip(toAnyOf overlayNodes: [OverlayNode]) async -> Duration? {
         await withTaskGroup(of: Duration?.self) { group in
-            for station in stations {
+            for overlayNode in overlayNodes {
                 group.addTask(name: "site.ping") {
-                    guard (try? await peers.ping(station.node, timeout: Self.peerTimeout)) != nil else { return nil }
+                    guard (try? await peers.ping(overlayNode.node, timeout: Self.peerTimeout)) != nil else { return nil }
                     let start = ContinuousClock.now
-                    return (try? await peers.ping(station.node, timeout: Self.peerTimeout)).map { _ in .now - start }
+                    return (try? await peers.ping(overlayNode.node, timeout: Self.peerTimeout)).map { _ in .now - start }
                 }
             }
             defer { group.cancelAll() }
@@ -37,13 +37,13 @@ extension SiteService {
         }
     }
 
-    private func summary(of site: SiteID, _ stations: [Station]) async -> WireSiteSummary {
+    private func summary(of site: SiteID, _ overlayNodes: [OverlayNode]) async -> WireSiteSummary {
         let state = await replica.state
         let routes = relay?.routes ?? [:]
         var summary = WireSiteSummary()
         summary.site = site.rawValue
-        summary.nodeCount = UInt32(stations.count)
-        summary.gateways = stations.filter(\.isGateway).map(\.node.rawValue)
+        summary.nodeCount = UInt32(overlayNodes.count)
+        summary.gateways = overlayNodes.filter(\.isGateway).map(\.node.rawValue)
         summary.partitionTimeoutSeconds =
             state.sites.partitionTimeout(of: site, atLeast: fencing.partitionTimeout).inSeconds
         let record = state.sites[site]
@@ -53,8 +53,8 @@ extension SiteService {
         summary.storageNetworks = (record.policy?.storageNetworks ?? []).map(\.description)
         summary.state = site == own.site ? "here" : "reached"
         guard site != own.site else { return summary }
-        let live = stations.filter { state.node($0.node)?.state.isLive == true }
-        if let route = stations.compactMap({ routes[$0.node] }).min(by: { $0.roundTrip < $1.roundTrip }) {
+        let live = overlayNodes.filter { state.node($0.node)?.state.isLive == true }
+        if let route = overlayNodes.compactMap({ routes[$0.node] }).min(by: { $0.roundTrip < $1.roundTrip }) {
             summary.roundTripSeconds = route.roundTrip.inSeconds
             summary.through = route.sitesBetween
         } else if let time = await roundTrip(toAnyOf: Array(live.prefix(8))) {
@@ -68,9 +68,9 @@ extension SiteService {
     }
 
     func list() async -> WireSiteListReply {
-        let sites = Dictionary(grouping: await stations(), by: \.site)
+        let sites = Dictionary(grouping: await overlayNodes(), by: \.site)
         let summaries = await withTaskGroup(of: WireSiteSummary.self) { group in
-            for (site, stations) in sites { group.addTask(name: "site.look") { await summary(of: site, stations) } }
+            for (site, overlayNodes) in sites { group.addTask(name: "site.look") { await summary(of: site, overlayNodes) } }
             return await group.reduce(into: []) { $0.append($1) }
         }
         return .with { $0.sites = summaries.sorted { $0.site < $1.site } }
@@ -78,12 +78,12 @@ extension SiteService {
 
     func show(_ name: String) async throws -> WireSiteShowReply {
         let site = SiteID(rawValue: name)
-        let all = await stations()
-        let stations = all.filter { $0.site == site }
-        guard !stations.isEmpty else { throw Self.unknown("site", name, among: all.map(\.site.rawValue)) }
+        let all = await overlayNodes()
+        let overlayNodes = all.filter { $0.site == site }
+        guard !overlayNodes.isEmpty else { throw Self.unknown("site", name, among: all.map(\.site.rawValue)) }
         var reply = WireSiteShowReply()
-        reply.summary = await summary(of: site, stations)
-        reply.nodes = stations.map(\.node.rawValue)
+        reply.summary = await summary(of: site, overlayNodes)
+        reply.nodes = overlayNodes.map(\.node.rawValue)
         reply.links = await relay?.links(of: site) ?? []
         if reply.summary.state == Self.cutOff { reply.problems = await relay?.unreachableReasons(to: [site]) ?? [] }
         return reply
@@ -95,11 +95,11 @@ extension SiteService {
     }
 
     /// Finds the node with this name, or else the nearest gateway of the site with this name.
-    private func resolve(_ name: String) async throws -> Station {
-        let all = await stations()
+    private func resolve(_ name: String) async throws -> OverlayNode {
+        let all = await overlayNodes()
         let routes = relay?.routes ?? [:]
-        func rank(_ station: Station) -> (Int, Int, Duration) {
-            (routes[station.node] == nil ? 1 : 0, station.isGateway ? 0 : 1, routes[station.node]?.roundTrip ?? .zero)
+        func rank(_ overlayNode: OverlayNode) -> (Int, Int, Duration) {
+            (routes[overlayNode.node] == nil ? 1 : 0, overlayNode.isGateway ? 0 : 1, routes[overlayNode.node]?.roundTrip ?? .zero)
         }
         let ofSite = all.filter { $0.site.rawValue == name }.min { rank($0) < rank($1) }
         guard let found = all.first(where: { $0.node.rawValue == name }) ?? ofSite else {
@@ -178,7 +178,7 @@ extension SiteService {
 
 extension Relay {
     /// Returns a link as its dialling end has advertised it.
-    private func advertisedLink(_ from: Station, _ to: Station) -> WireSiteLink? {
+    private func advertisedLink(_ from: OverlayNode, _ to: OverlayNode) -> WireSiteLink? {
         let entry = adverts[from.node]?.advert.links.first { $0.to == to.node.rawValue && !$0.address.isEmpty }
         guard var link = entry, let time = map.roundTrip(from: from, to: to) else { return nil }
         link.from = from.node.rawValue
@@ -189,21 +189,21 @@ extension Relay {
 
     /// Lists a site's links to other sites, without those of unreachable nodes, whose adverts are stale.
     fileprivate func links(of site: SiteID) -> [WireSiteLink] {
-        let stations = map.stations.filter { adverts[$0.node] != nil && routes[$0.node] != nil }
-        return stations.flatMap { from in
-            stations.filter { ($0.site == site) != (from.site == site) }.compactMap { advertisedLink(from, $0) }
+        let overlayNodes = map.overlayNodes.filter { adverts[$0.node] != nil && routes[$0.node] != nil }
+        return overlayNodes.flatMap { from in
+            overlayNodes.filter { ($0.site == site) != (from.site == site) }.compactMap { advertisedLink(from, $0) }
         }
     }
 
     /// Describes the route in use, or else the best one; nil if there is none or the connection is direct.
-    func trace(from: Station, to: Station, isConnected: Bool) -> WireSiteTraceReply? {
-        let used = segments.values.filter { !$0.isBulk }.compactMap(\.route).first { $0.stations.last == to }
+    func trace(from: OverlayNode, to: OverlayNode, isConnected: Bool) -> WireSiteTraceReply? {
+        let used = segments.values.filter { !$0.isBulk }.compactMap(\.route).first { $0.overlayNodes.last == to }
         let best = routes[from.node] == nil ? nil : map.routes(from: from)[to.node]
         guard let route = isConnected ? used : best else { return nil }
         var reply = WireSiteTraceReply()
         reply.roundTripSeconds = route.roundTrip.inSeconds
         reply.hops = [WireSiteHop(from)]
-        for (last, next) in zip(route.stations, route.stations.dropFirst()) {
+        for (last, next) in zip(route.overlayNodes, route.overlayNodes.dropFirst()) {
             var how = last.site == next.site ? "within the site" : "over a silent link"
             if last.site != next.site, let link = advertisedLink(last, next) ?? advertisedLink(next, last) {
                 how = "\(link.from) dialled \(link.address)" + (link.throughProxy ? " through its proxy" : "")
@@ -216,7 +216,7 @@ extension Relay {
             ? "It is the fastest route over the links that answer."
             : "It was the fastest route when the connection was made, and is kept while it works."
         let hasLink = links(of: from.site).contains { link in
-            [link.from, link.to].contains { map.station(NodeID(rawValue: $0))?.site == to.site }
+            [link.from, link.to].contains { map.overlayNode(NodeID(rawValue: $0))?.site == to.site }
         }
         if !hasLink, !route.sitesBetween.isEmpty {
             reply.why +=
@@ -228,16 +228,16 @@ extension Relay {
 
 extension SourceRoute {
     fileprivate var sitesBetween: [String] {
-        var seen = Set([stations.first?.site, stations.last?.site])
-        return stations.filter { seen.insert($0.site).inserted }.map(\.site.rawValue)
+        var seen = Set([overlayNodes.first?.site, overlayNodes.last?.site])
+        return overlayNodes.filter { seen.insert($0.site).inserted }.map(\.site.rawValue)
     }
 }
 
 extension WireSiteHop {
-    fileprivate init(_ station: Station, _ time: Duration = .zero, how: String = "") {
+    fileprivate init(_ overlayNode: OverlayNode, _ time: Duration = .zero, how: String = "") {
         self.init()
-        node = station.node.rawValue
-        site = station.site.rawValue
+        node = overlayNode.node.rawValue
+        site = overlayNode.site.rawValue
         roundTripSeconds = time.inSeconds
         self.how = how
     }

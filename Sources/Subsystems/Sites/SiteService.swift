@@ -13,7 +13,7 @@ package import Replication
 
 /// Keeps an agent's relay in step with the replicated state, and answers requests about sites.
 package struct SiteService: Sendable {
-    let own: Station
+    let own: OverlayNode
     /// The agent's relay, or nil on an in-memory network, where all nodes reach each other directly.
     let relay: Relay?
     let replica: Replica
@@ -21,7 +21,7 @@ package struct SiteService: Sendable {
     let fencing: FencingConfiguration
 
     package init(_ node: OwnNode, relay: Relay?, replica: Replica, peers: any PeerLink, fencing: FencingConfiguration) {
-        own = Station(node.node, site: node.site, isGateway: node.role == .gateway)
+        own = OverlayNode(node.node, site: node.site, isGateway: node.role == .gateway)
         self.relay = relay
         self.replica = replica
         self.peers = peers
@@ -46,7 +46,7 @@ package struct SiteService: Sendable {
             if nodes != records {
                 records = nodes
                 let members = nodes.filter { $0.state != .left }
-                roster.stations = members.map(Station.init)
+                roster.overlayNodes = members.map(OverlayNode.init)
                 roster.listings = members.filter { $0.knows(.sites) }.compactMap { record in
                     try? Roster.Listing(node: record.node, address: PeerAddress(record.address))
                 }
@@ -92,6 +92,6 @@ extension Subsystem {
     }
 }
 
-extension Station {
+extension OverlayNode {
     init(_ record: NodeRecord) { self.init(record.node, site: record.site, isGateway: record.role == .gateway) }
 }

@@ -26,7 +26,7 @@ extension Simulation {
             else { return }
             members[number].proposals[range.lowerBound] = (term, floor)
         default:
-            let mode: ReadMode = context % 2 != 0 ? .quorum : rests && context % 4 == 0 ? .unhurried : .lease
+            let mode: ReadMode = context % 2 != 0 ? .quorum : rests && context % 4 == 0 ? .nextHeartbeat : .lease
             guard members[number].node != nil else { return }
             members[number].reads[context] = (floor, mode)
             do throws(ReadError) {

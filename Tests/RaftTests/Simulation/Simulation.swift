@@ -138,7 +138,7 @@ final class Simulation {
         case .deliver(let message, let number):
             if let busy = busyTime(of: number) { return delay(event, until: busy) }
             guard members[number].node != nil else { return true }
-            if case .rest = message.body { statistics.rests += 1 }
+            if case .quiescentHeartbeat = message.body { statistics.rests += 1 }
             mix(message.term.rawValue &+ message.from.rawValue << 32)
             let time = localTime(number)
             members[number].node?.receive(message, now: time)
@@ -235,7 +235,7 @@ final class Simulation {
     func drain(_ number: Int) {
         while let ready = members[number].node?.ready() {
             noteLeadership(number)
-            send(ready.prompt, from: number)
+            send(ready.immediateMessages, from: number)
             if let node = members[number].node { checkers.noteAppended(ready.entries, by: node) }
             if ready.needsPersisting { members[number].disk.write(ready) }
             members[number].work.append(ready)

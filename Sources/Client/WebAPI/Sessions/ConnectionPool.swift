@@ -165,7 +165,7 @@ final class PooledConnection: BorrowedConnection {
     func refreshed() async throws -> PooledConnection { try await PooledConnection(credential, from: pool) }
 
     func call<Request, Reply>(_ method: Method<Request, Reply>, _ request: Request) async throws -> Reply {
-        try await retrying(if: { method.facts.effect == .view }) { try await $0.call(method, request) }
+        try await retrying(if: { method.facts.effect == .read }) { try await $0.call(method, request) }
     }
 
     /// Hands over each reply; the agent sends no faster than `receive` takes them.
@@ -175,7 +175,7 @@ final class PooledConnection: BorrowedConnection {
         _ receive: (Reply) async throws -> Void
     ) async throws {
         var hasBegun = false
-        try await retrying(if: { !hasBegun && method.facts.effect == .view }) { client in
+        try await retrying(if: { !hasBegun && method.facts.effect == .read }) { client in
             for try await reply in client.stream(method, request) {
                 hasBegun = true
                 try await receive(reply)

@@ -28,7 +28,7 @@ struct AccessLoginShow: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.accessLoginShow, WireAccessLoginShowRequest(), in: context) { $0.providers($1) }
+        try await options.callAndPrint(.accessLoginShow, WireAccessLoginShowRequest(), in: context) { $0.providers($1) }
     }
 }
 
@@ -131,7 +131,7 @@ struct AccessLoginSet: GodwitCommand {
             request.firstUid = range.lowerBound
             request.lastUid = range.upperBound
         }
-        return try await options.ask(.accessLogin, request, in: context) { $0.providers($1) }
+        return try await options.callAndPrint(.accessLogin, request, in: context) { $0.providers($1) }
     }
 }
 
@@ -189,7 +189,7 @@ struct AccessLoginMap: GodwitCommand {
         if let memory { request.map.memoryBytes = memory.rawValue }
         if let gpus { request.map.gpus = gpus }
         if let jobs { request.map.jobs = jobs }
-        return try await options.ask(.accessLogin, request, in: context) { $0.providers($1) }
+        return try await options.callAndPrint(.accessLogin, request, in: context) { $0.providers($1) }
     }
 }
 
@@ -209,7 +209,7 @@ struct AccessLoginUnmap: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(
+        try await options.callAndPrint(
             .accessLogin,
             .with {
                 $0.name = name
@@ -235,7 +235,7 @@ struct AccessLoginRemove: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(
+        try await options.callAndPrint(
             .accessLogin,
             .with {
                 $0.name = name

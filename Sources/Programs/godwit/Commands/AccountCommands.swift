@@ -28,7 +28,7 @@ struct AccountList: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.sharesShow, WireSharesShowRequest(), in: context) { $0.accountTable($1) }
+        try await options.callAndPrint(.sharesShow, WireSharesShowRequest(), in: context) { $0.accountTable($1) }
     }
 }
 
@@ -48,7 +48,7 @@ struct AccountShow: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.sharesShow, .with { $0.account = name }, in: context) { $0.account(name, $1) }
+        try await options.callAndPrint(.sharesShow, .with { $0.account = name }, in: context) { $0.account(name, $1) }
     }
 }
 
@@ -118,7 +118,7 @@ struct AccountSet: GodwitCommand {
         if let jobs { request.account.quota.jobs = jobs }
         if let timeLimit { request.account.longestRunSeconds = timeLimit }
         if let highestPriority { request.account.highestPriority = highestPriority }
-        return try await options.ask(.accountSet, request, in: context, warnings: \.warnings) { $0.account(name, $1) }
+        return try await options.callAndPrint(.accountSet, request, in: context, warnings: \.warnings) { $0.account(name, $1) }
     }
 }
 
@@ -142,7 +142,7 @@ struct AccountRemove: GodwitCommand {
             $0.account.name = name
             $0.remove = true
         }
-        return try await options.ask(.accountSet, request, in: context) { _, _ in ["account \(name) is removed"] }
+        return try await options.callAndPrint(.accountSet, request, in: context) { _, _ in ["account \(name) is removed"] }
     }
 }
 
@@ -163,6 +163,6 @@ struct AccountHalfLife: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireAccountSetRequest.with { $0.halfLifeSeconds = duration.inSeconds }
-        return try await options.ask(.accountSet, request, in: context) { $0.accountTable($1) }
+        return try await options.callAndPrint(.accountSet, request, in: context) { $0.accountTable($1) }
     }
 }

@@ -28,12 +28,12 @@ struct AuditFilter: ParsableArguments {
 
     @Option(
         help: ArgumentHelp("Only entries since this time: 2h (ago), 2026-11-21, 2026-11-21T09:00.", valueName: "time"),
-        transform: PastMoment.init
+        transform: TimeArgument.init
     )
-    var since: PastMoment?
+    var since: TimeArgument?
 
-    @Option(help: ArgumentHelp("Only entries before this time.", valueName: "time"), transform: PastMoment.init)
-    var until: PastMoment?
+    @Option(help: ArgumentHelp("Only entries before this time.", valueName: "time"), transform: TimeArgument.init)
+    var until: TimeArgument?
 
     /// Passes each page of matching entries to `take`, up to `limit` entries in total.
     func read(

@@ -108,7 +108,7 @@ struct CheckpointVerify: GodwitCommand {
         let style = options.outputOptions.presentation(on: context.output, in: context)
         var last = WireCheckpointVerifyReply()
         try await options.withConnection(in: context) { connection in
-            if isLive { context.onInterrupt(LiveScreen.restoration) }
+            if isLive { context.onInterrupt(LiveScreen.showCursor) }
             var screen = LiveScreen(height: context.output.height ?? 24)
             try await connection.stream(.checkpointVerify, finalRequest) { reply in
                 last = reply

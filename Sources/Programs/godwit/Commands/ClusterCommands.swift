@@ -134,12 +134,12 @@ struct ClusterEvents: GodwitCommand {
             "Only events since this time: 2h (ago), 2026-11-21, or 2026-11-21T09:00.",
             valueName: "time"
         ),
-        transform: PastMoment.init
+        transform: TimeArgument.init
     )
-    var since: PastMoment?
+    var since: TimeArgument?
 
-    @Option(help: ArgumentHelp("Only events up to this time.", valueName: "time"), transform: PastMoment.init)
-    var until: PastMoment?
+    @Option(help: ArgumentHelp("Only events up to this time.", valueName: "time"), transform: TimeArgument.init)
+    var until: TimeArgument?
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 

@@ -87,7 +87,7 @@ struct JoinCommand: GodwitCommand {
             _ = try await Enrolment(token, for: identity, file: contexts.identityFile(of: name)).run(
                 at: token.addresses,
                 connect: { try await ControlClient.connect(to: $0, tls: $1, software: "godwit \(Godwit.version)") },
-                tell: { context.diagnostics.write("godwit: no certificate yet: \(oneLine($0))\n") },
+                onRetry: { context.diagnostics.write("godwit: no certificate yet: \(oneLine($0))\n") },
                 store: { try contexts.save(name, identity: $0, agents: token.addresses) }
             )
         } catch {

@@ -52,7 +52,7 @@ struct DatasetList: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.datasetList, WireDatasetListRequest(), in: context) { $0.datasetTable($1) }
+        try await options.callAndPrint(.datasetList, WireDatasetListRequest(), in: context) { $0.datasetTable($1) }
     }
 }
 
@@ -74,7 +74,7 @@ struct DatasetShow: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.datasetShow, .with { $0.name = name }, in: context) { $0.datasetDetails($1.dataset) }
+        try await options.callAndPrint(.datasetShow, .with { $0.name = name }, in: context) { $0.datasetDetails($1.dataset) }
     }
 }
 
@@ -101,9 +101,9 @@ struct DatasetGrant: GodwitCommand {
             "End the grant then: 30d (from now), 2030-07-01 (at 00:00), 2030-07-01T18:00.",
             valueName: "time"
         ),
-        transform: PastMoment.init
+        transform: TimeArgument.init
     )
-    var until: PastMoment?
+    var until: TimeArgument?
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
@@ -118,7 +118,7 @@ struct DatasetGrant: GodwitCommand {
         } else if let until {
             request.untilUnixSeconds = max(1, until.seconds(in: context))
         }
-        return try await options.ask(.datasetGrant, request, in: context, warnings: \.warnings) { style, reply in
+        return try await options.callAndPrint(.datasetGrant, request, in: context, warnings: \.warnings) { style, reply in
             let end = until == nil ? "" : " until \(style.clock(request.untilUnixSeconds))"
             return [style.outcome("\(grant.grantee) may read \(write ? "and write " : "")\(grant.name)\(end)", reply)]
         }
@@ -146,7 +146,7 @@ struct DatasetRevoke: GodwitCommand {
         request.name = grant.name
         request.user = grant.user ?? ""
         request.account = grant.account ?? ""
-        return try await options.ask(.datasetRevoke, request, in: context) {
+        return try await options.callAndPrint(.datasetRevoke, request, in: context) {
             [$0.outcome("the grant of \(grant.name) to \(grant.grantee) is revoked", $1)]
         }
     }
@@ -171,7 +171,7 @@ struct DatasetRelease: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.datasetRelease, .with { $0.name = name }, in: context) { style, reply in
+        try await options.callAndPrint(.datasetRelease, .with { $0.name = name }, in: context) { style, reply in
             let sites = reply.affected.flatMap(\.sites).joined(separator: ", ")
             let rest = sites.isEmpty ? "" : "; other data still restricts it to \(sites)"
             return [style.outcome("\(name) is released\(rest)", reply)]
@@ -223,7 +223,7 @@ struct DatasetWithdraw: GodwitCommand {
         if !files.isEmpty {
             let found = try await searchFiles(in: context)
             let successor = found.manifest.isEmpty ? [] : ["\(name)@\(found.lastVersion + 1) has the remaining files"]
-            return try await options.ask(.datasetWithdrawFiles, found, in: context) {
+            return try await options.callAndPrint(.datasetWithdrawFiles, found, in: context) {
                 $0.withdrawal($1, isDryRun: dryRun) + successor
             }
         }
@@ -231,7 +231,7 @@ struct DatasetWithdraw: GodwitCommand {
         request.name = name
         request.allVersions = allVersions
         request.dryRun = dryRun
-        return try await options.ask(.datasetWithdraw, request, in: context) { $0.withdrawal($1, isDryRun: dryRun) }
+        return try await options.callAndPrint(.datasetWithdraw, request, in: context) { $0.withdrawal($1, isDryRun: dryRun) }
     }
 }
 
@@ -257,7 +257,7 @@ struct DatasetRemove: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(
+        try await options.callAndPrint(
             .datasetRemove,
             .with {
                 $0.name = name

@@ -38,7 +38,7 @@ struct JobRestart: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let reply = try await options.ask(about: envFrom, outcome: "nothing was restarted", in: context) { file in
+        let reply = try await options.withJobFile(at: envFrom, outcome: "nothing was restarted", in: context) { file in
             let request = WireJobRestartRequest.with {
                 $0.job = job.reference
                 $0.onlyFailed = failed
@@ -106,7 +106,7 @@ struct JobGraph: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let reply = try await options.ask(about: file, outcome: "there is nothing to draw", in: context) { file in
+        let reply = try await options.withJobFile(at: file, outcome: "there is nothing to draw", in: context) { file in
             let request = WireJobGraphRequest.with {
                 if let file { $0.document = file } else { $0.job.nameOrID = job ?? "" }
             }
@@ -121,23 +121,23 @@ struct JobGraph: GodwitCommand {
 }
 
 extension ClusterOptions {
-    /// Calls `question` with the loaded job file, or with nil if no file was given.
-    fileprivate func ask<Reply>(
-        about file: String?,
+    /// Calls `sendRequest` with the loaded job file, or with nil if no file was given.
+    fileprivate func withJobFile<Reply>(
+        at file: String?,
         outcome: String,
         in context: CommandContext,
-        _ question: (WireDocument?) async throws -> Reply
+        _ sendRequest: (WireDocument?) async throws -> Reply
     ) async throws -> Reply {
-        guard let file else { return try await question(nil) }
+        guard let file else { return try await sendRequest(nil) }
         return try await DocumentArgument.parse(["--", file])
-            .ask(
+            .send(
                 outcome: outcome,
                 accepting: Difference.allCases,
                 attaching: .variables,
                 options: self,
                 in: context
             ) {
-                try await question($0)
+                try await sendRequest($0)
             }
     }
 }

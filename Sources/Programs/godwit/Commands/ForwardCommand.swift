@@ -73,15 +73,15 @@ struct ForwardCommand: GodwitCommand {
         let forwarder = Forwarder(request, pass) { try await context.connect(agents) }
         let listener = try await listen(on: forwarder.loop)
         try await listener.executeThenClose { sockets in
-            var bound = local
-            bound.port = UInt16(listener.channel.localAddress?.port ?? 0)
+            var boundAddress = local
+            boundAddress.port = UInt16(listener.channel.localAddress?.port ?? 0)
             try context.output.send(
                 options.outputOptions.output == .json
-                    ? "\"\(bound)\"\n"
-                    : oneLine("Forwarding \(bound) to \(target) through node \(pass.node). Ctrl-C ends it.") + "\n"
+                    ? "\"\(boundAddress)\"\n"
+                    : oneLine("Forwarding \(boundAddress) to \(target) through node \(pass.node). Ctrl-C ends it.") + "\n"
             )
             if listener.channel.localAddress?.isLoopback != true {
-                context.diagnostics.write("godwit: warning: every machine that reaches \(bound) uses your access\n")
+                context.diagnostics.write("godwit: warning: every machine that reaches \(boundAddress) uses your access\n")
             }
             try await withThrowingTaskGroup(of: Void.self) { group in
                 var count = 0
@@ -95,7 +95,7 @@ struct ForwardCommand: GodwitCommand {
                     }
                     if count < Self.connectionLimit { count += 1 } else { try await group.next() }
                     group.addTask(name: "forward") {
-                        guard let failure = await forwarder.carry(socket) else { return }
+                        guard let failure = await forwarder.forward(socket) else { return }
                         context.diagnostics.write("godwit: \(oneLine(failure.message))\n")
                     }
                 }
@@ -105,17 +105,17 @@ struct ForwardCommand: GodwitCommand {
     }
 
     /// The listener yields nil for a connection that it has refused.
-    private func listen(on loop: any EventLoop) async throws -> NIOAsyncChannel<CarriedSocket?, Never> {
+    private func listen(on loop: any EventLoop) async throws -> NIOAsyncChannel<TunnelledSocket?, Never> {
         do {
             return try await ServerBootstrap(group: loop).serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-                .bind(host: local.name, port: Int(local.port)) { [anyUser] channel -> EventLoopFuture<CarriedSocket?> in
-                    let isOpen = anyUser || channel.parent?.localAddress?.isLoopback == false
-                    guard isOpen || LoopbackClient(from: channel.remoteAddress, to: channel.localAddress).isOwn else {
+                .bind(host: local.name, port: Int(local.port)) { [anyUser] channel -> EventLoopFuture<TunnelledSocket?> in
+                    let acceptsAnyUser = anyUser || channel.parent?.localAddress?.isLoopback == false
+                    guard acceptsAnyUser || LoopbackClient(from: channel.remoteAddress, to: channel.localAddress).isOwn else {
                         // Defer the close, because the listener has not registered the channel yet.
                         channel.eventLoop.execute { channel.close(promise: nil) }
                         return channel.eventLoop.makeSucceededFuture(nil)
                     }
-                    return CarriedSocket.wrap(channel).map { $0 }
+                    return TunnelledSocket.wrap(channel).map { $0 }
                 }
         } catch {
             throw CommandFailure(
@@ -168,18 +168,18 @@ private final class Forwarder: Sendable {
     /// Forwards one connection and returns its failure, if any.
     ///
     /// A close by the local program is not a failure.
-    func carry(_ socket: CarriedSocket) async -> CommandFailure? {
-        let standing = loop.makePromise(of: Call?.self)
+    func forward(_ socket: TunnelledSocket) async -> CommandFailure? {
+        let establishedCall = loop.makePromise(of: Call?.self)
         do {
-            try await socket.carry { bytes in
-                guard let call = try await standing.futureResult.get() else { return }
+            try await socket.relay { bytes in
+                guard let call = try await establishedCall.futureResult.get() else { return }
                 guard let bytes else { return call.finish() }
                 // The reply stream reports a failure, after the bytes that preceded it.
                 _ = try? await call.send(.with { $0.data = bytes })
             } receive: {
-                defer { standing.succeed(nil) }
+                defer { establishedCall.succeed(nil) }
                 let agent = try await self.connect()
-                do { try await self.receive(from: agent, into: socket, standing) } catch {
+                do { try await self.receive(from: agent, into: socket, establishedCall) } catch {
                     await agent.close()
                     throw error
                 }
@@ -193,8 +193,8 @@ private final class Forwarder: Sendable {
 
     private func receive(
         from agent: any AgentConnection,
-        into socket: CarriedSocket,
-        _ standing: EventLoopPromise<Call?>
+        into socket: TunnelledSocket,
+        _ establishedCall: EventLoopPromise<Call?>
     ) async throws {
         var call = try agent.exchange(.portConnect, nextConnection())
         var replies = call.replies.makeAsyncIterator()
@@ -208,7 +208,7 @@ private final class Forwarder: Sendable {
             replies = call.replies.makeAsyncIterator()
             _ = try await replies.next()
         }
-        standing.succeed(call)
+        establishedCall.succeed(call)
         while let reply = try await replies.next() {
             if reply.isLast { await socket.finish() } else { try await socket.write(reply.data) }
         }

@@ -54,7 +54,7 @@ struct FunctionCallCommand: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try results.requireFreeFolder()
+        try results.requireEmptyFolder()
         var request = WireFunctionCallRequest()
         request.function = name.function
         request.inputs = samples.map { sample in .with { $0.sample = sample } }
@@ -102,7 +102,7 @@ struct FunctionResult: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try results.requireFreeFolder()
+        try results.requireEmptyFolder()
         return try await context.keepingConnection { context in
             let reply = try await options.withConnection(in: context) {
                 try await $0.call(.functionCallShow, .with { $0.call = call })
@@ -120,9 +120,9 @@ struct ResultOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Save the results in this new folder.", valueName: "folder"), completion: .directory)
     var to: String?
 
-    func requireFreeFolder() throws { try to.map(Self.requireFree) }
+    func requireEmptyFolder() throws { try to.map(Self.requireEmpty) }
 
-    private static func requireFree(_ folder: String) throws {
+    private static func requireEmpty(_ folder: String) throws {
         guard FileSystem.status(folder) != nil, (try? FileSystem.list(folder))?.isEmpty != true else { return }
         throw CommandFailure(.failure, "\(folder) exists; remove it, or name another folder with --to")
     }
@@ -133,10 +133,10 @@ struct ResultOptions: ParsableArguments {
         options: ClusterOptions,
         in context: CommandContext
     ) async throws -> ExitStatus {
-        let later = "get its results with 'godwit function result \(first.call.id)'"
-        context.onInterrupt("godwit: the call continues; \(later)\n")
+        let fetchHint = "get its results with 'godwit function result \(first.call.id)'"
+        context.onInterrupt("godwit: the call continues; \(fetchHint)\n")
         let reply = try await options.withProgress("waiting for \(printable(first.call.name))", in: context) {
-            try await ended(first, later: later, options: options, in: context)
+            try await waitForEnd(first, fetchHint: fetchHint, options: options, in: context)
         }
         let call = reply.call
         let isTable = options.outputOptions.output == .table
@@ -147,7 +147,7 @@ struct ResultOptions: ParsableArguments {
                     try await download(call, from: $0, in: context)
                 }
             } catch let error as SystemError {
-                throw CommandFailure(.failure, "the results were not saved: \(error); \(later)")
+                throw CommandFailure(.failure, "the results were not saved: \(error); \(fetchHint)")
             }
         }
         try options.print(reply, in: context) { _ in call.state == "completed" ? lines.map(printable) : [] }
@@ -156,19 +156,19 @@ struct ResultOptions: ParsableArguments {
     }
 
     /// Waits until the call ends or `--timeout` expires, retrying across agent restarts and elections.
-    private func ended(
+    private func waitForEnd(
         _ first: WireFunctionCallReply,
-        later: String,
+        fetchHint: String,
         options: ClusterOptions,
         in context: CommandContext
     ) async throws -> WireFunctionCallReply {
-        let end = options.timeout.map { context.now() + $0.inSeconds } ?? .infinity
+        let deadline = options.timeout.map { context.now() + $0.inSeconds } ?? .infinity
         var reply = first
         var attempts = 0
         while ["queued", "running"].contains(reply.call.state) {
-            let left = end - context.now()
-            guard left > 0 else { throw CommandFailure(.timedOut, "call \(first.call.name) has not ended; \(later)") }
-            let seconds = min(20, left, (options.timeout?.inSeconds ?? .infinity) / 2)
+            let secondsLeft = deadline - context.now()
+            guard secondsLeft > 0 else { throw CommandFailure(.timedOut, "call \(first.call.name) has not ended; \(fetchHint)") }
+            let seconds = min(20, secondsLeft, (options.timeout?.inSeconds ?? .infinity) / 2)
             let request = WireFunctionCallShowRequest.with {
                 $0.call = first.call.id
                 $0.waitSeconds = seconds
@@ -178,7 +178,7 @@ struct ResultOptions: ParsableArguments {
                 attempts = 0
             } catch var failure as CommandFailure where [.unreachable, .timedOut].contains(failure.status) {
                 attempts += 1
-                failure.message += "; \(later)"
+                failure.message += "; \(fetchHint)"
                 guard attempts < Self.attemptLimit else { throw failure }
                 try await context.sleep(.seconds(1))
             }
@@ -211,12 +211,12 @@ struct ResultOptions: ParsableArguments {
         }
         let name = call.name.split { !($0.isASCII && ($0.isLetter || $0.isNumber)) }.joined(separator: "-")
         let folder = absolute(to ?? name, from: try File.workingDirectory())
-        try Self.requireFree(folder)
+        try Self.requireEmpty(folder)
         // Download into a temporary folder, so that an interrupted download never looks complete.
-        let arriving = "\(FileSystem.parent(of: folder))/.godwit-\(UInt64.random(in: 0 ... .max))"
-        defer { try? FileSystem.removeAll(arriving) }
-        try FileSystem.createFolder(arriving)
-        var writer = TreeWriter(root: arriving)
+        let temporaryFolder = "\(FileSystem.parent(of: folder))/.godwit-\(UInt64.random(in: 0 ... .max))"
+        defer { try? FileSystem.removeAll(temporaryFolder) }
+        try FileSystem.createFolder(temporaryFolder)
+        var writer = TreeWriter(root: temporaryFolder)
         var folders = Set<String>()
         for path in paths {
             for slash in path.indices where path[slash] == "/" && folders.insert(String(path[..<slash])).inserted {
@@ -226,7 +226,7 @@ struct ResultOptions: ParsableArguments {
             try await read(path) { try writer.append($0) }
         }
         try writer.finish()
-        try FileSystem.move(arriving, to: folder)
+        try FileSystem.move(temporaryFolder, to: folder)
         return ["the results of \(call.name) are in \(to ?? name)"]
     }
 }

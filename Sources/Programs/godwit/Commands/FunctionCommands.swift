@@ -170,7 +170,7 @@ struct FunctionLogs: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let started = try await options.withConnection(in: context) { agent in
+        let startedCalls = try await options.withConnection(in: context) { agent in
             let function = try await agent.managedFunction(name.function)
             let request = WireFunctionCallListRequest.with {
                 $0.function = function.id
@@ -183,10 +183,10 @@ struct FunctionLogs: GodwitCommand {
         }
         var reader = LogReader(request: .init(), options: options, showsTimes: timestamps)
         var status = ExitStatus.success
-        reader.nameWidth = started.map { printable($0).count }.max()
-        for call in started {
+        reader.nameWidth = startedCalls.map { printable($0).count }.max()
+        for call in startedCalls {
             do { try await reader.print(call, in: context) } catch let failure as CommandFailure {
-                CommandFailure(failure.status, "\(call): \(failure.message)").tell(in: context)
+                CommandFailure(failure.status, "\(call): \(failure.message)").report(in: context)
                 status = failure.status
             }
         }

@@ -48,17 +48,17 @@ struct InviteOptions: ParsableArguments {
     private static func notes(_ reply: WireInviteReply, _ style: Presentation) -> [String] {
         let invitation = reply.invitation
         let isOwned = invitation.role == PeerIdentity.ownedUnit
-        let (kind, asWhom) = isOwned ? ("owned node", "") : (invitation.role, " as root")
-        let whom =
+        let (kind, rootHint) = isOwned ? ("owned node", "") : (invitation.role, " as root")
+        let invitee =
             invitation.user.isEmpty
             ? "\(invitation.useLimit) \(kind)\(invitation.useLimit == 1 ? "" : "s") at site \(invitation.site)"
             : "user \(invitation.user) with the role \(invitation.role)"
         return [
-            "Invitation \(invitation.id) admits \(whom) until \(style.moment(invitation.expiresUnixSeconds)).",
+            "Invitation \(invitation.id) admits \(invitee) until \(style.moment(invitation.expiresUnixSeconds)).",
             reply.isNewSite ? "Site \(invitation.site) is new: it has no node yet." : nil,
             "Its holder must reach one of \(reply.addresses.joined(separator: ", ")); --address names others.",
             "The token is a secret and is shown only now. "
-                + (invitation.user.isEmpty ? "Run this\(asWhom) on the new machine:" : "The user runs this:"),
+                + (invitation.user.isEmpty ? "Run this\(rootHint) on the new machine:" : "The user runs this:"),
         ].compactMap(\.self)
     }
 }
@@ -201,9 +201,9 @@ struct InviteList: GodwitCommand {
             let titles = ["ID", "FOR", "ROLE", "STATE", "USES", "EXPIRES", "BY", "USED BY"]
             var table = Table(columns: titles.map { .init(title: $0) })
             table.rows = reply.invitations.map { invitation in
-                let whom = invitation.user.isEmpty ? "site \(invitation.site)" : "user \(invitation.user)"
+                let invitee = invitation.user.isEmpty ? "site \(invitation.site)" : "user \(invitation.user)"
                 let cells = [
-                    whom, invitation.role, invitation.state, "\(invitation.usedBy.count)/\(invitation.useLimit)",
+                    invitee, invitation.role, invitation.state, "\(invitation.usedBy.count)/\(invitation.useLimit)",
                     style.moment(invitation.expiresUnixSeconds), invitation.createdBy,
                     abbreviatedList(invitation.usedBy),
                 ]

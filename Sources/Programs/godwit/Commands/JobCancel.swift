@@ -61,8 +61,8 @@ struct JobCancel: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         guard jobs.count == 1 else {
-            let chosen = jobs.isEmpty ? try await choose(in: context) : jobs.map { ($0, $0) }
-            return try await cancel(chosen, in: context)
+            let selectedJobs = jobs.isEmpty ? try await selectJobs(in: context) : jobs.map { ($0, $0) }
+            return try await cancel(selectedJobs, in: context)
         }
         var job = JobArgument()
         job.job = jobs[0]
@@ -83,43 +83,43 @@ struct JobCancel: GodwitCommand {
     }
 
     /// Returns the jobs that the options select, after asking the user to confirm.
-    private func choose(in context: CommandContext) async throws -> [(id: String, name: String)] {
-        let (user, found) = try await options.withConnection(in: context) { connection in
+    private func selectJobs(in context: CommandContext) async throws -> [(id: String, name: String)] {
+        let (user, matchingJobs) = try await options.withConnection(in: context) { connection in
             guard let user = filter.user ?? connection.user else {
                 throw CommandFailure(.usage, "the certificate is not a user's; say whose jobs with --user")
             }
-            var own = filter
-            own.user = user
-            let list = try await WireJobListRequest().allPages { [own] in try await own.page($0, on: connection) }
+            var userFilter = filter
+            userFilter.user = user
+            let list = try await WireJobListRequest().allPages { [userFilter] in try await userFilter.page($0, on: connection) }
             return (printable(user), list.jobs)
         }
         // Cancelling an array or a workflow also cancels its jobs.
-        let ids = Set(found.map(\.id))
-        let chosen = found.filter { !ids.contains($0.parentID) && !$0.isServiceOrFunction }
-        let kept = found.filter { $0.isServiceOrFunction && $0.parentID.isEmpty }.map(\.name)
-        if !kept.isEmpty {
-            context.diagnostics.write("godwit: services and functions are not cancelled: \(abbreviatedList(kept))\n")
+        let ids = Set(matchingJobs.map(\.id))
+        let selectedJobs = matchingJobs.filter { !ids.contains($0.parentID) && !$0.isServiceOrFunction }
+        let skippedNames = matchingJobs.filter { $0.isServiceOrFunction && $0.parentID.isEmpty }.map(\.name)
+        if !skippedNames.isEmpty {
+            context.diagnostics.write("godwit: services and functions are not cancelled: \(abbreviatedList(skippedNames))\n")
         }
-        let what =
-            "\(chosen.count) \(chosen.count == 1 ? "job" : "jobs") of \(user) (\(abbreviatedList(chosen.map(\.name))))"
-        if chosen.isEmpty {
+        let selectionText =
+            "\(selectedJobs.count) \(selectedJobs.count == 1 ? "job" : "jobs") of \(user) (\(abbreviatedList(selectedJobs.map(\.name))))"
+        if selectedJobs.isEmpty {
             context.diagnostics.write("godwit: \(user) has no such jobs; nothing was cancelled\n")
         } else if !yes {
-            guard let answer = context.ask("Cancel \(what)? [y/N] ") else {
-                throw CommandFailure(.usage, "this would cancel \(what), and there is no terminal to ask on; add --yes")
+            guard let answer = context.ask("Cancel \(selectionText)? [y/N] ") else {
+                throw CommandFailure(.usage, "this would cancel \(selectionText), and there is no terminal to ask on; add --yes")
             }
             guard ["y", "yes"].contains(trimmed(answer).lowercased()) else {
                 throw CommandFailure(.failure, "nothing was cancelled")
             }
         }
         // Cancel queued jobs first, or they would start on the capacity that the others free.
-        let waiting = JobState.queued.rawValue
-        return (chosen.filter { $0.state == waiting } + chosen.filter { $0.state != waiting }).map { ($0.id, $0.name) }
+        let queuedState = JobState.queued.rawValue
+        return (selectedJobs.filter { $0.state == queuedState } + selectedJobs.filter { $0.state != queuedState }).map { ($0.id, $0.name) }
     }
 
     /// Tries to cancel every job, and returns the exit status of the last failure.
     private func cancel(_ jobs: [(id: String, name: String)], in context: CommandContext) async throws -> ExitStatus {
-        let answers = try await options.withConnection(in: context) { connection in
+        let results = try await options.withConnection(in: context) { connection in
             try await options.withProgress("cancelling", in: context) {
                 try await jobs.concurrentMap { job -> Result<String, CommandFailure> in
                     do {
@@ -129,7 +129,7 @@ struct JobCancel: GodwitCommand {
             }
         }
         var status = ExitStatus.success
-        for (job, answer) in zip(jobs, answers) {
+        for (job, answer) in zip(jobs, results) {
             switch answer {
             case .success(let state):
                 let summary = WireJobSummary.with {
@@ -139,7 +139,7 @@ struct JobCancel: GodwitCommand {
                 // Ignore a closed output pipe, so that failures are still reported.
                 try? options.print(summary, in: context) { _ in [printable("\(job.name) is \(state)")] }
             case .failure(let failure):
-                CommandFailure(failure.status, "\(job.name): \(failure.message)").tell(in: context)
+                CommandFailure(failure.status, "\(job.name): \(failure.message)").report(in: context)
                 status = failure.status
             }
         }

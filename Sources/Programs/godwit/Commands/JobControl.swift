@@ -62,7 +62,7 @@ struct JobHold: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.steer(jobs.request("hold"), "held", in: context)
+        try await options.controlJobs(jobs.request("hold"), "held", in: context)
     }
 }
 
@@ -81,7 +81,7 @@ struct JobRelease: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.steer(jobs.request("release"), "released", in: context)
+        try await options.controlJobs(jobs.request("release"), "released", in: context)
     }
 }
 
@@ -101,7 +101,7 @@ struct JobPause: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.steer(jobs.request("pause"), "paused", in: context)
+        try await options.controlJobs(jobs.request("pause"), "paused", in: context)
     }
 }
 
@@ -120,7 +120,7 @@ struct JobResume: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.steer(jobs.request("resume"), "resumed", in: context)
+        try await options.controlJobs(jobs.request("resume"), "resumed", in: context)
     }
 }
 
@@ -181,18 +181,18 @@ struct JobUpdate: GodwitCommand {
         if let queue { request.queue = name(queue) }
         if let reservation { request.reservation = name(reservation) }
         if let timeLimit { request.longestRunSeconds = timeLimit }
-        return try await options.steer(request, "updated", in: context)
+        return try await options.controlJobs(request, "updated", in: context)
     }
 }
 
 extension ClusterOptions {
-    func steer(
+    func controlJobs(
         _ request: WireJobSteerRequest,
-        _ done: String,
+        _ pastVerb: String,
         in context: CommandContext
     ) async throws -> ExitStatus {
         let reply = try await withConnection(in: context) { try await $0.call(.jobSteer, request) }
-        try print(reply, in: context) { $0.controlResult(reply, done) }
+        try print(reply, in: context) { $0.controlResult(reply, pastVerb) }
         return reply.refusedCount > 0 ? .failure : reply.pending.isEmpty ? .success : .timedOut
     }
 }

@@ -53,14 +53,14 @@ struct AcceptedDifferences: ParsableArguments {
     )
     var lists: [String] = []
 
-    private var words: [String] { lists.flatMap { $0.split(separator: ",").map(String.init) } }
-    var all: [Difference] { words.compactMap(Difference.init) }
+    private var acceptedNames: [String] { lists.flatMap { $0.split(separator: ",").map(String.init) } }
+    var all: [Difference] { acceptedNames.compactMap(Difference.init) }
 
     func validate() throws {
-        guard let word = words.first(where: { Difference(rawValue: $0) == nil }) else { return }
+        guard let unknownName = acceptedNames.first(where: { Difference(rawValue: $0) == nil }) else { return }
         let names = Difference.allCases.map(\.rawValue)
-        let remedy = closestText(to: word, among: names) ?? "one of " + names.joined(separator: ", ")
-        throw ValidationError("--accept does not know '\(word)'; use \(remedy)")
+        let remedy = closestText(to: unknownName, among: names) ?? "one of " + names.joined(separator: ", ")
+        throw ValidationError("--accept does not know '\(unknownName)'; use \(remedy)")
     }
 }
 

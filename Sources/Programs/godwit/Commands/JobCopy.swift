@@ -21,7 +21,7 @@ struct JobCopy: GodwitCommand {
     )
 
     /// A local path, or a path in a job's container.
-    struct Place: ExpressibleByArgument {
+    struct Location: ExpressibleByArgument {
         var job: String?
         var path: String
 
@@ -33,10 +33,10 @@ struct JobCopy: GodwitCommand {
     }
 
     @Argument(help: "The source: a local PATH, or JOB:PATH.")
-    var source: Place
+    var source: Location
 
     @Argument(help: "The destination folder or new name: JOB:PATH, or a local PATH.")
-    var destination: Place
+    var destination: Location
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
@@ -59,8 +59,8 @@ struct JobCopy: GodwitCommand {
 
     /// Tests for a folder in the container by running tar, the only program that the image must have.
     private func isFolder(_ path: String, in job: String, through agent: any AgentConnection) async throws -> Bool {
-        let words = ["tar", "-c", "-f", "-", "--no-recursion", (path.hasPrefix("/") ? "" : "./") + path + "/."]
-        let probe = try await RemoteCommand(words, in: job, through: agent)
+        let command = ["tar", "-c", "-f", "-", "--no-recursion", (path.hasPrefix("/") ? "" : "./") + path + "/."]
+        let probe = try await RemoteCommand(command, in: job, through: agent)
         probe.feed(from: nil)
         var errorOutput: [UInt8] = []
         let status = try await probe.status(output: { _ in }, errors: { errorOutput = (errorOutput + $0).suffix(2000) })
@@ -72,40 +72,40 @@ struct JobCopy: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let isInward = source.job == nil
+        let isUpload = source.job == nil
         return try await options.withConnection(in: context) { agent in
             let job = source.job ?? destination.job ?? ""
             let intoFolder =
-                isInward ? try await isFolder(destination.path, in: job, through: agent) : isFolder(destination.path)
+                isUpload ? try await isFolder(destination.path, in: job, through: agent) : isFolder(destination.path)
             let plan = TarCopy(source: source.path, destination: destination.path, isFolder: intoFolder)
-            let (own, remote) = plan.arguments(isInward: isInward)
-            let there = try await RemoteCommand(["tar"] + remote, in: job, through: agent)
-            let here = try AttachedProgram(ProgramCommand("tar", own))
-            defer { here.kill() }
-            async let complaint = here.errors?.errorTail() ?? ""
-            there.feed(from: isInward ? here.output : nil)
+            let (localArguments, remoteArguments) = plan.arguments(isUpload: isUpload)
+            let remoteTar = try await RemoteCommand(["tar"] + remoteArguments, in: job, through: agent)
+            let localTar = try AttachedProgram(ProgramCommand("tar", localArguments))
+            defer { localTar.kill() }
+            async let localErrorTail = localTar.errors?.errorTail() ?? ""
+            remoteTar.feed(from: isUpload ? localTar.output : nil)
             var errorOutput: [UInt8] = []
             let status: Int32
             do {
-                status = try await there.status {
-                    if !isInward { _ = await here.write($0) }
+                status = try await remoteTar.status {
+                    if !isUpload { _ = await localTar.write($0) }
                 } errors: {
                     errorOutput = (errorOutput + $0).suffix(2000)
                 }
             } catch {
-                here.kill()
+                localTar.kill()
                 throw error
             }
-            here.closeInput()
-            if status != 0, isInward { here.kill() }
-            let ownStatus = await here.status()
-            let ownWords = await complaint
-            guard status != 0 || ownStatus != 0 else { return .success }
-            let words =
-                status == 0 ? "here: \(ownWords)" : "in the container: \(String(decoding: errorOutput, as: UTF8.self))"
+            localTar.closeInput()
+            if status != 0, isUpload { localTar.kill() }
+            let localStatus = await localTar.status()
+            let localErrors = await localErrorTail
+            guard status != 0 || localStatus != 0 else { return .success }
+            let errorText =
+                status == 0 ? "here: \(localErrors)" : "in the container: \(String(decoding: errorOutput, as: UTF8.self))"
             throw CommandFailure(
                 .failure,
-                "\(TarCopy.split(source.path).name) was not copied, or only in part; \(words)"
+                "\(TarCopy.split(source.path).name) was not copied, or only in part; \(errorText)"
             )
         }
     }

@@ -34,21 +34,21 @@ struct JobEdit: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let (shown, user) = try await options.withConnection(in: context) {
+        let (details, user) = try await options.withConnection(in: context) {
             (try await $0.call(.jobShow, .with { $0.job = job.reference }), $0.user)
         }
-        guard !shown.job.isServiceOrFunction else {
-            let kind = shown.job.kind
-            throw CommandFailure(.failure, "\(shown.job.name) belongs to a \(kind); use 'godwit \(kind) apply'")
+        guard !details.job.isServiceOrFunction else {
+            let kind = details.job.kind
+            throw CommandFailure(.failure, "\(details.job.name) belongs to a \(kind); use 'godwit \(kind) apply'")
         }
         let now = Timestamp(seconds: context.now())
-        guard shown.job.parentID.isEmpty, let old = Self.parse(Array(shown.specificationJson.utf8), in: "/", now: now),
-            !shown.job.hasCounts || old.array != nil || old.schedule != nil,
-            try await !hasTemplates(shown.job, old, in: context)
+        guard details.job.parentID.isEmpty, let old = Self.parse(Array(details.specificationJson.utf8), in: "/", now: now),
+            !details.job.hasCounts || old.array != nil || old.schedule != nil,
+            try await !hasTemplates(details.job, old, in: context)
         else {
             throw CommandFailure(
                 .failure,
-                "\(shown.job.name) is a workflow or a part of another job; use 'godwit job update' or 'resize', "
+                "\(details.job.name) is a workflow or a part of another job; use 'godwit job update' or 'resize', "
                     + "or resubmit its file"
             )
         }
@@ -65,10 +65,10 @@ struct JobEdit: GodwitCommand {
             let new = Self.parse(Array(document.content), in: document.workingDirectory, now: now)
             if new == old {
                 context.diagnostics.write("godwit: nothing was changed\n")
-            } else if let new, !shown.job.hasEnded, Self.canChange(old, to: new, isParent: shown.job.hasCounts) {
-                try await change(shown.job.id, from: old, to: new, in: context)
+            } else if let new, !details.job.hasEnded, Self.canChange(old, to: new, isParent: details.job.hasCounts) {
+                try await change(details.job.id, from: old, to: new, in: context)
             } else {
-                try await replace(shown.job, old, with: new, as: document, by: user, in: context)
+                try await replace(details.job, old, with: new, as: document, by: user, in: context)
             }
         } catch var failure as CommandFailure {
             failure.message = "\(withoutStop(failure.message)); your file is \(path)"
@@ -124,23 +124,23 @@ struct JobEdit: GodwitCommand {
         in context: CommandContext
     ) async throws {
         if new.scheduling != old.scheduling || new.array != old.array {
-            let was = old.scheduling
+            let previous = old.scheduling
             let scheduling = new.scheduling
             var request = WireJobSteerRequest.with {
                 $0.verb = "update"
                 $0.jobs = [id]
             }
-            if scheduling.priority != was.priority { request.priority = Int32(scheduling.priority) }
+            if scheduling.priority != previous.priority { request.priority = Int32(scheduling.priority) }
             if new.array != old.array { request.atOnce = UInt32(new.array?.atOnce ?? 0) }
-            if scheduling.account != was.account { request.account = scheduling.account?.rawValue ?? "" }
-            if scheduling.queue != was.queue { request.queue = scheduling.queue?.rawValue ?? "" }
-            if scheduling.reservation != was.reservation {
+            if scheduling.account != previous.account { request.account = scheduling.account?.rawValue ?? "" }
+            if scheduling.queue != previous.queue { request.queue = scheduling.queue?.rawValue ?? "" }
+            if scheduling.reservation != previous.reservation {
                 request.reservation = scheduling.reservation?.rawValue ?? ""
             }
-            if scheduling.timeLimit != was.timeLimit {
+            if scheduling.timeLimit != previous.timeLimit {
                 request.longestRunSeconds = try scheduling.timeLimit?.inSeconds ?? Limit.seconds("none")
             }
-            guard try await options.steer(request, "updated", in: context) != .failure else {
+            guard try await options.controlJobs(request, "updated", in: context) != .failure else {
                 throw CommandFailure(.failure, "\(old.name) stays as it was")
             }
         }
@@ -174,31 +174,31 @@ struct JobEdit: GodwitCommand {
             )
         }
         // These are the placeholders for values that an agent cannot decrypt, or that the archive did not keep.
-        if let lost = new?.environment.first(where: { ["(sealed)", "(not kept)"].contains($0.value) }) {
+        if let placeholder = new?.environment.first(where: { ["(sealed)", "(not kept)"].contains($0.value) }) {
             throw CommandFailure(
                 .failure,
-                "the value of \(lost.name) is not known here; write it in, and submit the file"
+                "the value of \(placeholder.name) is not known here; write it in, and submit the file"
             )
         }
-        if let lost = new?.privateParts.first(where: ["(sealed)", "(not kept)"].contains) {
-            throw CommandFailure(.failure, "a text or URL is not known here; replace '\(lost)', and submit the file")
+        if let placeholder = new?.privateParts.first(where: ["(sealed)", "(not kept)"].contains) {
+            throw CommandFailure(.failure, "a text or URL is not known here; replace '\(placeholder)', and submit the file")
         }
         guard job.hasEnded || new?.name ?? old.name == old.name else {
             throw CommandFailure(.failure, "a job keeps its name; submit the file for another one")
         }
-        let was = Self.uploads(of: old)
-        let now = new.map(Self.uploads) ?? []
-        if let moved = now.first(where: { one in !was.contains { $0 == one } && was.contains { $0.digest == one.digest }
+        let previous = Self.uploads(of: old)
+        let newUploads = new.map(Self.uploads) ?? []
+        if let renamedUpload = newUploads.first(where: { upload in !previous.contains { $0 == upload } && previous.contains { $0.digest == upload.digest }
         }) {
             throw CommandFailure(
                 .failure,
-                "\(moved.path) has the `sha256` of the file that was named before; remove that"
+                "\(renamedUpload.path) has the `sha256` of the file that was named before; remove that"
             )
         }
         let file = DocumentArgument.only(document.name)
         let outcome = "the job stays as it is"
-        let plan = try await file.ask(
-            about: document,
+        let plan = try await file.send(
+            document,
             outcome: outcome,
             accepting: [],
             attaching: .content,
@@ -228,24 +228,24 @@ struct JobEdit: GodwitCommand {
         let graph = try await options.withConnection(in: context) {
             try await $0.call(.jobGraph, .with { $0.job.nameOrID = job.id })
         }
-        let own = graph.jobs.firstIndex { $0.id == job.id }
-        let others = graph.jobs.filter { $0.after.contains { Int($0.from) == own } }.map(\.name)
-        guard others.isEmpty else {
+        let jobIndex = graph.jobs.firstIndex { $0.id == job.id }
+        let dependents = graph.jobs.filter { $0.after.contains { Int($0.from) == jobIndex } }.map(\.name)
+        guard dependents.isEmpty else {
             throw CommandFailure(
                 .failure,
-                "this change requires a new job, and \(abbreviatedList(others)) wait for the old one; cancel them first"
+                "this change requires a new job, and \(abbreviatedList(dependents)) wait for the old one; cancel them first"
             )
         }
-        let loss =
+        let consequence =
             job.counts.nextTurnUnixSeconds > 0
             ? "a run that has not ended is cancelled"
             : job.startedUnixSeconds > 0 ? "what it has done is lost" : "it loses its place in the queue"
         if !yes {
-            guard let answer = context.ask("Cancel \(printable(job.name)) and resubmit it (\(loss))? [y/N] ")
+            guard let answer = context.ask("Cancel \(printable(job.name)) and resubmit it (\(consequence))? [y/N] ")
             else {
                 throw CommandFailure(
                     .usage,
-                    "this change requires a new job (\(loss)), and there is no terminal to ask on; add --yes"
+                    "this change requires a new job (\(consequence)), and there is no terminal to ask on; add --yes"
                 )
             }
             guard ["y", "yes"].contains(trimmed(answer).lowercased()) else {

@@ -29,16 +29,16 @@ struct JobExec: GodwitCommand {
         parsing: .captureForPassthrough,
         help: ArgumentHelp("The job, then the program and its arguments.", valueName: "job command")
     )
-    var words: [String] = []
+    var arguments: [String] = []
 
-    private var line: [String] { words.withoutSeparator }
+    private var commandLine: [String] { arguments.withoutSeparator }
 
     func validate() throws {
-        if ["-h", "--help"].contains(line.first) { throw CleanExit.helpRequest(self) }
-        if let job = line.first, job.hasPrefix("-") { throw ValidationError("Unknown option '\(job)'") }
-        guard line.count > 1 else { throw ValidationError("Name a job and a program") }
-        if line[1].hasPrefix("-") {
-            throw ValidationError("Options go before the job name; '\(line[1])' is not a program")
+        if ["-h", "--help"].contains(commandLine.first) { throw CleanExit.helpRequest(self) }
+        if let job = commandLine.first, job.hasPrefix("-") { throw ValidationError("Unknown option '\(job)'") }
+        guard commandLine.count > 1 else { throw ValidationError("Name a job and a program") }
+        if commandLine[1].hasPrefix("-") {
+            throw ValidationError("Options go before the job name; '\(commandLine[1])' is not a program")
         }
     }
 
@@ -48,7 +48,7 @@ struct JobExec: GodwitCommand {
             // Catch Ctrl-C, because the terminal must be restored before exiting.
             context.divertInterrupt(receiver)
             return try await Session(interactive: interactive, tty: tty, isRaw: options.outputOptions.raw)
-                .run(Array(line.dropFirst()), in: line[0], through: agent, until: interruptions, in: context)
+                .run(Array(commandLine.dropFirst()), in: commandLine[0], through: agent, until: interruptions, in: context)
         }
     }
 }
@@ -56,8 +56,8 @@ struct JobExec: GodwitCommand {
 extension [String] {
     /// The pass-through arguments, without a `--` in the first or second position.
     var withoutSeparator: [String] {
-        var line = self
-        if let place = line.prefix(2).firstIndex(of: "--") { line.remove(at: place) }
-        return line
+        var commandLine = self
+        if let index = commandLine.prefix(2).firstIndex(of: "--") { commandLine.remove(at: index) }
+        return commandLine
     }
 }

@@ -66,9 +66,9 @@ struct JobList: GodwitCommand {
 
     @Option(
         help: ArgumentHelp("Only jobs submitted since then, ended ones too: 2h, 2026-11-21.", valueName: "when"),
-        transform: PastMoment.init
+        transform: TimeArgument.init
     )
-    var since: PastMoment?
+    var since: TimeArgument?
 
     @Option(help: ArgumentHelp("Sort by this column, ascending.", valueName: "key"))
     var sort: Order?
@@ -83,8 +83,8 @@ struct JobList: GodwitCommand {
 
     func validate() throws {
         for state in state where JobState(rawValue: state) == nil {
-            let known = JobState.allCases.map(\.rawValue).joined(separator: ", ")
-            throw ValidationError("'\(state)' is not a state of a job; there are \(known)")
+            let stateNames = JobState.allCases.map(\.rawValue).joined(separator: ", ")
+            throw ValidationError("'\(state)' is not a state of a job; there are \(stateNames)")
         }
     }
 
@@ -95,7 +95,7 @@ struct JobList: GodwitCommand {
         request.includeEnded = all || since != nil || state.contains { JobState(rawValue: $0)?.isFinal == true }
         request.states = state
         request.tasksOf = tasksOf ?? ""
-        let none = [request.includeEnded ? "no jobs" : "no jobs; --all shows those that have ended"]
+        let emptyMessage = [request.includeEnded ? "no jobs" : "no jobs; --all shows those that have ended"]
         let start = since?.seconds(in: context)
         let isSorted = sort != nil || reverse
         guard watching.watch || format == .json || isSorted else {
@@ -108,7 +108,7 @@ struct JobList: GodwitCommand {
                     if !page.nextPageToken.isEmpty { layout.isContinued = true }
                     guard !page.jobs.isEmpty || page.nextPageToken.isEmpty && !hasJobs else { return }
                     hasJobs = true
-                    try options.print(shown(page), in: context) { lines(page.jobs, or: none, $0, &layout) }
+                    try options.print(withoutStalenessNote(page), in: context) { lines(page.jobs, or: emptyMessage, $0, &layout) }
                 }
             }
             return .success
@@ -122,22 +122,22 @@ struct JobList: GodwitCommand {
             var reply = try await request.allPages { try await filter.page($0, since: start, on: connection) }
             if let sort { reply.jobs.sort { sort.key(of: $0) < sort.key(of: $1) } }
             if reverse { reply.jobs.reverse() }
-            return shown(reply)
+            return withoutStalenessNote(reply)
         } table: {
             var layout = Table.Layout()
-            return lines($0.jobs, or: none, $1, &layout)
+            return lines($0.jobs, or: emptyMessage, $1, &layout)
         }
         return .success
     }
 
     /// Drops the staleness note from a list of names, since other commands would read it as more names.
-    private func shown(_ reply: WireJobListReply) -> WireJobListReply {
+    private func withoutStalenessNote(_ reply: WireJobListReply) -> WireJobListReply {
         format == .name ? .with { $0.jobs = reply.jobs } : reply
     }
 
     private func lines(
         _ jobs: [WireJobSummary],
-        or none: [String],
+        or emptyMessage: [String],
         _ style: Presentation,
         _ layout: inout Table.Layout
     ) -> [String] {
@@ -145,17 +145,17 @@ struct JobList: GodwitCommand {
         if format == .name {
             return jobs.filter { !($0.isServiceOrFunction && $0.hasCounts) }.map { printable($0.name) }
         }
-        if jobs.isEmpty { return none }
+        if jobs.isEmpty { return emptyMessage }
         var (table, style) = (style.table(of: jobs), style)
         if format == .wide {
             style.width = nil
             // Insert the extra columns before the note column, whose width varies most.
-            let place = table.columns.count - 1
+            let insertionIndex = table.columns.count - 1
             let titles = ["USER", "ACCOUNT", "QUEUE", "PRIORITY"]
-            table.columns.insert(contentsOf: titles.map { .init(title: $0, isOptional: true) }, at: place)
+            table.columns.insert(contentsOf: titles.map { .init(title: $0, isOptional: true) }, at: insertionIndex)
             for (row, job) in jobs.enumerated() {
                 let texts = [job.user, job.account, job.queue, String(job.priority)]
-                table.rows[row].insert(contentsOf: texts.map { .init($0) }, at: place)
+                table.rows[row].insert(contentsOf: texts.map { .init($0) }, at: insertionIndex)
             }
         }
         return table.lines(style, &layout)

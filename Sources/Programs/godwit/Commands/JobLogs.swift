@@ -36,9 +36,9 @@ struct JobLogs: GodwitCommand {
 
     @Option(
         help: ArgumentHelp("Only lines written since then: 10min, 2026-11-21T09:00.", valueName: "when"),
-        transform: PastMoment.init
+        transform: TimeArgument.init
     )
-    var since: PastMoment?
+    var since: TimeArgument?
 
     @Flag(name: [.customShort("f"), .long], help: "Keep printing until the job has ended.")
     var follow = false
@@ -85,7 +85,7 @@ struct JobLogs: GodwitCommand {
             do { try await reader.print(job, in: context) } catch let failure as CommandFailure {
                 // A closed output cancels the other readers, which is not worth a message.
                 try Task.checkCancellation()
-                CommandFailure(failure.status, "\(job): \(failure.message)").tell(in: context)
+                CommandFailure(failure.status, "\(job): \(failure.message)").report(in: context)
                 return failure.status
             }
             return .success
@@ -99,7 +99,7 @@ struct LogReader {
     /// The most bytes of an incomplete line that are buffered when several jobs share the output.
     private static let lineLimitBytes = 64 << 10
     /// Prevents the writes of several jobs from interleaving.
-    private static let writing = Mutex(())
+    private static let writeLock = Mutex(())
 
     var request: WireJobLogsRequest
     var options: ClusterOptions
@@ -120,27 +120,27 @@ struct LogReader {
         request.job.nameOrID = job
         let style = options.outputOptions.presentation(on: context.output, in: context)
         // Whether each stream is in the middle of a line.
-        var isOpen = (output: false, error: false)
-        var places = LogCursors()
+        var isMidLine = (output: false, error: false)
+        var cursors = LogCursors()
         var attempts = 0
         var wasConnected = isJobKnown
         var hadEnded = false
-        var begun: [Int: WireLogLine] = [:]
-        defer { try? show(begun.keys.sorted().compactMap { begun[$0] }, of: job, &isOpen, style, context) }
+        var partialLines: [Int: WireLogLine] = [:]
+        defer { try? show(partialLines.keys.sorted().compactMap { partialLines[$0] }, of: job, &isMidLine, style, context) }
         while true {
             do {
                 let finalRequest = request
                 try await options.withConnection(in: context) { connection in
                     wasConnected = true
                     try await connection.stream(.jobLogs, finalRequest) { reply in
-                        let lines = places.new(reply.lines)
+                        let lines = cursors.unseenLines(reply.lines)
                         // Only new lines count as progress.
                         if !lines.isEmpty { attempts = 0 }
-                        if places.takeGap() {
+                        if cursors.takeGap() {
                             context.diagnostics.write("godwit: lines are missing here: the log was rotated meanwhile\n")
                         }
-                        let wanted = lines.filter { $0.timeUnixSeconds >= since }
-                        try show(whole(wanted, &begun), of: job, &isOpen, style, context)
+                        let selectedLines = lines.filter { $0.timeUnixSeconds >= since }
+                        try show(joinPartialLines(selectedLines, &partialLines), of: job, &isMidLine, style, context)
                     }
                 }
                 return
@@ -154,9 +154,9 @@ struct LogReader {
                 guard attempts < JobFollower.reconnectLimit, !hadEnded else { throw failure }
                 hadEnded = await hasEnded(job, in: context)
                 attempts += 1
-                if places.isKnown {
+                if cursors.isKnown {
                     // Any number of lines may have been written meanwhile, so reread the whole log.
-                    places.begin(isTail: self.request.tailLines > 0)
+                    cursors.begin(isTail: self.request.tailLines > 0)
                     request.tailLines = 0
                 }
                 try await context.sleep(.seconds(1))
@@ -166,14 +166,14 @@ struct LogReader {
 
     /// Joins partial lines, so that output of another job or member cannot split them.
     ///
-    /// `begun` holds each stream's incomplete line.
-    private func whole(_ lines: [WireLogLine], _ begun: inout [Int: WireLogLine]) -> [WireLogLine] {
+    /// `partialLines` holds each stream's incomplete line.
+    private func joinPartialLines(_ lines: [WireLogLine], _ partialLines: inout [Int: WireLogLine]) -> [WireLogLine] {
         guard options.outputOptions.output == .table else { return lines }
         return lines.compactMap { part in
             guard nameWidth != nil || labelsMembers && part.hasMember else { return part }
             let stream = 2 * Int(part.member) + (part.isStderr ? 1 : 0)
             var line =
-                begun.removeValue(forKey: stream)
+                partialLines.removeValue(forKey: stream)
                 ?? .with {
                     $0.timeUnixSeconds = part.timeUnixSeconds
                     $0.isStderr = part.isStderr
@@ -181,7 +181,7 @@ struct LogReader {
             line.text += part.text
             if part.hasMember { line.member = part.member }
             guard part.isPartial, line.text.count < Self.lineLimitBytes else { return line }
-            begun[stream] = line
+            partialLines[stream] = line
             return nil
         }
     }
@@ -198,7 +198,7 @@ struct LogReader {
     private func show(
         _ lines: [WireLogLine],
         of job: String,
-        _ isOpen: inout (output: Bool, error: Bool),
+        _ isMidLine: inout (output: Bool, error: Bool),
         _ style: Presentation,
         _ context: CommandContext
     ) throws {
@@ -206,7 +206,7 @@ struct LogReader {
             let start = nameWidth == nil ? "{" : "{\"job\":\(try Google_Protobuf_StringValue(job).jsonString()),"
             for line in lines {
                 let text = start + (try jsonText(line, isIndented: false)).dropFirst()
-                try Self.writing.withLock { _ in try context.output.send(text) }
+                try Self.writeLock.withLock { _ in try context.output.send(text) }
             }
             return
         }
@@ -216,7 +216,7 @@ struct LogReader {
         var pending: [UInt8] = []
         var isError = false
         func flush() throws {
-            try Self.writing.withLock { [pending, isError] _ in
+            try Self.writeLock.withLock { [pending, isError] _ in
                 if isError {
                     try? context.diagnostics.send(pending)
                 } else {
@@ -230,13 +230,13 @@ struct LogReader {
                 if !pending.isEmpty { try flush() }
                 isError = line.isStderr
             }
-            let continues = isError ? isOpen.error : isOpen.output
+            let continues = isError ? isMidLine.error : isMidLine.output
             pending += prefix.utf8
             if labelsMembers, line.hasMember { pending += "[\(line.member)] ".utf8 }
             if showsTimes, !continues { pending += Array("\(style.clock(line.timeUnixSeconds)) ".utf8) }
             pending += line.text
             if !line.isPartial { pending.append(0x0A) }
-            if isError { isOpen.error = line.isPartial } else { isOpen.output = line.isPartial }
+            if isError { isMidLine.error = line.isPartial } else { isMidLine.output = line.isPartial }
         }
         if !pending.isEmpty { try flush() }
     }

@@ -94,9 +94,9 @@ struct JobFollower {
     @discardableResult
     func watch(_ job: String?, in context: CommandContext) async throws -> [WireJobSummary] {
         let isLive = context.output.isTerminal && options.outputOptions.output == .table
-        context.onInterrupt((isLive ? LiveScreen.restoration : "") + interruptNote)
-        var picture = WatchDisplay(options: options.outputOptions, context: context, isLive: isLive)
-        defer { if isLive { context.output.write(LiveScreen.restoration) } }
+        context.onInterrupt((isLive ? LiveScreen.showCursor : "") + interruptNote)
+        var display = WatchDisplay(options: options.outputOptions, context: context, isLive: isLive)
+        defer { if isLive { context.output.write(LiveScreen.showCursor) } }
         var request = WireJobWatchRequest()
         if let job { request.job.nameOrID = job }
         request.intervalMilliseconds = UInt32(clamping: max(100, interval.nanoseconds / 1_000_000))
@@ -107,18 +107,18 @@ struct JobFollower {
                 try await options.withConnection(in: context) { connection in
                     try await connection.follow(.jobWatch, finalRequest) { reply in
                         attempts = 0
-                        try picture.show(reply)
-                        return job == nil || !picture.isOver
+                        try display.show(reply)
+                        return job == nil || !display.haveAllEnded
                     }
                 }
-                return picture.jobs
-            } catch let failure as CommandFailure where failure.status == .unreachable && picture.hasShown {
+                return display.jobs
+            } catch let failure as CommandFailure where failure.status == .unreachable && display.hasShown {
                 if attempts == 0 {
                     context.diagnostics.write("godwit: \(oneLine(failure.message)); reconnecting\n")
                 }
                 guard attempts < Self.reconnectLimit else { throw failure }
                 attempts += 1
-                picture.forgetScreen()
+                display.startNewFrame()
                 try await context.sleep(.seconds(1))
             }
         }
@@ -139,7 +139,7 @@ struct JobFollower {
 
     /// Watches the job until it ends, and reports its outcome.
     func follow(_ id: String, in context: CommandContext) async throws -> ExitStatus {
-        let shown = try await watch(id, in: context).first
+        let lastSummary = try await watch(id, in: context).first
         var request = WireJobShowRequest()
         request.job.nameOrID = id
         let finalRequest = request
@@ -150,8 +150,8 @@ struct JobFollower {
             failure as CommandFailure where failure.status == .unreachable
         {
             // The agent may have stopped since, but the job's outcome is already known.
-            guard let shown, shown.hasEnded else { throw failure }
-            reply.job = shown
+            guard let lastSummary, lastSummary.hasEnded else { throw failure }
+            reply.job = lastSummary
         }
         let job = reply.job
         guard job.hasEnded else {
@@ -194,10 +194,10 @@ private struct WatchDisplay {
     var jobs: [WireJobSummary] { view.jobs }
 
     /// Whether every watched job has ended.
-    var isOver: Bool { !view.jobs.isEmpty && view.jobs.allSatisfy(\.hasEnded) }
+    var haveAllEnded: Bool { !view.jobs.isEmpty && view.jobs.allSatisfy(\.hasEnded) }
 
     /// Starts the next frame below other output that was written meanwhile.
-    mutating func forgetScreen() { screen = LiveScreen(height: height) }
+    mutating func startNewFrame() { screen = LiveScreen(height: height) }
 
     mutating func show(_ reply: WireJobWatchReply) throws {
         view.receive(reply)

@@ -146,7 +146,7 @@ struct JobPlan: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let reply = try await document.ask(
+        let reply = try await document.send(
             outcome: "there is nothing to plan",
             accepting: accepted.all,
             attaching: .digests,

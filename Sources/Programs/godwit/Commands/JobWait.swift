@@ -76,12 +76,12 @@ extension JobFollower {
     /// Reports the outcome of each job, beginning with those that have ended; fails unless all completed.
     func waitForAll(_ jobs: [WireJobSummary], in context: CommandContext) async throws -> ExitStatus {
         var status = ExitStatus.success
-        for known in jobs.filter(\.hasEnded) + jobs.filter({ !$0.hasEnded }) {
-            let job = known.hasEnded ? known : try await wait(for: known.id, in: context) { $0.hasEnded }
+        for summary in jobs.filter(\.hasEnded) + jobs.filter({ !$0.hasEnded }) {
+            let job = summary.hasEnded ? summary : try await wait(for: summary.id, in: context) { $0.hasEnded }
             let failure = Self.failure(of: job)
             try options.print(job, in: context) { _ in failure == nil ? ["\(printable(job.name)) completed"] : [] }
             Self.warn(of: job, in: context)
-            failure?.tell(in: context)
+            failure?.report(in: context)
             status = failure?.status ?? status
         }
         return status
@@ -99,7 +99,7 @@ extension JobFollower {
     func wait(
         for id: String,
         in context: CommandContext,
-        until isWanted: (WireJobSummary) -> Bool
+        until condition: (WireJobSummary) -> Bool
     ) async throws -> WireJobSummary {
         let request = WireJobWatchRequest.with {
             $0.job.nameOrID = id
@@ -112,7 +112,7 @@ extension JobFollower {
                 try await options.withConnection(in: context) { connection in
                     try await connection.follow(.jobWatch, request) { reply in
                         attempts = 0
-                        found = reply.jobs.first(where: isWanted)
+                        found = reply.jobs.first(where: condition)
                         return found == nil
                     }
                 }

@@ -4,7 +4,7 @@ import ControlMessages
 ///
 /// A single-node job counts as member 0.
 struct LogCursors {
-    private var places: [UInt32: LogCursor] = [:]
+    private var cursors: [UInt32: LogCursor] = [:]
     /// The timestamp of the first line read.
     ///
     /// `--tail` may have omitted all earlier lines of some members.
@@ -15,21 +15,21 @@ struct LogCursors {
 
     mutating func begin(isTail: Bool) {
         skipsEarlier = isTail
-        for member in places.keys { places[member]?.begin(isTail: isTail) }
+        for member in cursors.keys { cursors[member]?.begin(isTail: isTail) }
     }
 
-    mutating func new(_ lines: [WireLogLine]) -> [WireLogLine] {
+    mutating func unseenLines(_ lines: [WireLogLine]) -> [WireLogLine] {
         firstTime = firstTime ?? lines.first?.timeUnixSeconds
         return lines.filter { line in
-            if skipsEarlier, places[line.member] == nil, line.timeUnixSeconds < firstTime ?? 0 { return false }
-            return !places[line.member, default: LogCursor()].new([line]).isEmpty
+            if skipsEarlier, cursors[line.member] == nil, line.timeUnixSeconds < firstTime ?? 0 { return false }
+            return !cursors[line.member, default: LogCursor()].unseenLines([line]).isEmpty
         }
     }
 
     /// Whether lines were found missing since the last call.
     mutating func takeGap() -> Bool {
-        let members = places.filter(\.value.hasGap).keys
-        for member in members { places[member]?.hasGap = false }
+        let members = cursors.filter(\.value.hasGap).keys
+        for member in members { cursors[member]?.hasGap = false }
         return !members.isEmpty
     }
 }
@@ -41,16 +41,16 @@ struct LogCursor {
     /// The time of the last line that was read.
     private var time = -Double.infinity
     /// The latest time of any line; it differs from `time` if the clock stepped back.
-    private var latest = -Double.infinity
+    private var latestTime = -Double.infinity
     private var firstTime: Double?
     /// The number of consecutive lines read with the timestamp `time`.
     private var count = 0
     /// The number of lines with the timestamp `repeatedTime` that must still be skipped.
-    private var known = 0
-    /// `time` and `latest` when the connection broke.
+    private var linesToSkip = 0
+    /// `time` and `latestTime` when the connection broke.
     private var repeatedTime = -Double.infinity
     private var repeatsUntil = -Double.infinity
-    private var isBeginning = false
+    private var isRereading = false
     /// Whether the log now begins after the last line that was read.
     var hasGap = false
 
@@ -61,27 +61,27 @@ struct LogCursor {
     ///
     /// `isTail` means that the first read omitted earlier lines.
     mutating func begin(isTail: Bool = false) {
-        known = isTail && time == firstTime ? .max : count
+        linesToSkip = isTail && time == firstTime ? .max : count
         repeatedTime = time
-        repeatsUntil = latest
-        isBeginning = true
+        repeatsUntil = latestTime
+        isRereading = true
     }
 
     /// The lines that were not read before.
-    mutating func new(_ lines: [WireLogLine]) -> [WireLogLine] {
-        if isBeginning, let first = lines.first {
-            hasGap = first.timeUnixSeconds > latest && isKnown
-            isBeginning = false
+    mutating func unseenLines(_ lines: [WireLogLine]) -> [WireLogLine] {
+        if isRereading, let first = lines.first {
+            hasGap = first.timeUnixSeconds > latestTime && isKnown
+            isRereading = false
         }
         firstTime = firstTime ?? lines.first?.timeUnixSeconds
         return lines.filter { line in
-            if known > 0, line.timeUnixSeconds <= repeatsUntil {
-                if line.timeUnixSeconds == repeatedTime { known -= 1 }
+            if linesToSkip > 0, line.timeUnixSeconds <= repeatsUntil {
+                if line.timeUnixSeconds == repeatedTime { linesToSkip -= 1 }
                 return false
             }
             count = line.timeUnixSeconds == time ? count + 1 : 1
             time = line.timeUnixSeconds
-            latest = max(latest, line.timeUnixSeconds)
+            latestTime = max(latestTime, line.timeUnixSeconds)
             return true
         }
     }

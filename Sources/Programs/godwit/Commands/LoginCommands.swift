@@ -78,8 +78,8 @@ struct LoginCommand: GodwitCommand {
             try Contexts.check(name: name)
             let endpoint = try await endpoint(contexts, name)
             try requireReplaceable(name, in: contexts, by: endpoint.cluster)
-            let offered = try await endpoint.loginOptions(software: Self.software)
-            let reply = try await logIn(at: try choose(among: offered.providers), for: endpoint, in: context)
+            let loginOptions = try await endpoint.loginOptions(software: Self.software)
+            let reply = try await logIn(at: try choose(among: loginOptions.providers), for: endpoint, in: context)
             let token = reply.token
             let user = PeerIdentity.user(
                 cluster: endpoint.cluster,
@@ -87,7 +87,7 @@ struct LoginCommand: GodwitCommand {
                 right: UserRight(role: token.role) ?? .read
             )
             // Store the CAs that a verified agent has sent, so that the next login works after a CA rotation.
-            let authorities = (try? readAuthorities(pem: Array(offered.caPem.utf8), place: "")) ?? endpoint.authorities
+            let authorities = (try? readAuthorities(pem: Array(loginOptions.caPem.utf8), place: "")) ?? endpoint.authorities
             let identity = try AccessToken(reply.secret).key
                 .bundle(as: user, trusting: authorities, until: Timestamp(seconds: token.expiresUnixSeconds + 1))
             try contexts.save(name, identity: identity, agents: endpoint.agents.map(\.description))
@@ -101,19 +101,19 @@ struct LoginCommand: GodwitCommand {
     }
 
     private func endpoint(_ contexts: Contexts, _ name: String) async throws -> ClusterEndpoint {
-        let named = try agents.flatMap { $0.split(separator: ",") }.map { try AgentAddress($0, place: "--agent") }
+        let addresses = try agents.flatMap { $0.split(separator: ",") }.map { try AgentAddress($0, place: "--agent") }
         if let cluster, let caFingerprint {
-            let unchecked = ClusterEndpoint(cluster: ClusterID(rawValue: cluster), authorities: [], agents: named)
-            let offered = try await unchecked.loginOptions(software: Self.software)
-            let wanted = caFingerprint.lowercased().filter { $0 != ":" }
-            let found = try readCertificates(pem: Array(offered.caPem.utf8)).filter { $0.fingerprintDigits == wanted }
-            guard !found.isEmpty else {
+            let unverifiedEndpoint = ClusterEndpoint(cluster: ClusterID(rawValue: cluster), authorities: [], agents: addresses)
+            let loginOptions = try await unverifiedEndpoint.loginOptions(software: Self.software)
+            let expectedFingerprint = caFingerprint.lowercased().filter { $0 != ":" }
+            let matchingCAs = try readCertificates(pem: Array(loginOptions.caPem.utf8)).filter { $0.fingerprintDigits == expectedFingerprint }
+            guard !matchingCAs.isEmpty else {
                 throw RPCFailure(
                     .forbidden,
                     "the agent's CA has another fingerprint; check the line that you were given"
                 )
             }
-            return ClusterEndpoint(cluster: unchecked.cluster, authorities: found, agents: named)
+            return ClusterEndpoint(cluster: unverifiedEndpoint.cluster, authorities: matchingCAs, agents: addresses)
         }
         let source = contexts.contains(name) ? name : contexts.current
         guard contexts.contains(source) else {
@@ -123,34 +123,34 @@ struct LoginCommand: GodwitCommand {
                     + "access login show`"
             )
         }
-        let known = try Credentials.load(
+        let credentials = try Credentials.load(
             identityPath: contexts.identityFile(of: source),
             agents: agents.isEmpty ? contexts.agents(of: source) : agents,
             environment: { _ in nil }
         )
-        return try ClusterEndpoint(authorities: known.identity.authorities, agents: known.agents)
+        return try ClusterEndpoint(authorities: credentials.identity.authorities, agents: credentials.agents)
     }
 
     /// Refuses to overwrite a context that holds a certificate, because its key cannot be obtained again.
     private func requireReplaceable(_ name: String, in contexts: Contexts, by cluster: ClusterID) throws {
         guard contexts.contains(name) else { return }
-        let present = try IdentityBundle.load(contexts.identityFile(of: name))
-        guard !present.certificate.isSelfIssued || present.identity.cluster != cluster else { return }
+        let storedBundle = try IdentityBundle.load(contexts.identityFile(of: name))
+        guard !storedBundle.certificate.isSelfIssued || storedBundle.identity.cluster != cluster else { return }
         throw RPCFailure(
             .conflict,
-            "the context \(name) holds the certificate of \(present.identity); name another with --context"
+            "the context \(name) holds the certificate of \(storedBundle.identity); name another with --context"
         )
     }
 
     private func choose(among providers: [WireLoginClient]) throws -> WireLoginClient {
-        let fitting = providers.filter { $0.name == provider ?? $0.name }
-        guard fitting.count == 1 else {
+        let matchingProviders = providers.filter { $0.name == provider ?? $0.name }
+        guard matchingProviders.count == 1 else {
             throw RPCFailure(
                 .invalid,
                 "name one of these with --provider: \(providers.map(\.name).joined(separator: ", "))"
             )
         }
-        return fitting[0]
+        return matchingProviders[0]
     }
 
     private func logIn(

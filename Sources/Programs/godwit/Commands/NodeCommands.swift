@@ -95,8 +95,8 @@ struct NodeCordon: GodwitCommand {
         let reply = try await options.withConnection(in: context) { try await $0.call(.nodeCordon, finalRequest) }
         try options.print(reply, in: context) { style in
             let count = reply.node.runningJobs
-            let rest = count == 0 ? "" : "; \(style.count(count, "job")) on it \(count == 1 ? "runs" : "run") on"
-            return ["\(node.node) takes no new jobs\(rest)"]
+            let runningNote = count == 0 ? "" : "; \(style.count(count, "job")) on it \(count == 1 ? "runs" : "run") on"
+            return ["\(node.node) takes no new jobs\(runningNote)"]
         }
         return .success
     }
@@ -134,12 +134,12 @@ struct NodeDrain: GodwitCommand {
         let reply = try await options.withConnection(in: context) { try await $0.call(.nodeDrain, finalRequest) }
         try options.print(reply, in: context) { style in
             guard reply.jobsLeaving > 0 else { return ["\(node.node) takes no new jobs and has none"] }
-            let blocked = reply.departures.count(where: \.isBlocked)
-            let leaving = Int(reply.jobsLeaving) - blocked
+            let blockedCount = reply.departures.count(where: \.isBlocked)
+            let leavingCount = Int(reply.jobsLeaving) - blockedCount
             let outcomeText =
-                leaving > 0
-                ? "and \(style.count(leaving, "job")) will leave it\(blocked > 0 ? ", but \(blocked) cannot" : "")"
-                : "but its \(style.count(blocked, "job")) cannot leave it now"
+                leavingCount > 0
+                ? "and \(style.count(leavingCount, "job")) will leave it\(blockedCount > 0 ? ", but \(blockedCount) cannot" : "")"
+                : "but its \(style.count(blockedCount, "job")) cannot leave it now"
             return [
                 "\(node.node) takes no new jobs, \(outcomeText); follow with 'godwit node show \(node.node) --watch'"
             ]

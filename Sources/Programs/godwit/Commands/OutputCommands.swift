@@ -97,8 +97,8 @@ struct OutputFetch: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         // Download into a temporary folder, so that an interrupted download never looks complete.
-        let arriving = "\(folder)/.godwit-\(UInt64.random(in: 0 ... .max))"
-        defer { try? FileSystem.removeAll(arriving) }
+        let temporaryFolder = "\(folder)/.godwit-\(UInt64.random(in: 0 ... .max))"
+        defer { try? FileSystem.removeAll(temporaryFolder) }
         let request = WireKeptOutputRequest.with { $0.job = job }
         do {
             let reply = try await options.withConnection(in: context) { agent in
@@ -106,12 +106,12 @@ struct OutputFetch: GodwitCommand {
                 if let taken = reply.outputs.first(where: { FileSystem.status("\(folder)/\($0.id)") != nil }) {
                     throw CommandFailure(.failure, "\(folder)/\(taken.id) exists; remove it, or name another folder")
                 }
-                if !reply.outputs.isEmpty { try FileSystem.createFolder(arriving) }
-                try await receive(request, from: agent, into: arriving)
+                if !reply.outputs.isEmpty { try FileSystem.createFolder(temporaryFolder) }
+                try await receive(request, from: agent, into: temporaryFolder)
                 return reply
             }
-            let ids = try FileSystem.list(arriving)
-            for id in ids { try FileSystem.move("\(arriving)/\(id)", to: "\(folder)/\(id)") }
+            let ids = try FileSystem.list(temporaryFolder)
+            for id in ids { try FileSystem.move("\(temporaryFolder)/\(id)", to: "\(folder)/\(id)") }
             try OutputGroup.print(reply, with: options, in: context) { _ in
                 reply.outputs.filter { ids.contains($0.id) }.map {
                     printable("the output of \($0.name) is in \(folder)/\($0.id)")

@@ -27,7 +27,7 @@ struct QueueList: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.sharesShow, WireSharesShowRequest(), in: context) { $0.queues($1) }
+        try await options.callAndPrint(.sharesShow, WireSharesShowRequest(), in: context) { $0.queues($1) }
     }
 }
 
@@ -88,7 +88,7 @@ struct QueueSet: GodwitCommand {
         if let timeLimit { request.queue.longestRunSeconds = timeLimit }
         if let isDefault { request.queue.isDefault = isDefault }
         if let stopped { request.queue.isStopped = stopped }
-        return try await options.ask(.queueSet, request, in: context, warnings: \.warnings) { $0.queues($1) }
+        return try await options.callAndPrint(.queueSet, request, in: context, warnings: \.warnings) { $0.queues($1) }
     }
 }
 
@@ -112,7 +112,7 @@ struct QueueRemove: GodwitCommand {
             $0.queue.name = name
             $0.remove = true
         }
-        return try await options.ask(.queueSet, request, in: context) { _, _ in ["queue \(name) is removed"] }
+        return try await options.callAndPrint(.queueSet, request, in: context) { _, _ in ["queue \(name) is removed"] }
     }
 }
 
@@ -145,9 +145,9 @@ struct QueueReserve: GodwitCommand {
 
     @Option(
         help: ArgumentHelp("The start, as a delay (2h) or a time (2027-01-09T08:00). Default: now.", valueName: "time"),
-        transform: QueueReserve.moment
+        transform: QueueReserve.parseStart
     )
-    var from: PastMoment?
+    var from: TimeArgument?
 
     @Option(
         name: .customLong("for"),
@@ -178,8 +178,8 @@ struct QueueReserve: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    private static func moment(_ text: String) throws -> PastMoment {
-        if let moment = try? PastMoment(text) { return moment }
+    private static func parseStart(_ text: String) throws -> TimeArgument {
+        if let parseStart = try? TimeArgument(text) { return parseStart }
         throw ArgumentProblem(description: "write a delay (2h), a date (2027-01-09), or a time (2027-01-09T08:00)")
     }
 
@@ -188,26 +188,26 @@ struct QueueReserve: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        var wanted = WireReservation()
-        wanted.name = name
-        wanted.nodes = node
-        wanted.accounts = account
-        // `PastMoment` parses "2h" as two hours ago, but here it means two hours from now.
+        var reservation = WireReservation()
+        reservation.name = name
+        reservation.nodes = node
+        reservation.accounts = account
+        // `TimeArgument` parses "2h" as two hours ago, but here it means two hours from now.
         let start =
             if case .ago(let wait) = from { context.now() + wait.inSeconds } else {
                 from?.seconds(in: context) ?? context.now()
             }
-        wanted.startUnixSeconds = start
-        wanted.endUnixSeconds = start + length.inSeconds
-        if let cpus { wanted.each.vcpus = cpus }
-        if let memory { wanted.each.memoryBytes = Double(memory.rawValue) }
-        if let gpus { wanted.each.gpus = Double(gpus) }
+        reservation.startUnixSeconds = start
+        reservation.endUnixSeconds = start + length.inSeconds
+        if let cpus { reservation.each.vcpus = cpus }
+        if let memory { reservation.each.memoryBytes = Double(memory.rawValue) }
+        if let gpus { reservation.each.gpus = Double(gpus) }
         var request = WireQueueReserveRequest()
-        request.reservation = wanted
+        request.reservation = reservation
         request.force = force
         request.labels = label.byKey
         request.allNodes = all || !label.isEmpty
-        return try await options.ask(.queueReserve, request, in: context, warnings: \.warnings) {
+        return try await options.callAndPrint(.queueReserve, request, in: context, warnings: \.warnings) {
             $0.reservationTable($1.reservations)
         }
     }
@@ -233,7 +233,7 @@ struct QueueUnreserve: GodwitCommand {
             $0.reservation.name = name
             $0.remove = true
         }
-        return try await options.ask(.queueReserve, request, in: context) { _, _ in
+        return try await options.callAndPrint(.queueReserve, request, in: context) { _, _ in
             ["reservation \(name) is ended"]
         }
     }
@@ -276,7 +276,7 @@ struct NodeLabel: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = try request()
-        let status = try await options.ask(.nodeLabel, request, in: context, warnings: \.warnings) { style, reply in
+        let status = try await options.callAndPrint(.nodeLabel, request, in: context, warnings: \.warnings) { style, reply in
             ["\(node) has \(reply.labels.isEmpty ? "no labels" : printable(style.labels(reply.labels)))"]
         }
         if request.removeLabels.contains("ingress-keys") || request.labels["ingress-keys", default: "yes"] != "yes" {

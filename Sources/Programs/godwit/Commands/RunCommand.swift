@@ -48,20 +48,20 @@ struct RunCommand: GodwitCommand {
             valueName: "image command"
         )
     )
-    var words: [String] = []
+    var arguments: [String] = []
 
-    private var line: [String] { words.withoutSeparator }
-    private var isAttended: Bool { interactive || tty }
+    private var commandLine: [String] { arguments.withoutSeparator }
+    private var isInteractive: Bool { interactive || tty }
 
     func validate() throws {
-        // ArgumentParser puts every unrecognized argument into `words`, including mistyped options.
-        guard let image = line.first else { throw ValidationError("Name an image") }
+        // ArgumentParser puts every unrecognized argument into `arguments`, including mistyped options.
+        guard let image = commandLine.first else { throw ValidationError("Name an image") }
         if ["-h", "--help"].contains(image) { throw CleanExit.helpRequest(self) }
         if image.hasPrefix("-") { throw ValidationError("Unknown option '\(image)'") }
         if [".yaml", ".yml", ".json", ".sbatch"].contains(where: image.hasSuffix) {
             throw ValidationError("This takes an image; for a job's file use 'godwit job submit \(image)'")
         }
-        if isAttended, detach || options.outputOptions.output == .json {
+        if isInteractive, detach || options.outputOptions.output == .json {
             throw ValidationError(
                 "-i and -t cannot be used with -d or JSON output; to attach later, start the job with -d and "
                     + "use 'godwit job exec -it JOB sh'"
@@ -89,9 +89,9 @@ struct RunCommand: GodwitCommand {
         after prepare: @escaping () -> Void
     ) async throws -> WireJobSubmitReply {
         let source = try job.document(
-            image: line[0],
-            command: Array(line.dropFirst()),
-            isAttended: isAttended,
+            image: commandLine[0],
+            command: Array(commandLine.dropFirst()),
+            isInteractive: isInteractive,
             in: context
         )
         do {

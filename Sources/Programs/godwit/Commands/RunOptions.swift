@@ -124,7 +124,7 @@ struct RunOptions: ParsableArguments {
     func document(
         image: String,
         command: [String],
-        isAttended: Bool,
+        isInteractive: Bool,
         in context: CommandContext
     ) throws -> WireDocument {
         var job = Job(name: name ?? "run-\(Int.random(in: 100_000...999_999))", workingDirectory: workdir, user: user)
@@ -138,10 +138,10 @@ struct RunOptions: ParsableArguments {
             Job.Volume(name: $0.source, to: $0.target, readOnly: $0.readOnly)
         }
         if !volumes.isEmpty { job.volumes = volumes }
-        let filed = try CommandFailure.translating {
+        let fileVariables = try CommandFailure.translating {
             try envFile.flatMap { try LocalFiles().variables(in: $0, namedBy: "--env-file") }
         }
-        for text in filed + env {
+        for text in fileVariables + env {
             let key = String(text.prefix { $0 != "=" })
             job.env[key] = key == text ? context.environment(key) : String(text.dropFirst(key.count + 1))
         }
@@ -151,7 +151,7 @@ struct RunOptions: ParsableArguments {
         }
         job.resources.sharedMemory = shmSize?.rawValue
         job.hostname = hostname
-        job.attended = isAttended ? true : nil
+        job.attended = isInteractive ? true : nil
         job.pull = pull
         job.secrets =
             secret.isEmpty

@@ -52,7 +52,7 @@ struct ScalePlan: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.scaleShow, .with { $0.plan = true }, in: context) { $0.scalePlan($1) }
+        try await options.callAndPrint(.scaleShow, .with { $0.plan = true }, in: context) { $0.scalePlan($1) }
     }
 }
 
@@ -81,7 +81,7 @@ struct ScaleExplain: GodwitCommand {
             $0.about = name
             $0.eventLimit = UInt32(last)
         }
-        return try await options.ask(.scaleShow, request, in: context) { $0.scaleHistory($1) }
+        return try await options.callAndPrint(.scaleShow, request, in: context) { $0.scaleHistory($1) }
     }
 }
 
@@ -104,7 +104,7 @@ struct ScaleRemove: GodwitCommand {
             $0.settings.name = name
             $0.remove = true
         }
-        return try await options.ask(.scaleSet, request, in: context) { _, _ in
+        return try await options.callAndPrint(.scaleSet, request, in: context) { _, _ in
             ["class \(printable(name)) is removed"]
         }
     }
@@ -217,7 +217,7 @@ struct ScaleImage: GodwitCommand {
     func validate() throws { guard !name.isEmpty else { throw ValidationError("Name a class.") } }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.scaleShow, .with { $0.imageOf = name }, in: context) { _, reply in
+        try await options.callAndPrint(.scaleShow, .with { $0.imageOf = name }, in: context) { _, reply in
             reply.image.split(separator: "\n").map { printable(String($0)) }
         }
     }
@@ -235,6 +235,6 @@ extension ClusterOptions {
             $0.name = name
             $0.count = count
         }
-        return try await ask(.scaleAct, request, in: context) { $0.scaleStatus($1) }
+        return try await callAndPrint(.scaleAct, request, in: context) { $0.scaleStatus($1) }
     }
 }

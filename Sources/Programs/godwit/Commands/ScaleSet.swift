@@ -196,7 +196,7 @@ struct ScaleSet: GodwitCommand {
         request.removeLabels = machines.removeLabel
         request.removeOptions = machines.removeOption
         request.settings = settings
-        return try await options.ask(.scaleSet, request, in: context) { $0.machineClass(name, $1) }
+        return try await options.callAndPrint(.scaleSet, request, in: context) { $0.machineClass(name, $1) }
     }
 
     private var settings: WireMachineClass {

@@ -31,7 +31,7 @@ struct ServiceWait: ParsableArguments {
         var failure: CommandFailure?
         if wait {
             let before = reply.service
-            reply.service = try await settled(before, since: context.now(), options: options, in: context)
+            reply.service = try await waitForChange(before, since: context.now(), options: options, in: context)
             if before.state != "removing" { failure = Self.failure(of: reply.service, version: before.targetVersion) }
         }
         try options.print(reply, in: context) { failure == nil ? [$0.serviceLine(reply.service)] : [] }
@@ -40,7 +40,7 @@ struct ServiceWait: ParsableArguments {
     }
 
     /// Polls the service until its change completes or fails, retrying across agent restarts and elections.
-    func settled(
+    func waitForChange(
         _ first: WireService,
         since start: Double,
         options: ClusterOptions,
@@ -49,25 +49,25 @@ struct ServiceWait: ParsableArguments {
         context.onInterrupt("godwit: the change continues; see 'godwit service show \(first.name)'\n")
         var service = first
         var attempts = 0
-        var reported = Set<String>()
-        func isOver() -> Bool {
+        var reportedMessages = Set<String>()
+        func isFinished() -> Bool {
             first.state != "removing"
                 && (service.isSettled && service.targetVersion == first.targetVersion
                     || Self.failure(of: service, version: first.targetVersion) != nil)
         }
         return try await context.keepingConnection { context in
-            while !isOver() {
-                let waited = context.now() - start
-                if let limit = options.timeout, waited > limit.inSeconds {
-                    let why = service.message.isEmpty ? "" : " (\(withoutStop(service.message)))"
-                    throw CommandFailure(.timedOut, "service \(first.name) is still \(service.state)\(why)")
+            while !isFinished() {
+                let waitedSeconds = context.now() - start
+                if let limit = options.timeout, waitedSeconds > limit.inSeconds {
+                    let detail = service.message.isEmpty ? "" : " (\(withoutStop(service.message)))"
+                    throw CommandFailure(.timedOut, "service \(first.name) is still \(service.state)\(detail)")
                 }
                 // Report the reason for a delay only after a few seconds.
-                if waited > 5, !service.message.isEmpty, reported.count < 100, reported.insert(service.message).inserted
+                if waitedSeconds > 5, !service.message.isEmpty, reportedMessages.count < 100, reportedMessages.insert(service.message).inserted
                 {
                     context.diagnostics.write("godwit: \(oneLine(service.message))\n")
                 }
-                try await context.sleep(attempts > 0 ? .seconds(1) : .milliseconds(waited < 10 ? 100 : 500))
+                try await context.sleep(attempts > 0 ? .seconds(1) : .milliseconds(waitedSeconds < 10 ? 100 : 500))
                 do {
                     service = try await options.service(first.id, in: context).service
                     attempts = 0
@@ -125,7 +125,7 @@ struct ServiceScale: GodwitCommand {
     @Argument(help: ArgumentHelp("A number, MIN-MAX, or everyNode.", valueName: "instances"), transform: Self.bounds)
     var instances: WireServiceChangeRequest.Bounds
 
-    @OptionGroup var waiting: ServiceWait
+    @OptionGroup var waitOptions: ServiceWait
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     private static func bounds(_ text: String) throws -> WireServiceChangeRequest.Bounds {
@@ -140,7 +140,7 @@ struct ServiceScale: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await waiting.send(.scale(instances), to: name, options: options, in: context)
+        try await waitOptions.send(.scale(instances), to: name, options: options, in: context)
     }
 }
 
@@ -160,11 +160,11 @@ struct ServiceRestart: GodwitCommand {
     )
 
     @OptionGroup var name: ServiceArgument
-    @OptionGroup var waiting: ServiceWait
+    @OptionGroup var waitOptions: ServiceWait
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await waiting.send(.restart(true), to: name, options: options, in: context)
+        try await waitOptions.send(.restart(true), to: name, options: options, in: context)
     }
 }
 
@@ -186,7 +186,7 @@ struct ServiceRollback: GodwitCommand {
     )
     var to: UInt32?
 
-    @OptionGroup var waiting: ServiceWait
+    @OptionGroup var waitOptions: ServiceWait
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
@@ -194,7 +194,7 @@ struct ServiceRollback: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await waiting.send(.rollBackTo(to ?? 0), to: name, options: options, in: context)
+        try await waitOptions.send(.rollBackTo(to ?? 0), to: name, options: options, in: context)
     }
 }
 
@@ -207,11 +207,11 @@ struct ServicePromote: GodwitCommand {
     )
 
     @OptionGroup var name: ServiceArgument
-    @OptionGroup var waiting: ServiceWait
+    @OptionGroup var waitOptions: ServiceWait
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await waiting.send(.promote(true), to: name, options: options, in: context)
+        try await waitOptions.send(.promote(true), to: name, options: options, in: context)
     }
 }
 
@@ -224,10 +224,10 @@ struct ServiceRemove: GodwitCommand {
     )
 
     @OptionGroup var name: ServiceArgument
-    @OptionGroup var waiting: ServiceWait
+    @OptionGroup var waitOptions: ServiceWait
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await waiting.send(.remove(true), to: name, options: options, in: context)
+        try await waitOptions.send(.remove(true), to: name, options: options, in: context)
     }
 }

@@ -55,26 +55,26 @@ struct ServiceApply: GodwitCommand {
     @Flag(help: "Accept the service even if a path is missing or the image's digest cannot be found.")
     var allowInfeasible = false
 
-    @OptionGroup var waiting: ServiceWait
+    @OptionGroup var waitOptions: ServiceWait
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let submission = SubmitOptions(options: options, accepted: accepted.all, allowInfeasible: allowInfeasible)
         // With `--wait`, JSON is printed only at the end, so that it shows each service's final state.
-        let printsAtOnce = !waiting.wait || options.outputOptions.output == .table
+        let printsAtOnce = !waitOptions.wait || options.outputOptions.output == .table
         var replies: [WireServiceApplyReply] = []
         try await submission.applyServices(document, isPlan: false, in: context) { reply in
             replies.append(reply)
             if printsAtOnce { try options.print(reply, in: context) { $0.serviceApplied(reply, isPlan: false) } }
         }
-        guard waiting.wait else { return .success }
+        guard waitOptions.wait else { return .success }
         var status = ExitStatus.success
         let start = context.now()
         for var reply in replies {
-            reply.service = try await waiting.settled(reply.service, since: start, options: options, in: context)
+            reply.service = try await waitOptions.waitForChange(reply.service, since: start, options: options, in: context)
             let failure = ServiceWait.failure(of: reply.service, version: reply.version)
             try options.print(reply, in: context) { failure == nil ? [$0.serviceLine(reply.service)] : [] }
-            failure?.tell(in: context)
+            failure?.report(in: context)
             status = failure?.status ?? status
         }
         return status
@@ -230,17 +230,17 @@ struct ServiceLogs: GodwitCommand {
         var service = try await options.service(name.service, in: context).service
         guard follow else {
             var status = ExitStatus.success
-            for job in Self.started(service) { status = try await print(job, of: service, in: context) ?? status }
+            for job in Self.startedInstances(service) { status = try await print(job, of: service, in: context) ?? status }
             return status
         }
         context.onInterrupt("")
         try await withThrowingTaskGroup(of: Bool.self) { group in
-            var followed = Set<String>()
+            var followedInstances = Set<String>()
             var isRemoved = false
             while !isRemoved {
-                followed.formIntersection(service.instances.map(\.name))
-                for job in Self.started(service)
-                where followed.count < Self.followLimit && followed.insert(job).inserted {
+                followedInstances.formIntersection(service.instances.map(\.name))
+                for job in Self.startedInstances(service)
+                where followedInstances.count < Self.followLimit && followedInstances.insert(job).inserted {
                     group.addTask { [service] in
                         _ = try await print(job, of: service, in: context)
                         return false
@@ -263,7 +263,7 @@ struct ServiceLogs: GodwitCommand {
         return .success
     }
 
-    private static func started(_ service: WireService) -> [String] {
+    private static func startedInstances(_ service: WireService) -> [String] {
         service.instances.filter { $0.state != "queued" || $0.restarts > 0 }.map(\.name)
     }
 
@@ -279,7 +279,7 @@ struct ServiceLogs: GodwitCommand {
         reader.nameWidth = service.instances.map { printable($0.name).count }.max()
         do { try await reader.print(job, in: context) } catch let failure as CommandFailure {
             try Task.checkCancellation()
-            CommandFailure(failure.status, "\(job): \(failure.message)").tell(in: context)
+            CommandFailure(failure.status, "\(job): \(failure.message)").report(in: context)
             return failure.status
         }
         return nil

@@ -12,9 +12,9 @@ extension DocumentArgument {
     typealias Loaded = (file: DocumentArgument, source: WireDocument)
 
     private static let fileLimit = 1000
-    private static let scriptEndings = [".sbatch", ".slurm", ".pbs"]
+    private static let scriptExtensions = [".sbatch", ".slurm", ".pbs"]
     /// The extensions of job files in a folder; `.sh` is left out, since most such files are not jobs.
-    private static let endings = [".yaml", ".yml", ".json", ".nomad", ".hcl"] + scriptEndings
+    private static let jobFileExtensions = [".yaml", ".yml", ".json", ".nomad", ".hcl"] + scriptExtensions
 
     /// One file without arguments, and with the options of `other`.
     static func only(_ file: String, like other: Self? = nil) -> Self {
@@ -36,7 +36,7 @@ extension DocumentArgument {
             let source = try load(in: context)
             if arguments.isEmpty || Program.hasTerminator { return [(self, source)] }
             if try isScript(source, in: context) {
-                if let other = arguments.first(where: { Self.scriptEndings.contains(where: $0.hasSuffix) }) {
+                if let other = arguments.first(where: { Self.scriptExtensions.contains(where: $0.hasSuffix) }) {
                     let note = "\(other) is an argument of \(file), not a job; submit several scripts by their folder"
                     context.diagnostics.write("godwit: \(oneLine(note))\n")
                 }
@@ -70,12 +70,12 @@ extension DocumentArgument {
         let names: [String]
         do { names = try FileSystem.list(folder) } catch { throw CommandFailure(.failure, "\(error)") }
         let files = names.sorted().filter { name in
-            !name.hasPrefix(".") && endings.contains(where: name.hasSuffix) && !File.exists(folder + name + "/")
+            !name.hasPrefix(".") && jobFileExtensions.contains(where: name.hasSuffix) && !File.exists(folder + name + "/")
         }
         guard !files.isEmpty else {
             throw CommandFailure(
                 .failure,
-                "no file in \(path) ends in \(endings.joined(separator: ", ")); nothing was submitted"
+                "no file in \(path) ends in \(jobFileExtensions.joined(separator: ", ")); nothing was submitted"
             )
         }
         return files.map { folder + $0 }
@@ -98,13 +98,13 @@ extension SubmitOptions {
                     }
                 )
             } catch let failure as CommandFailure {
-                failure.tell(in: context)
-                let rest = files.dropFirst(jobs.count + 1).map(\.source.name)
-                let doubt = [.unreachable, .timedOut].contains(failure.status) ? ", which may have arrived" : ""
+                failure.report(in: context)
+                let remainingFiles = files.dropFirst(jobs.count + 1).map(\.source.name)
+                let uncertaintyNote = [.unreachable, .timedOut].contains(failure.status) ? ", which may have arrived" : ""
                 throw CommandFailure(
                     failure.status,
-                    "stopped at \(source.name)\(doubt); submitted: \(jobs.isEmpty ? "none" : abbreviatedList(jobs.map(\.name)))"
-                        + (rest.isEmpty ? "" : "; not tried: \(abbreviatedList(rest))")
+                    "stopped at \(source.name)\(uncertaintyNote); submitted: \(jobs.isEmpty ? "none" : abbreviatedList(jobs.map(\.name)))"
+                        + (remainingFiles.isEmpty ? "" : "; not tried: \(abbreviatedList(remainingFiles))")
                 )
             }
         }

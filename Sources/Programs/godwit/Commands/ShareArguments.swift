@@ -35,7 +35,7 @@ enum Limit {
 
 extension ClusterOptions {
     /// Sends one request to an agent and prints the reply.
-    func ask<Request, Reply>(
+    func callAndPrint<Request, Reply>(
         _ method: Method<Request, Reply>,
         _ request: Request,
         in context: CommandContext,

@@ -37,7 +37,7 @@ struct StatusOptions: ParsableArguments {
             let level = [.unreachable, .timedOut].contains(failure.status) ? 2 : 3
             failure.status = ExitStatus(rawValue: Int32(level))
             guard options.outputOptions.output != .json else { throw failure }
-            try context.output.send("GODWIT \(Self.states[level]) - \(Self.plain(failure.message))\n")
+            try context.output.send("GODWIT \(Self.states[level]) - \(Self.withoutPipes(failure.message))\n")
             return failure.status
         }
     }
@@ -51,13 +51,13 @@ struct StatusOptions: ParsableArguments {
         let summary =
             "cluster \(reply.cluster): \(verdict.summary)"
             + (codes.isEmpty ? "" : " (\(codes.joined(separator: ", ")))")
-        let figures =
+        let performanceData =
             "problems=\(verdict.problems.count) nodes=\(reply.nodeCount) jobs_running=\(reply.jobsRunning) "
             + "jobs_queued=\(reply.jobsQueued) jobs_at_risk=\(reply.jobsAtRisk)"
-        let first = "GODWIT \(states[verdict.health.level]) - \(plain(summary)) | \(figures)"
-        return ([first] + verdict.problems.map { plain($0.line) }).joined(separator: "\n") + "\n"
+        let first = "GODWIT \(states[verdict.health.level]) - \(withoutPipes(summary)) | \(performanceData)"
+        return ([first] + verdict.problems.map { withoutPipes($0.line) }).joined(separator: "\n") + "\n"
     }
 
     /// Replaces `|`, which starts the performance data in a monitoring plug-in's output.
-    private static func plain(_ text: String) -> String { String(oneLine(text).map { $0 == "|" ? "/" : $0 }) }
+    private static func withoutPipes(_ text: String) -> String { String(oneLine(text).map { $0 == "|" ? "/" : $0 }) }
 }

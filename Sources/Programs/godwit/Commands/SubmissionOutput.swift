@@ -55,17 +55,17 @@ struct SubmitOptions {
 
 // Passes command-line options to JobClient, and renders its events and failures as text.
 extension DocumentArgument {
-    /// Sends the document with `question`, and renders validation errors with their source lines.
+    /// Sends the document with `sendRequest`, and renders validation errors with their source lines.
     ///
     /// The error message includes `outcome`, such as "nothing was submitted".
-    func ask<Reply>(
-        about loaded: WireDocument? = nil,
+    func send<Reply>(
+        _ loaded: WireDocument? = nil,
         outcome: String,
         accepting accepted: [Difference],
         attaching extent: Attachments,
         options: ClusterOptions,
         in context: CommandContext,
-        _ question: (WireDocument) async throws -> Reply
+        _ sendRequest: (WireDocument) async throws -> Reply
     ) async throws -> Reply {
         let submission = submission(
             of: try loaded ?? load(in: context),
@@ -73,7 +73,7 @@ extension DocumentArgument {
             options: options,
             in: context
         )
-        do { return try await submission.ask(attaching: extent, question) } catch {
+        do { return try await submission.ask(attaching: extent, sendRequest) } catch {
             throw CommandFailure.rendering(error, outcome: outcome, options: options.outputOptions, in: context)
         }
     }
@@ -140,7 +140,7 @@ extension ClusterOptions {
         }
         submission.whileReading = { try await withProgress("reading \(printable($0))", in: context, $1) }
         let showsProgress = context.diagnostics.isTerminal && outputOptions.output == .table
-        var shown: Double?
+        var lastProgressAt: Double?
         submission.report = { event in
             switch event {
             case .remarks(let remarks):
@@ -151,13 +151,13 @@ extension ClusterOptions {
             case .ambiguousDeadline(let note): context.diagnostics.write("godwit: \(note)\n")
             case .uploading(let path, let sent, let total):
                 let now = context.now()
-                shown = shown ?? now
-                guard showsProgress, now - (shown ?? now) > 0.2 else { return }
-                shown = now
+                lastProgressAt = lastProgressAt ?? now
+                guard showsProgress, now - (lastProgressAt ?? now) > 0.2 else { return }
+                lastProgressAt = now
                 let amounts = [sent, total].map { "\(ByteCount.bytes(Int64($0)))" }.joined(separator: " of ")
                 context.diagnostics.write(.line("sending \(printable(path)) ... \(amounts)"))
             case .uploadEnded:
-                shown = nil
+                lastProgressAt = nil
                 if showsProgress { context.diagnostics.write(.line("")) }
             }
         }

@@ -40,8 +40,8 @@ func validateJobNames(_ names: [String], limit: Int = 1000) throws {
 
 /// The first few of many names, for a message.
 func abbreviatedList(_ names: [String]) -> String {
-    let rest = names.count - 10
-    return names.prefix(10).map { printable($0) }.joined(separator: ", ") + (rest > 0 ? " and \(rest) more" : "")
+    let omittedCount = names.count - 10
+    return names.prefix(10).map { printable($0) }.joined(separator: ", ") + (omittedCount > 0 ? " and \(omittedCount) more" : "")
 }
 
 extension ClusterOptions {
@@ -68,21 +68,21 @@ extension ClusterOptions {
     func printRepeatedly<Answer: Message & Equatable>(
         every interval: Duration?,
         in context: CommandContext,
-        ask: (any AgentConnection) async throws -> Answer,
+        query: (any AgentConnection) async throws -> Answer,
         table: (Answer, Presentation) -> [String]
     ) async throws {
         try await withConnection(in: context) { connection in
             guard let interval else {
-                let answer = try await ask(connection)
+                let answer = try await query(connection)
                 try print(answer, in: context) { table(answer, $0) }
                 return
             }
             let isLive = context.output.isTerminal && outputOptions.output == .table
-            context.onInterrupt(isLive ? LiveScreen.restoration : "")
+            context.onInterrupt(isLive ? LiveScreen.showCursor : "")
             var screen = LiveScreen(height: context.output.height ?? 24)
-            var printed: String?
+            var lastText: String?
             while true {
-                let answer = try await ask(connection)
+                let answer = try await query(connection)
                 if isLive {
                     let style = outputOptions.presentation(on: context.output, in: context)
                     try context.output.send(screen.redraw(style.ageNote(of: answer) + table(answer, style)))
@@ -92,8 +92,8 @@ extension ClusterOptions {
                         outputOptions.output == .json
                         ? try jsonText(answer, isIndented: false)
                         : (style.ageNote(of: answer) + table(answer, style)).joined(separator: "\n") + "\n"
-                    if text != printed { try context.output.send(text) }
-                    printed = text
+                    if text != lastText { try context.output.send(text) }
+                    lastText = text
                 }
                 try await context.sleep(interval)
             }
@@ -109,19 +109,19 @@ extension ClusterOptions {
         _ body: () async throws -> Result
     ) async throws -> Result {
         let text = "\(verb) \(job.job)"
-        let question = WireJobShowRequest.with { $0.job = job.reference }
-        let teller = Task {
-            var reported = ""
+        let showRequest = WireJobShowRequest.with { $0.job = job.reference }
+        let progressTask = Task {
+            var lastReason = ""
             while true {
                 try await context.sleep(.seconds(3))
-                let reason = withoutStop(oneLine(try await connection.call(.jobShow, question).job.waitsFor))
-                guard !reason.isEmpty, reason != reported else { continue }
-                reported = reason
+                let reason = withoutStop(oneLine(try await connection.call(.jobShow, showRequest).job.waitsFor))
+                guard !reason.isEmpty, reason != lastReason else { continue }
+                lastReason = reason
                 if context.diagnostics.isTerminal { context.diagnostics.write(.line("")) }
                 context.diagnostics.write("godwit: \(text) is held up: \(reason)\n")
             }
         }
-        defer { teller.cancel() }
+        defer { progressTask.cancel() }
         return try await withProgress(text, in: context, body)
     }
 
@@ -133,7 +133,7 @@ extension ClusterOptions {
     ) async throws -> Result {
         guard context.diagnostics.isTerminal, outputOptions.output == .table else { return try await body() }
         let start = context.now()
-        let teller = Task {
+        let progressTask = Task {
             while true {
                 // Show no progress for a quick operation.
                 try await context.sleep(.milliseconds(700))
@@ -143,13 +143,13 @@ extension ClusterOptions {
         }
         do {
             let result = try await body()
-            teller.cancel()
-            _ = await teller.result
+            progressTask.cancel()
+            _ = await progressTask.result
             context.diagnostics.write(.line(""))
             return result
         } catch {
-            teller.cancel()
-            _ = await teller.result
+            progressTask.cancel()
+            _ = await progressTask.result
             context.diagnostics.write(.line(""))
             throw error
         }

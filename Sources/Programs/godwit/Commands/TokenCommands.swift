@@ -91,7 +91,7 @@ struct TokenList: GodwitCommand {
             $0.user = user ?? ""
             $0.all = all
         }
-        return try await options.ask(.tokenList, request, in: context) { style, reply in
+        return try await options.callAndPrint(.tokenList, request, in: context) { style, reply in
             reply.tokens.isEmpty ? ["no tokens; 'godwit token create' makes one"] : style.tokens(reply.tokens)
         }
     }
@@ -120,7 +120,7 @@ struct TokenRevoke: GodwitCommand {
         guard id.utf8.count == 12, id.allSatisfy(\.isHexDigit) else {
             throw CommandFailure(.usage, "a token's ID has 12 hexadecimal digits; 'godwit token list' shows it")
         }
-        return try await options.ask(.tokenRevoke, .with { $0.id = id }, in: context, warnings: \.warnings) {
+        return try await options.callAndPrint(.tokenRevoke, .with { $0.id = id }, in: context, warnings: \.warnings) {
             _,
             reply in
             ["\(reply.token.kind) \(id) is revoked"]

@@ -33,14 +33,14 @@ struct UnknownList: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireUnknownListRequest.with { $0.id = id ?? "" }
-        return try await options.ask(.unknownList, request, in: context, warnings: \.warnings) { shown, reply in
+        return try await options.callAndPrint(.unknownList, request, in: context, warnings: \.warnings) { style, reply in
             guard !reply.items.isEmpty else { return ["no unknown data"] }
             let rows: [[String]] = reply.items.map { item in
-                let size: String = item.sizeBytes > 0 ? shown.bytes(UInt64(item.sizeBytes)) : ""
-                let time: String = item.timeUnixSeconds > 0 ? shown.moment(item.timeUnixSeconds) : ""
+                let size: String = item.sizeBytes > 0 ? style.bytes(UInt64(item.sizeBytes)) : ""
+                let time: String = item.timeUnixSeconds > 0 ? style.moment(item.timeUnixSeconds) : ""
                 return [item.id, item.user, size, time, item.nodes.joined(separator: ","), item.detail]
             }
-            return shown.table(["ID", "USER", "SIZE", "WRITTEN", "NODES", "DETAIL"], rows)
+            return style.table(["ID", "USER", "SIZE", "WRITTEN", "NODES", "DETAIL"], rows)
         }
     }
 }
@@ -81,22 +81,22 @@ extension ClusterOptions {
         in context: CommandContext,
         request: (String) -> Request
     ) async throws -> ExitStatus {
-        var done = WireUnknownReply()
+        var summary = WireUnknownReply()
         var lines: [String] = items.isEmpty ? ["there is nothing to do"] : []
         try await withConnection(in: context) { connection in
             for item in items {
                 do {
                     lines.append(printable(try await connection.call(method, request(item.id)).message))
-                    done.items.append(item)
+                    summary.items.append(item)
                 } catch let failure as CommandFailure where items.count > 1 {
-                    done.warnings.append("\(item.id) is left: \(failure.message)")
+                    summary.warnings.append("\(item.id) is left: \(failure.message)")
                 }
             }
         }
-        done.message = lines.joined(separator: "\n")
-        try print(done, in: context) { _ in lines }
-        for warning in done.warnings { context.warn(warning) }
-        return done.warnings.isEmpty ? .success : .failure
+        summary.message = lines.joined(separator: "\n")
+        try print(summary, in: context) { _ in lines }
+        for warning in summary.warnings { context.warn(warning) }
+        return summary.warnings.isEmpty ? .success : .failure
     }
 }
 

@@ -28,13 +28,13 @@ struct UsageCommand: GodwitCommand {
         help: ArgumentHelp("The start: 7d (ago), 2026-11-01, or 2026-11-01T09:00. Default: 30d.", valueName: "time"),
         transform: Self.moment
     )
-    var since: PastMoment?
+    var since: TimeArgument?
 
     @Option(
         help: ArgumentHelp("The end, which is not included. Default: now.", valueName: "time"),
         transform: Self.moment
     )
-    var until: PastMoment?
+    var until: TimeArgument?
 
     @Option(help: ArgumentHelp("Only this user's jobs.", valueName: "name"))
     var user: String?
@@ -48,8 +48,8 @@ struct UsageCommand: GodwitCommand {
     @OptionGroup(title: "Global options") var options: GlobalOptions<Format>
 
     /// Parses a date without a time as midnight UTC, where the report's days begin.
-    private static func moment(_ text: String) throws -> PastMoment {
-        try WrittenMoment(text: text + "T00:00Z").map(PastMoment.written) ?? PastMoment(text)
+    private static func moment(_ text: String) throws -> TimeArgument {
+        try WrittenMoment(text: text + "T00:00Z").map(TimeArgument.written) ?? TimeArgument(text)
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
@@ -78,7 +78,7 @@ extension Presentation {
         let groups = reply.groupColumns
         var table = Table(columns: groups.map { .init(title: $0.title.uppercased()) })
         table.columns += ["CPU HOURS", "CPU USED", "GIB HOURS", "GPU HOURS", "COST", "JOBS", "FAILED", "DEADLINES MET"]
-            .map { .init(title: $0, isRight: true, isOptional: true) }
+            .map { .init(title: $0, isRightAligned: true, isOptional: true) }
         func figures(_ row: WireUsageRow) -> [String] {
             let deadlines = UInt64(row.deadlinesMet) + UInt64(row.deadlinesMissed)
             let costs = row.cost.sorted { $0.key < $1.key }.map { trimmed("\($0.value.text(decimals: 2)) \($0.key)") }

@@ -28,7 +28,7 @@ struct UserList: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.userList, WireUserListRequest(), in: context) { $0.users($1.users) }
+        try await options.callAndPrint(.userList, WireUserListRequest(), in: context) { $0.users($1.users) }
     }
 }
 
@@ -49,7 +49,7 @@ struct UserShow: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.userShow, .with { $0.name = name ?? "" }, in: context) { $0.user($1) }
+        try await options.callAndPrint(.userShow, .with { $0.name = name ?? "" }, in: context) { $0.user($1) }
     }
 }
 
@@ -78,7 +78,7 @@ struct UserDisable: GodwitCommand {
             $0.name = name
             $0.force = force
         }
-        return try await options.ask(.userDisable, request, in: context, warnings: \.warnings) { _, _ in
+        return try await options.callAndPrint(.userDisable, request, in: context, warnings: \.warnings) { _, _ in
             ["user \(name) is disabled; 'godwit user show \(name)' lists the user's work and data"]
         }
     }
@@ -101,7 +101,7 @@ struct UserEnable: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(
+        try await options.callAndPrint(
             .userDisable,
             .with {
                 $0.name = name
@@ -148,7 +148,7 @@ struct UserTransfer: GodwitCommand {
             $0.only = only
             $0.force = force
         }
-        return try await options.ask(.userTransfer, request, in: context) { _, _ in
+        return try await options.callAndPrint(.userTransfer, request, in: context) { _, _ in
             ["transferred; 'godwit user show \(to)' lists what \(to) owns now"]
         }
     }

@@ -47,14 +47,14 @@ struct VPNAdd: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
-        guard until == "never" || (try? PastMoment(until)) != nil else {
+        guard until == "never" || (try? TimeArgument(until)) != nil else {
             throw ValidationError(
                 "--until is a length (12h, 30d), a day (2027-03-31), a time (2027-03-31T18:00) or 'never'"
             )
         }
         guard let endpoint else { return }
         let parts = endpoint.split(separator: ":")
-        guard gateway != nil, Self.isPlain(endpoint), parts.count > 1, UInt16(parts[parts.count - 1]) ?? 0 > 0 else {
+        guard gateway != nil, Self.hasOnlyAddressCharacters(endpoint), parts.count > 1, UInt16(parts[parts.count - 1]) ?? 0 > 0 else {
             throw ValidationError("--endpoint is HOST:PORT, such as gw.example.org:7421, together with --gateway")
         }
     }
@@ -65,10 +65,10 @@ struct VPNAdd: GodwitCommand {
         var request = WireGuest.with {
             $0.name = name
             $0.gateway = gateway ?? ""
-            $0.untilUnixSeconds = end(in: context)
+            $0.untilUnixSeconds = expiry(in: context)
         }
         request.publicKey = Data(try SealingKey(secret: secret).publicKey)
-        if qr { _ = try Self.code(of: "trial") }
+        if qr { _ = try Self.qrCode(of: "trial") }
         if let out { try SecretStore.reserve(out) }
         var reply: WireGuestAddReply
         do {
@@ -89,24 +89,24 @@ struct VPNAdd: GodwitCommand {
         let text = reply.configuration
         if let out { try SecretStore.replace(out, with: Array(exchange(&reply.configuration, with: "").utf8)) }
         try options.print(reply, in: context) { _ in [out.map { "wrote \($0)" } ?? String(text.dropLast())] }
-        if qr { context.diagnostics.write(try Self.code(of: text)) }
-        advise(reply, in: context)
+        if qr { context.diagnostics.write(try Self.qrCode(of: text)) }
+        printNextSteps(reply, in: context)
         return .success
     }
 
-    private func end(in context: CommandContext) -> Double {
-        guard let moment = try? PastMoment(until) else { return 0 }
+    private func expiry(in context: CommandContext) -> Double {
+        guard let moment = try? TimeArgument(until) else { return 0 }
         if case .ago(let length) = moment { return context.now() + length.inSeconds }
         return max(1, moment.seconds(in: context))
     }
 
-    private static func isPlain(_ word: String) -> Bool {
+    private static func hasOnlyAddressCharacters(_ word: String) -> Bool {
         word.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "[]:./-".contains($0)) }
     }
 
     private func text(_ reply: WireGuestAddReply, secret: [UInt8]) throws -> String {
         // Reject anything but addresses, so that an agent cannot inject a line that wg-quick(8) would run as root.
-        guard (reply.guest.addresses + reply.networks + [reply.endpoint, reply.nameServer]).allSatisfy(Self.isPlain)
+        guard (reply.guest.addresses + reply.networks + [reply.endpoint, reply.nameServer]).allSatisfy(Self.hasOnlyAddressCharacters)
         else {
             throw CommandFailure(
                 .failure,
@@ -128,11 +128,11 @@ struct VPNAdd: GodwitCommand {
             """
     }
 
-    private func advise(_ reply: WireGuestAddReply, in context: CommandContext) {
+    private func printNextSteps(_ reply: WireGuestAddReply, in context: CommandContext) {
         let style = options.outputOptions.presentation(on: context.diagnostics, in: context)
         var lines = [
             "VPN client \(name) connects to gateway \(oneLine(reply.guest.gateway)); expires: "
-                + "\(style.end(of: reply.guest))",
+                + "\(style.expiry(of: reply.guest))",
             "it needs a firewall rule, such as: godwit site firewall add --from vpn:\(name) --to containers",
         ]
         if reply.endpointIsPrivate, endpoint == nil {
@@ -147,7 +147,7 @@ struct VPNAdd: GodwitCommand {
     /// Renders text as a QR code.
     ///
     /// The text contains a private key, so it is piped in: any user can read a program's arguments.
-    private static func code(of text: String) throws -> Drawing {
+    private static func qrCode(of text: String) throws -> Drawing {
         guard let program = ProcessRunner.find("qrencode") else {
             throw CommandFailure(.failure, "--qr needs qrencode; install it: apt-get install qrencode")
         }
@@ -189,7 +189,7 @@ struct VPNList: GodwitCommand {
             table.rows = reply.guests.map { guest in
                 [
                     .init(guest.name, .strong), .init(guest.addresses.first ?? ""), .init(guest.gateway),
-                    .init(style.end(of: guest)), .init(guest.problem, .bad),
+                    .init(style.expiry(of: guest)), .init(guest.problem, .bad),
                 ]
             }
             return reply.guests.isEmpty ? ["no VPN clients; `godwit site vpn add NAME` adds one"] : table.lines(style)
@@ -220,7 +220,7 @@ struct VPNRemove: GodwitCommand {
 }
 
 extension Presentation {
-    fileprivate func end(of guest: WireGuest) -> String {
+    fileprivate func expiry(of guest: WireGuest) -> String {
         guest.untilUnixSeconds > 0 ? moment(guest.untilUnixSeconds) : "never"
     }
 }

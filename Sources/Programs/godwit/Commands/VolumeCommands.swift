@@ -65,7 +65,7 @@ struct VolumeCreate: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = volume.request(quota: quota)
         request.storage = storage ?? ""
-        return try await options.ask(.volumeCreate, request, in: context) { $0.volume($1) }
+        return try await options.callAndPrint(.volumeCreate, request, in: context) { $0.volume($1) }
     }
 }
 
@@ -90,7 +90,7 @@ struct VolumeList: GodwitCommand {
             $0.user = user ?? ""
             $0.all = all
         }
-        return try await options.ask(.volumeList, request, in: context) { $0.volumes($1) }
+        return try await options.callAndPrint(.volumeList, request, in: context) { $0.volumes($1) }
     }
 }
 
@@ -106,7 +106,7 @@ struct VolumeShow: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.volumeShow, volume.request, in: context) { $0.volume($1) }
+        try await options.callAndPrint(.volumeShow, volume.request, in: context) { $0.volume($1) }
     }
 }
 
@@ -126,7 +126,7 @@ struct VolumeResize: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.volumeResize, volume.request(quota: quota), in: context) { $0.volume($1) }
+        try await options.callAndPrint(.volumeResize, volume.request(quota: quota), in: context) { $0.volume($1) }
     }
 }
 
@@ -148,7 +148,7 @@ struct VolumeRemove: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         let owner: String = volume.user.map { " of \($0)" } ?? ""
         if !yes { try context.confirmDeletion(of: "all files of volume \(volume.name)\(owner)") }
-        return try await options.ask(.volumeRemove, volume.request, in: context) { _, reply in
+        return try await options.callAndPrint(.volumeRemove, volume.request, in: context) { _, reply in
             ["volume \(reply.volume.name) is being removed"]
         }
     }
@@ -181,7 +181,7 @@ struct VolumeRelease: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.volumeRelease, volume.request, in: context) { $0.volume($1) }
+        try await options.callAndPrint(.volumeRelease, volume.request, in: context) { $0.volume($1) }
     }
 }
 
@@ -250,7 +250,7 @@ struct VolumeStorageSet: GodwitCommand {
         request.repoint = repoint
         if let userLimit { request.userLimitBytes = userLimit }
         if let home { request.homeQuotaBytes = home }
-        return try await options.ask(.volumeStorageSet, request, in: context) { $0.storages($1) }
+        return try await options.callAndPrint(.volumeStorageSet, request, in: context) { $0.storages($1) }
     }
 }
 
@@ -267,7 +267,7 @@ struct VolumeStorageList: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.ask(.volumeList, WireVolumeListRequest(), in: context) { $0.storages($1) }
+        try await options.callAndPrint(.volumeList, WireVolumeListRequest(), in: context) { $0.storages($1) }
     }
 }
 
@@ -292,7 +292,7 @@ struct VolumeStorageRemove: GodwitCommand {
             $0.name = name
             $0.force = force
         }
-        return try await options.ask(.volumeStorageRemove, request, in: context) { _, _ in
+        return try await options.callAndPrint(.volumeStorageRemove, request, in: context) { _, _ in
             ["storage \(name) is removed"]
         }
     }

@@ -64,7 +64,7 @@ struct BrowserOptions: ParsableArguments {
         _ options: ClusterOptions,
         in context: CommandContext
     ) async throws -> ExitStatus {
-        guard let link else { throw becomeServer(workspace, options) }
+        guard let link else { throw execServer(workspace, options) }
         let destination = workspace.map { "&workspace=\($0)" } ?? ""
         let reply = try await options.withConnection(in: context) { agent in
             try await AccessToken.create(.with { $0.isLink = true }) { try await agent.call(.tokenCreate, $0) }
@@ -76,20 +76,20 @@ struct BrowserOptions: ParsableArguments {
     }
 
     /// Replaces this process with godwit-web, and returns only if that fails.
-    private func becomeServer(_ workspace: String?, _ options: ClusterOptions) -> CommandFailure {
+    private func execServer(_ workspace: String?, _ options: ClusterOptions) -> CommandFailure {
         let program =
             FileSystem.parent(of: FileSystem.linkTarget("/proc/self/exe") ?? "/usr/bin/godwit") + "/godwit-web"
-        var words = [program, "--local"] + (noOpen ? [] : ["--open"]) + options.agents.map { "--agent=\($0)" }
-        if let identity = options.identity { words.append("--identity=\(identity)") }
-        if let port { words.append("--listen=127.0.0.1:\(port)") }
-        if let pages { words.append("--pages=\(pages)") }
-        if let workspace { words.append("--workspace=\(workspace)") }
+        var arguments = [program, "--local"] + (noOpen ? [] : ["--open"]) + options.agents.map { "--agent=\($0)" }
+        if let identity = options.identity { arguments.append("--identity=\(identity)") }
+        if let port { arguments.append("--listen=127.0.0.1:\(port)") }
+        if let pages { arguments.append("--pages=\(pages)") }
+        if let workspace { arguments.append("--workspace=\(workspace)") }
         // Reset the signal mask and ignored signals, which exec preserves, so that Ctrl-C stops the server.
-        var none = sigset_t()
-        unsafe sigemptyset(&none)
-        unsafe pthread_sigmask(SIG_SETMASK, &none, nil)
+        var emptyMask = sigset_t()
+        unsafe sigemptyset(&emptyMask)
+        unsafe pthread_sigmask(SIG_SETMASK, &emptyMask, nil)
         for number in [SIGINT, SIGTERM] { _ = signal(number, SIG_DFL) }
-        _ = unsafe execv(program, words.map { unsafe strdup($0) } + [nil])
+        _ = unsafe execv(program, arguments.map { unsafe strdup($0) } + [nil])
         let reason = unsafe String(cString: strerror(errno))
         return CommandFailure(.failure, "cannot start \(program): \(reason); it comes with Godwit's package")
     }

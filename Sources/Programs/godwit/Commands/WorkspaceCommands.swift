@@ -58,7 +58,7 @@ struct WorkspaceOpen: GodwitCommand {
         request.template = template ?? ""
         request.account = account ?? ""
         let workspace = try await options.withConnection(in: context) { agent in
-            try await agent.call(.workspaceOpen, request).reaching("running", agent, options, in: context)
+            try await agent.call(.workspaceOpen, request).waitForState("running", agent, options, in: context)
         }
         if !workspace.hasHome_p {
             context.diagnostics.write(
@@ -96,9 +96,9 @@ struct WorkspaceList: GodwitCommand {
             var table = Table(
                 columns: ["NAME", "ID", "USER", "TEMPLATE", "STATE", "NODE", "DATA SETS"].map { .init(title: $0) }
             )
-            table.rows = reply.workspaces.map { one in
+            table.rows = reply.workspaces.map { workspace in
                 let cells = [
-                    one.name, one.id, one.user, one.template, one.state, one.node, one.datasets.joined(separator: ","),
+                    workspace.name, workspace.id, workspace.user, workspace.template, workspace.state, workspace.node, workspace.datasets.joined(separator: ","),
                 ]
                 return cells.map { .init($0) }
             }
@@ -127,7 +127,7 @@ struct WorkspaceStop: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let workspace = try await options.withConnection(in: context) { agent in
-            try await agent.call(.workspaceStop, .with { $0.workspace = name }).reaching(
+            try await agent.call(.workspaceStop, .with { $0.workspace = name }).waitForState(
                 "asleep",
                 agent,
                 options,
@@ -161,7 +161,7 @@ struct WorkspaceRemove: GodwitCommand {
                     $0.remove = true
                 }
             )
-            do { return try await workspace.reaching("gone", agent, options, in: context) } catch let failure
+            do { return try await workspace.waitForState("gone", agent, options, in: context) } catch let failure
                 as CommandFailure where failure.status == .notFound
             {
                 return workspace
@@ -174,24 +174,24 @@ struct WorkspaceRemove: GodwitCommand {
 
 extension WireWorkspace {
     /// Waits until the work space reaches a state, and prints its status messages meanwhile.
-    fileprivate func reaching(
-        _ wanted: String,
+    fileprivate func waitForState(
+        _ targetState: String,
         _ agent: any AgentConnection,
         _ options: ClusterOptions,
         in context: CommandContext
     ) async throws -> WireWorkspace {
         var current = self
-        var reported = ""
-        let end = ContinuousClock.now + (options.timeout ?? .seconds(3600))
-        while current.state != wanted {
+        var lastMessage = ""
+        let deadline = ContinuousClock.now + (options.timeout ?? .seconds(3600))
+        while current.state != targetState {
             let problem = "work space '\(name)' is \(current.state). \(current.message)"
             if ["running", "asleep"].contains(current.state) { throw CommandFailure(.failure, problem) }
-            if wanted == "running", current.isFailing {
+            if targetState == "running", current.isFailing {
                 let remedy =
                     "See 'godwit job logs \(current.jobID)'; 'godwit workspace remove \(name)' ends the attempts"
                 throw CommandFailure(.failure, "\(problem) \(remedy)")
             }
-            guard .now < end else { throw CommandFailure(.timedOut, problem) }
+            guard .now < deadline else { throw CommandFailure(.timedOut, problem) }
             current = try await agent.call(
                 .workspaceShow,
                 .with {
@@ -199,9 +199,9 @@ extension WireWorkspace {
                     $0.waitSeconds = 2
                 }
             )
-            guard current.message != reported, !current.message.isEmpty, current.state != "running" else { continue }
-            reported = current.message
-            context.diagnostics.write("\(current.state): \(oneLine(reported))\n")
+            guard current.message != lastMessage, !current.message.isEmpty, current.state != "running" else { continue }
+            lastMessage = current.message
+            context.diagnostics.write("\(current.state): \(oneLine(lastMessage))\n")
         }
         return current
     }

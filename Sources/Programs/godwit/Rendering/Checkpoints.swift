@@ -8,13 +8,13 @@ extension Presentation {
         guard !checkpoints.isEmpty else { return ["There are no checkpoints."] }
         var table = Table(columns: [
             .init(title: "JOB", minimumWidth: 8),
-            .init(title: "GENERATION", isRight: true),
-            .init(title: "AGE", isRight: true),
+            .init(title: "GENERATION", isRightAligned: true),
+            .init(title: "AGE", isRightAligned: true),
             .init(title: "STATE"),
-            .init(title: "CPU TIME", isRight: true, dropOrder: 1),
-            .init(title: "FROZEN", isRight: true, dropOrder: 0),
-            .init(title: "IMAGES", isRight: true, dropOrder: 2),
-            .init(title: "STORED", isRight: true),
+            .init(title: "CPU TIME", isRightAligned: true, dropOrder: 1),
+            .init(title: "FROZEN", isRightAligned: true, dropOrder: 0),
+            .init(title: "IMAGES", isRightAligned: true, dropOrder: 2),
+            .init(title: "STORED", isRightAligned: true),
             .init(title: "NODES", minimumWidth: 6),
         ])
         table.rows = checkpoints.map { item in
@@ -82,8 +82,8 @@ extension Presentation {
         var table = Table(columns: [
             .init(title: "NODE", minimumWidth: 6),
             .init(title: "STATE"),
-            .init(title: "CHECKED", isRight: true),
-            .init(title: "DAMAGED", isRight: true, isOptional: true),
+            .init(title: "CHECKED", isRightAligned: true),
+            .init(title: "DAMAGED", isRightAligned: true, isOptional: true),
             .init(title: "ACTION", minimumWidth: 12, isOptional: true),
         ])
         table.rows = reply.holders.map { holder in
@@ -95,7 +95,7 @@ extension Presentation {
                 }
             let share =
                 holder.totalBytes > 0 ? " (\(percent(Double(holder.checkedBytes) / Double(holder.totalBytes))))" : ""
-            let follows =
+            let action =
                 holder.isReplaced
                 ? "replaced by a good copy"
                 : holder.state == "damaged" ? "no good copy is left to replace it" : holder.problem
@@ -104,7 +104,7 @@ extension Presentation {
                 .init(holder.state, tone),
                 .init("\(bytes(holder.checkedBytes))\(share)"),
                 .init(holder.damagedCount > 0 ? count(holder.damagedCount, "region") : ""),
-                .init(follows),
+                .init(action),
             ]
         }
         return table.lines(self)
@@ -115,12 +115,12 @@ extension Presentation {
         reply.holders.flatMap { holder -> [String] in
             guard holder.state == "damaged" else { return [] }
             if holder.damaged.isEmpty { return ["\(printable(holder.node)): \(oneLine(holder.problem))"] }
-            let named = holder.damaged.map { region in
+            let regionLines = holder.damaged.map { region in
                 "\(printable(holder.node)): region \(region.region) of \(printable(region.file)), "
                     + "\(bytes(region.length)) from byte \(region.offset) on, does not match its checksum"
             }
-            let rest = holder.damagedCount - min(holder.damagedCount, UInt64(named.count))
-            return rest > 0 ? named + ["\(printable(holder.node)): and \(count(rest, "more region"))"] : named
+            let omittedCount = holder.damagedCount - min(holder.damagedCount, UInt64(regionLines.count))
+            return omittedCount > 0 ? regionLines + ["\(printable(holder.node)): and \(count(omittedCount, "more region"))"] : regionLines
         }
     }
 }

@@ -21,8 +21,8 @@ extension Presentation {
             let names = reply.voters.joined(separator: ", ")
             fields.add(reply.hasHealth ? "" : "voters", "\(names): as trusted as the CA")
         }
-        let teller = reply.health.answeredBy.isEmpty ? "" : "\(reply.health.answeredBy) answers: "
-        fields.add("agent", "\(teller)\(reply.agentVersion), up \(length(reply.uptimeSeconds))")
+        let responder = reply.health.answeredBy.isEmpty ? "" : "\(reply.health.answeredBy) answers: "
+        fields.add("agent", "\(responder)\(reply.agentVersion), up \(length(reply.uptimeSeconds))")
         fields.add(
             "nodes",
             reply.hasHealth ? ClusterVerdict.nodes(reply.nodeCount, reply.health) : String(reply.nodeCount)
@@ -62,13 +62,13 @@ extension Presentation {
             .init(title: "SITE", minimumWidth: 6, dropOrder: 2),
             .init(title: "ROLE", dropOrder: 0),
             .init(title: "STATE"),
-            .init(title: "JOBS", isRight: true),
-            .init(title: "VCPUS", isRight: true),
-            .init(title: "ALLOCATED", isRight: true),
-            .init(title: "USED", isRight: true, dropOrder: 0),
-            .init(title: "MEMORY", isRight: true, dropOrder: 1),
-            .init(title: "GPUS", isRight: true, dropOrder: 4, isOptional: true),
-            .init(title: "UPTIME", isRight: true, dropOrder: 3),
+            .init(title: "JOBS", isRightAligned: true),
+            .init(title: "VCPUS", isRightAligned: true),
+            .init(title: "ALLOCATED", isRightAligned: true),
+            .init(title: "USED", isRightAligned: true, dropOrder: 0),
+            .init(title: "MEMORY", isRightAligned: true, dropOrder: 1),
+            .init(title: "GPUS", isRightAligned: true, dropOrder: 4, isOptional: true),
+            .init(title: "UPTIME", isRightAligned: true, dropOrder: 3),
             .init(title: "VERSION", dropOrder: 5),
         ])
         table.rows = nodes.map { node in
@@ -124,11 +124,11 @@ extension Presentation {
                 : bytes(node.memoryBytes)
         )
         if node.certificateNotAfterUnixSeconds > 0 {
-            let isPast = node.certificateNotAfterUnixSeconds <= now
+            let isExpired = node.certificateNotAfterUnixSeconds <= now
             fields.add(
                 "identity",
                 "valid until \(moment(node.certificateNotAfterUnixSeconds))",
-                isPast ? .bad : .plain
+                isExpired ? .bad : .plain
             )
         }
         if node.reportedUnixSeconds > 0 { fields.add("told", distance(to: node.reportedUnixSeconds)) }
@@ -177,14 +177,14 @@ extension Presentation {
 
     private func deviceTable(_ devices: [WireDevice]) -> [String] {
         var table = Table(columns: [
-            .init(title: "INDEX", isRight: true),
+            .init(title: "INDEX", isRightAligned: true),
             .init(title: "NAME", minimumWidth: 10),
-            .init(title: "UTILIZATION", isRight: true),
-            .init(title: "MEMORY USED", isRight: true, dropOrder: 0),
-            .init(title: "ALLOCATED", isRight: true, isOptional: true),
+            .init(title: "UTILIZATION", isRightAligned: true),
+            .init(title: "MEMORY USED", isRightAligned: true, dropOrder: 0),
+            .init(title: "ALLOCATED", isRightAligned: true, isOptional: true),
             .init(title: "LIMITS", isOptional: true),
-            .init(title: "TEMPERATURE", isRight: true, dropOrder: 2),
-            .init(title: "POWER", isRight: true, dropOrder: 1),
+            .init(title: "TEMPERATURE", isRightAligned: true, dropOrder: 2),
+            .init(title: "POWER", isRightAligned: true, dropOrder: 1),
             .init(title: "UUID", dropOrder: 3),
         ])
         table.rows = devices.map { device in

@@ -60,10 +60,10 @@ extension Presentation {
         let summary =
             isDryRun
             ? "dry run: \(versions) would be affected, and \(jobs) stopped" : "\(versions) affected, \(jobs) stopped"
-        let rest =
+        let resultsNote =
             "results in volumes, folders and buckets stay; 'godwit dataset lineage \(reply.dataset.name) --down' "
             + "lists those places under WROTE"
-        return versionTable(reply.affected, in: WireLineageReply()) + [summary] + wrapped(printable(rest), to: width)
+        return versionTable(reply.affected, in: WireLineageReply()) + [summary] + wrapped(printable(resultsNote), to: width)
     }
 
     /// The versions and jobs of a lineage graph, with details of the job that produced its root.
@@ -115,7 +115,7 @@ extension Presentation {
             columns: titles.split(separator: " ").map {
                 Table.Column(
                     title: String($0),
-                    isRight: numbers.contains($0),
+                    isRightAligned: numbers.contains($0),
                     minimumWidth: lists.contains($0) ? 16 : nil,
                     isOptional: true
                 )

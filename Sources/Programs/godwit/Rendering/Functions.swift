@@ -25,7 +25,7 @@ extension Presentation {
         guard !functions.isEmpty else { return ["no functions; 'godwit function apply' creates one"] }
         var table = Table(
             columns: [.init(title: "NAME"), .init(title: "STATE")]
-                + ["RUNNING", "WAITING", "COMPLETED", "FAILED"].map { .init(title: $0, isRight: true) } + [
+                + ["RUNNING", "WAITING", "COMPLETED", "FAILED"].map { .init(title: $0, isRightAligned: true) } + [
                     .init(title: "USER", dropOrder: 1), .init(title: "TRIGGER", minimumWidth: 12, isOptional: true),
                     .init(title: "TITLE", minimumWidth: 12, isOptional: true),
                 ]
@@ -71,7 +71,7 @@ extension Presentation {
         guard !list.calls.isEmpty else { return ["no calls"] }
         var table = Table(columns: [
             .init(title: "CALL"), .init(title: "STATE"), .init(title: "ARRIVED", dropOrder: 1),
-            .init(title: "TOOK", isRight: true), .init(title: "CALLER", isOptional: true),
+            .init(title: "TOOK", isRightAligned: true), .init(title: "CALLER", isOptional: true),
             .init(title: "INPUT", minimumWidth: 12, isOptional: true),
             .init(title: "MESSAGE", minimumWidth: 12, isOptional: true),
         ])

@@ -27,30 +27,30 @@ extension Presentation {
     }
 
     private func draw(_ row: Int, after: Set<UInt32>, lanes: inout [UInt32?], lastUse: [UInt32: Int]) -> String {
-        let joined = lanes.indices.filter { lanes[$0].map(after.contains) ?? false }
-        let ending = joined.filter { lanes[$0].flatMap { lastUse[$0] } == row }
+        let dependencyLanes = lanes.indices.filter { lanes[$0].map(after.contains) ?? false }
+        let endingLanes = dependencyLanes.filter { lanes[$0].flatMap { lastUse[$0] } == row }
         // Lanes are freed one row late, so that a job is not drawn directly below an unrelated one.
-        let own = ending.first ?? lanes.firstIndex(of: nil) ?? lanes.count
-        if own == lanes.count { lanes.append(nil) }
-        let left = min(own, joined.first ?? own)
-        let right = max(own, joined.last ?? own)
+        let jobLane = endingLanes.first ?? lanes.firstIndex(of: nil) ?? lanes.count
+        if jobLane == lanes.count { lanes.append(nil) }
+        let left = min(jobLane, dependencyLanes.first ?? jobLane)
+        let right = max(jobLane, dependencyLanes.last ?? jobLane)
         var text = ""
         for lane in lanes.indices {
             let isOpen = lanes[lane].flatMap { lastUse[$0] } ?? -1 >= row
-            let marks = Array(ending.contains(lane) ? "└┴┘" : "├┼┤")
-            if lane == own {
+            let marks = Array(endingLanes.contains(lane) ? "└┴┘" : "├┼┤")
+            if lane == jobLane {
                 text += "●"
-            } else if joined.contains(lane) {
+            } else if dependencyLanes.contains(lane) {
                 text.append(marks[lane == left ? 0 : lane == right ? 2 : 1])
             } else {
                 text += isOpen ? "│" : (left...right).contains(lane) ? "─" : " "
             }
             if lane < lanes.count - 1 { text += (left..<right).contains(lane) ? "─" : " " }
-            if !isOpen || ending.contains(lane) { lanes[lane] = nil }
+            if !isOpen || endingLanes.contains(lane) { lanes[lane] = nil }
         }
-        lanes[own] = UInt32(row)
-        let plain: [Character: Character] = ["●": "*", "│": "|", "─": "-", " ": " "]
-        return usesUnicode ? text : String(text.map { plain[$0] ?? "+" })
+        lanes[jobLane] = UInt32(row)
+        let asciiForms: [Character: Character] = ["●": "*", "│": "|", "─": "-", " ": " "]
+        return usesUnicode ? text : String(text.map { asciiForms[$0] ?? "+" })
     }
 }
 

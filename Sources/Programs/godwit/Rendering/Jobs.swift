@@ -15,21 +15,21 @@ extension Presentation {
             .init(title: "NAME", minimumWidth: 10),
             .init(title: "ID", dropOrder: 5),
             .init(title: "STATE"),
-            .init(title: "POSITION", isRight: true, isOptional: true),
-            .init(title: "START", isRight: true, isOptional: true),
-            .init(title: "PROGRESS", isRight: true),
-            .init(title: "VCPUS", isRight: true, dropOrder: 0),
-            .init(title: "USED", isRight: true, dropOrder: 2),
-            .init(title: "CPU TIME", isRight: true, dropOrder: 4),
-            .init(title: "DEADLINE", isRight: true, dropOrder: 1, isOptional: true),
-            .init(title: "SLACK", isRight: true, isOptional: true),
+            .init(title: "POSITION", isRightAligned: true, isOptional: true),
+            .init(title: "START", isRightAligned: true, isOptional: true),
+            .init(title: "PROGRESS", isRightAligned: true),
+            .init(title: "VCPUS", isRightAligned: true, dropOrder: 0),
+            .init(title: "USED", isRightAligned: true, dropOrder: 2),
+            .init(title: "CPU TIME", isRightAligned: true, dropOrder: 4),
+            .init(title: "DEADLINE", isRightAligned: true, dropOrder: 1, isOptional: true),
+            .init(title: "SLACK", isRightAligned: true, isOptional: true),
             .init(title: "CONDITION", isOptional: true),
             .init(title: "NODE", minimumWidth: 6, dropOrder: 3, isOptional: true),
-            .init(title: "AGE", isRight: true, dropOrder: 6),
-            .init(title: "ENDED", isRight: true, dropOrder: 4, isOptional: true),
+            .init(title: "AGE", isRightAligned: true, dropOrder: 6),
+            .init(title: "ENDED", isRightAligned: true, dropOrder: 4, isOptional: true),
             .init(title: "NOTE", minimumWidth: 12, dropOrder: 7, isOptional: true),
         ])
-        let nothing = Table.Cell(unknown)
+        let emptyCell = Table.Cell(unknown)
         table.rows = jobs.map { job in
             let isPlaced = !job.hasCounts && JobState(rawValue: job.state)?.mayHaveContainer ?? false
             return [
@@ -38,10 +38,10 @@ extension Presentation {
                 .init(job.stateText, job.stateTone),
                 .init(job.hasEstimate ? String(job.estimate.position) : ""),
                 .init(startCell(job.estimate)),
-                job.progress >= 0 ? .init(percent(job.progress)) : nothing,
-                isPlaced ? .init(vcpus(job.allocationVcpus)) : nothing,
-                isPlaced && job.isMeasured ? .init(vcpus(job.usageVcpus)) : nothing,
-                job.hasCounts ? nothing : .init(length(job.consumedCpuSeconds)),
+                job.progress >= 0 ? .init(percent(job.progress)) : emptyCell,
+                isPlaced ? .init(vcpus(job.allocationVcpus)) : emptyCell,
+                isPlaced && job.isMeasured ? .init(vcpus(job.usageVcpus)) : emptyCell,
+                job.hasCounts ? emptyCell : .init(length(job.consumedCpuSeconds)),
                 .init(job.hasDeadline ? distance(to: job.deadlineUnixSeconds) : ""),
                 .init(job.slack.map(length) ?? "", (job.slack ?? 0) < 0 ? .bad : .plain),
                 .init(job.conditionText, job.conditionTone),
@@ -70,10 +70,10 @@ extension Presentation {
         let kind = [job.kind, job.policy.isEmpty ? "" : "policy \(job.policy)"].filter { !$0.isEmpty }
         fields.add("kind", kind.joined(separator: dot))
         // Leave out a message that only repeats the state, as in "running: Runs."
-        let says =
+        let stateLine =
             job.message.isEmpty || job.hasPlainMessage
             ? job.stateText : "\(job.stateText): \(message(job.explanation))"
-        fields.add("state", says, job.stateTone)
+        fields.add("state", stateLine, job.stateTone)
         for warning in job.allWarnings {
             fields.add(warning == job.outputWarning ? "output" : "warning", oneLine(warning), .warning)
         }
@@ -152,7 +152,7 @@ extension Presentation {
             .init(title: "STATE"),
             .init(title: "NODE"),
             .init(title: "ADDRESS", dropOrder: 1, isOptional: true),
-            .init(title: "CPU TIME", isRight: true, dropOrder: 0),
+            .init(title: "CPU TIME", isRightAligned: true, dropOrder: 0),
             .init(title: "NOTE", minimumWidth: 12, dropOrder: 2, isOptional: true),
         ])
         table.rows = members.map { member in
@@ -206,14 +206,14 @@ extension Presentation {
     /// Checkpoints as a table, oldest first.
     func checkpointTable(_ checkpoints: [WireCheckpoint]) -> [String] {
         var table = Table(columns: [
-            .init(title: "GENERATION", isRight: true),
+            .init(title: "GENERATION", isRightAligned: true),
             .init(title: "TAKEN"),
             .init(title: "STATE"),
-            .init(title: "CPU TIME", isRight: true, dropOrder: 0),
-            .init(title: "FROZEN", isRight: true),
-            .init(title: "TOTAL", isRight: true, dropOrder: 1),
-            .init(title: "MEMORY", isRight: true, dropOrder: 2),
-            .init(title: "STORED", isRight: true),
+            .init(title: "CPU TIME", isRightAligned: true, dropOrder: 0),
+            .init(title: "FROZEN", isRightAligned: true),
+            .init(title: "TOTAL", isRightAligned: true, dropOrder: 1),
+            .init(title: "MEMORY", isRightAligned: true, dropOrder: 2),
+            .init(title: "STORED", isRightAligned: true),
             .init(title: "NODE", minimumWidth: 6, dropOrder: 3),
         ])
         table.rows = checkpoints.map { checkpoint in
@@ -262,13 +262,13 @@ extension Presentation {
         let place = reply.node.isEmpty ? "was submitted" : "starts on \(printable(reply.node))"
         let admission = reply.admission
         guard admission.deadlineUnixSeconds > 0 else { return "\(name) \(place); it has no deadline and uses idle CPU" }
-        let due =
+        let deadlineText =
             "its deadline, \(clock(admission.deadlineUnixSeconds)) \(calendar.date(admission.deadlineUnixSeconds).zone)"
         let slack = admission.deadlineUnixSeconds - admission.predictedEndUnixSeconds
         guard admission.predictedEndUnixSeconds > 0, admission.verdict != .infeasible || slack < 0 else {
-            return "\(name) \(place); it may miss \(due)"
+            return "\(name) \(place); it may miss \(deadlineText)"
         }
-        return "\(name) \(place) and should be done \(length(abs(slack))) \(slack < 0 ? "after" : "before") \(due)"
+        return "\(name) \(place) and should be done \(length(abs(slack))) \(slack < 0 ? "after" : "before") \(deadlineText)"
     }
 
     /// The output of `job plan`.
@@ -310,8 +310,8 @@ extension Presentation {
         let isWaiting =
             admission.verdict == .feasible && admission.deadlineUnixSeconds > 0
             && admission.predictedEndUnixSeconds == 0
-        let word = isWaiting ? "cannot start yet" : admissionWord(admission.verdict)
-        return [paint(printable(name), .strong) + dot + paint(word, isWaiting ? .warning : tone)]
+        let verdictText = isWaiting ? "cannot start yet" : admissionWord(admission.verdict)
+        return [paint(printable(name), .strong) + dot + paint(verdictText, isWaiting ? .warning : tone)]
             + fields.lines(self)
     }
 }

@@ -5,7 +5,7 @@ struct LiveScreen {
     private let height: Int
 
     /// Shows the cursor again, which `redraw` hides.
-    static let restoration = "\u{1B}[?25h"
+    static let showCursor = "\u{1B}[?25h"
 
     init(height: Int) { self.height = max(4, height) }
 

@@ -11,23 +11,23 @@ extension Presentation {
         var classes = Table(columns: [.init(title: "CLASS"), .init(title: "STATE", isOptional: true)])
         classes.columns += [.init(title: "PROVIDER", dropOrder: 1), .init(title: "SITE", dropOrder: 0)]
         classes.columns += ["VCPUS", "MEMORY", "ON", "RANGE", "BOOT", "PRICE/H", "TODAY", "MONTH"].map {
-            .init(title: $0, isRight: true, isOptional: true)
+            .init(title: $0, isRightAligned: true, isOptional: true)
         }
-        classes.rows = reply.classes.map { one in
+        classes.rows = reply.classes.map { nodePool in
             let cells = [
-                one.provider, one.site, vcpus(one.vcpus), size(one.memoryBytes), "\(paidCount(one, reply))",
-                "\(one.minimum)-\(one.maximum)",
-                length(one.timedBootSeconds > 0 ? one.timedBootSeconds : one.bootSeconds),
+                nodePool.provider, nodePool.site, vcpus(nodePool.vcpus), size(nodePool.memoryBytes), "\(billedCount(nodePool, reply))",
+                "\(nodePool.minimum)-\(nodePool.maximum)",
+                length(nodePool.timedBootSeconds > 0 ? nodePool.timedBootSeconds : nodePool.bootSeconds),
             ]
-            return [.init(one.name, .strong), .init(one.isPaused ? "paused" : "", .warning)]
-                + (cells + costs(one)).map { .init($0) }
+            return [.init(nodePool.name, .strong), .init(nodePool.isPaused ? "paused" : "", .warning)]
+                + (cells + costs(nodePool)).map { .init($0) }
         }
         var machines = Table(columns: [.init(title: "MACHINE"), .init(title: "POWER")])
         machines.columns += [
-            .init(title: "SINCE", isRight: true, isOptional: true), .init(title: "JOBS", isRight: true),
+            .init(title: "SINCE", isRightAligned: true, isOptional: true), .init(title: "JOBS", isRightAligned: true),
         ]
         machines.columns += [
-            .init(title: "ENDS", isRight: true, isOptional: true), .init(title: "MANUAL", isOptional: true),
+            .init(title: "ENDS", isRightAligned: true, isOptional: true), .init(title: "MANUAL", isOptional: true),
             .init(title: "WHY", minimumWidth: 20, isOptional: true),
         ]
         machines.rows = reply.machines.map { machine in
@@ -41,27 +41,27 @@ extension Presentation {
 
     /// All settings of one class.
     func machineClass(_ name: String, _ reply: WireScaleReply) -> [String] {
-        guard let one = reply.classes.first(where: { $0.name == name }) else { return [] }
+        guard let nodePool = reply.classes.first(where: { $0.name == name }) else { return [] }
         func pairs(_ all: [String: String]) -> String { all.map { "\($0)=\($1)" }.sorted().joined(separator: ", ") }
-        let gpus = one.gpus > 0 ? ", \(count(one.gpus, "GPU")) \(one.gpuModel)" : ""
-        let spare = one.spare > 0 || one.spareVcpus > 0 ? "; spare: \(one.spare), \(vcpus(one.spareVcpus)) vCPUs" : ""
-        let usualIdle = one.hasTimeLimitSeconds ? length(60) : "its boot time, at least a minute,"
-        let idle = one.hasIdleSeconds ? length(one.idleSeconds) : usualIdle
+        let gpus = nodePool.gpus > 0 ? ", \(count(nodePool.gpus, "GPU")) \(nodePool.gpuModel)" : ""
+        let spare = nodePool.spare > 0 || nodePool.spareVcpus > 0 ? "; spare: \(nodePool.spare), \(vcpus(nodePool.spareVcpus)) vCPUs" : ""
+        let defaultIdle = nodePool.hasTimeLimitSeconds ? length(60) : "its boot time, at least a minute,"
+        let idle = nodePool.hasIdleSeconds ? length(nodePool.idleSeconds) : defaultIdle
         var fields = FieldList()
-        fields.add("provider", "\(one.provider), called by \(one.via.joined(separator: ", "))")
-        fields.add("options", pairs(one.options))
-        fields.add("per machine", "\(vcpus(one.vcpus)) vCPUs, \(size(one.memoryBytes))\(gpus)")
-        fields.add("site", one.site)
-        fields.add("labels", pairs(one.labels))
-        fields.add("nodes", one.nodes.joined(separator: ", "))
-        fields.add("join at", one.join.joined(separator: ", "))
-        fields.add("machines", "\(one.minimum) to \(one.maximum)\(spare)\(one.isPaused ? "; paused" : "")")
-        if one.hasTimeLimitSeconds {
-            fields.add("time limit", "\(length(one.timeLimitSeconds)); drained \(length(one.drainTimeSeconds)) before")
+        fields.add("provider", "\(nodePool.provider), called by \(nodePool.via.joined(separator: ", "))")
+        fields.add("options", pairs(nodePool.options))
+        fields.add("per machine", "\(vcpus(nodePool.vcpus)) vCPUs, \(size(nodePool.memoryBytes))\(gpus)")
+        fields.add("site", nodePool.site)
+        fields.add("labels", pairs(nodePool.labels))
+        fields.add("nodes", nodePool.nodes.joined(separator: ", "))
+        fields.add("join at", nodePool.join.joined(separator: ", "))
+        fields.add("machines", "\(nodePool.minimum) to \(nodePool.maximum)\(spare)\(nodePool.isPaused ? "; paused" : "")")
+        if nodePool.hasTimeLimitSeconds {
+            fields.add("time limit", "\(length(nodePool.timeLimitSeconds)); drained \(length(nodePool.drainTimeSeconds)) before")
         }
-        fields.add("boot", "\(length(one.bootSeconds)); given up after \(length(one.bootLimitSeconds))")
-        fields.add(one.suspends ? "suspended" : "destroyed", "after \(idle) without a job")
-        for (name, cost) in zip(["per hour", "today", "this month"], costs(one)) { fields.add(name, cost) }
+        fields.add("boot", "\(length(nodePool.bootSeconds)); given up after \(length(nodePool.bootLimitSeconds))")
+        fields.add(nodePool.suspends ? "suspended" : "destroyed", "after \(idle) without a job")
+        for (name, cost) in zip(["per hour", "today", "this month"], costs(nodePool)) { fields.add(name, cost) }
         return [paint(printable(name), .strong)] + fields.lines(self) + problems(reply)
     }
 
@@ -70,11 +70,11 @@ extension Presentation {
         guard !reply.classes.isEmpty else { return [Self.noClasses] }
         var sentences =
             reply.plan.isEmpty ? ["No machine will be started or stopped unless demand changes."] : reply.plan
-        for one in reply.classes {
-            let paid = paidCount(one, reply)
-            if one.isPaused { sentences.append("Class \(one.name) is paused, so these actions are not carried out.") }
-            guard paid > 0, one.price > 0 else { continue }
-            sentences.append("Class \(one.name) costs \(money(Double(paid) * one.price, one)) an hour now.")
+        for nodePool in reply.classes {
+            let billedMachines = billedCount(nodePool, reply)
+            if nodePool.isPaused { sentences.append("Class \(nodePool.name) is paused, so these actions are not carried out.") }
+            guard billedMachines > 0, nodePool.price > 0 else { continue }
+            sentences.append("Class \(nodePool.name) costs \(money(Double(billedMachines) * nodePool.price, nodePool)) an hour now.")
         }
         return sentences.flatMap { wrapped(message($0), to: width) } + problems(reply)
     }
@@ -95,24 +95,24 @@ extension Presentation {
         return lines.isEmpty ? [] : [""] + lines
     }
 
-    private func paidCount(_ one: WireMachineClass, _ reply: WireScaleReply) -> Int {
-        reply.machines.count { $0.className == one.name && $0.power != "off" && $0.power != "suspended" }
+    private func billedCount(_ nodePool: WireMachineClass, _ reply: WireScaleReply) -> Int {
+        reply.machines.count { $0.className == nodePool.name && $0.power != "off" && $0.power != "suspended" }
     }
 
     /// The price, and what is spent today and this month; empty for a class that costs nothing.
-    private func costs(_ one: WireMachineClass) -> [String] {
-        guard one.price > 0 else { return ["", "", ""] }
+    private func costs(_ nodePool: WireMachineClass) -> [String] {
+        guard nodePool.price > 0 else { return ["", "", ""] }
         func spent(_ amount: Double, of budget: Double?) -> String {
-            budget.map { "\(amount.text(decimals: 2)) of \(money($0, one))" } ?? money(amount, one)
+            budget.map { "\(amount.text(decimals: 2)) of \(money($0, nodePool))" } ?? money(amount, nodePool)
         }
         return [
-            money(one.price, one), spent(one.spentToday, of: one.hasDayBudget ? one.dayBudget : nil),
-            spent(one.spentThisMonth, of: one.hasMonthBudget ? one.monthBudget : nil),
+            money(nodePool.price, nodePool), spent(nodePool.spentToday, of: nodePool.hasDayBudget ? nodePool.dayBudget : nil),
+            spent(nodePool.spentThisMonth, of: nodePool.hasMonthBudget ? nodePool.monthBudget : nil),
         ]
     }
 
-    private func money(_ amount: Double, _ one: WireMachineClass) -> String {
-        amount.text(decimals: 2) + (one.currency.isEmpty ? "" : " \(one.currency)")
+    private func money(_ amount: Double, _ nodePool: WireMachineClass) -> String {
+        amount.text(decimals: 2) + (nodePool.currency.isEmpty ? "" : " \(nodePool.currency)")
     }
 
     private func size(_ count: Double) -> String { bytes(UInt64(min(max(0, count), 1e18))) }

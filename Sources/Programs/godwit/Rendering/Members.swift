@@ -15,19 +15,19 @@ extension Presentation {
             .init(title: "STATE"),
             .init(title: "GOSSIP", isOptional: true),
             .init(title: "CONSENSUS", isOptional: true),
-            .init(title: "HEARD", isRight: true, dropOrder: 1),
-            .init(title: "INCARNATION", isRight: true, dropOrder: 6),
+            .init(title: "HEARD", isRightAligned: true, dropOrder: 1),
+            .init(title: "INCARNATION", isRightAligned: true, dropOrder: 6),
             .init(title: "VERSION", dropOrder: 5),
         ])
         table.rows = reply.members.map { member in
-            let service = member.isDraining ? ", draining" : member.isCordoned ? ", cordoned" : ""
-            let heard = member.lastHeardSeconds
+            let drainSuffix = member.isDraining ? ", draining" : member.isCordoned ? ", cordoned" : ""
+            let contactAge = member.lastHeardSeconds
             return [
                 .init(member.node, .strong), .init(member.site), .init(member.role), .init(member.address),
-                .init(member.state + service, stateTone(member.state, isServing: service.isEmpty)),
+                .init(member.state + drainSuffix, stateTone(member.state, isServing: drainSuffix.isEmpty)),
                 .init(member.gossip, gossipTone(member.gossip)),
                 .init(member.consensus, member.consensus == "leader" ? .strong : .plain),
-                .init(heard < 0 ? (member.gossip.isEmpty ? "never" : "by gossip") : heard == 0 ? "itself" : ago(heard)),
+                .init(contactAge < 0 ? (member.gossip.isEmpty ? "never" : "by gossip") : contactAge == 0 ? "itself" : ago(contactAge)),
                 .init(String(member.incarnation)), .init(member.version),
             ]
         }
@@ -67,8 +67,8 @@ extension Presentation {
             reply.leader.isEmpty ? .bad : .strong
         )
         fields.add("term", String(reply.term))
-        let waiting = reply.commitIndex >= reply.appliedIndex ? reply.commitIndex - reply.appliedIndex : 0
-        let unapplied = waiting == 0 ? "" : ", \(waiting) of them not applied yet"
+        let unappliedCount = reply.commitIndex >= reply.appliedIndex ? reply.commitIndex - reply.appliedIndex : 0
+        let unapplied = unappliedCount == 0 ? "" : ", \(unappliedCount) of them not applied yet"
         fields.add("log", "\(reply.commitIndex) entries committed\(unapplied)")
         if reply.answeredBy != reply.leader {
             fields.add("reported by", "\(reply.answeredBy), which is not the leader")
@@ -78,9 +78,9 @@ extension Presentation {
             .init(title: "NODE", minimumWidth: 8),
             .init(title: "SITE", minimumWidth: 6, dropOrder: 1),
             .init(title: "ROLE"),
-            .init(title: "MATCH", isRight: true, dropOrder: 0),
-            .init(title: "BEHIND", isRight: true),
-            .init(title: "CONTACT", isRight: true),
+            .init(title: "MATCH", isRightAligned: true, dropOrder: 0),
+            .init(title: "BEHIND", isRightAligned: true),
+            .init(title: "CONTACT", isRightAligned: true),
         ])
         table.rows = reply.members.map { member in
             let isKnown = member.matchIndex > 0
@@ -119,21 +119,21 @@ extension Presentation {
         if sentence.isEmpty { sentence = printable(event.node) }
         let by = printable(event.by)
         let isUser = event.source == "audit" && by != "leader" && !by.hasPrefix("node:") && !sentence.contains(by)
-        var seen = by.isEmpty ? "" : event.source == "membership" ? " (seen by \(by))" : isUser ? " (\(by))" : ""
+        var attribution = by.isEmpty ? "" : event.source == "membership" ? " (seen by \(by))" : isUser ? " (\(by))" : ""
         if !event.agent.isEmpty {
             let place = event.address.isEmpty ? "" : " at \(printable(event.address))"
-            seen = " (\(by)\(place), \(event.onWordOfAgent ? "as claimed by" : "through") \(printable(event.agent)))"
+            attribution = " (\(by)\(place), \(event.onWordOfAgent ? "as claimed by" : "through") \(printable(event.agent)))"
         }
         return "\(clock(event.timeUnixSeconds))  \(paint(padded(source, 10), .faint))  "
-            + "\(paint(padded(kind, 9), tone))  \(sentence)\(seen)"
+            + "\(paint(padded(kind, 9), tone))  \(sentence)\(attribution)"
     }
 
     /// The gossip encryption keys as a table.
     func keyTable(_ reply: WireKeyringListReply) -> [String] {
         guard !reply.keys.isEmpty else { return ["no keys: a cluster of one does not gossip"] }
         var table = Table(columns: [
-            .init(title: "KEY", isRight: true), .init(title: "USE"), .init(title: "MADE", isRight: true),
-            .init(title: "NODES", isRight: true),
+            .init(title: "KEY", isRightAligned: true), .init(title: "USE"), .init(title: "MADE", isRightAligned: true),
+            .init(title: "NODES", isRightAligned: true),
         ])
         table.rows = reply.keys.map { key in
             [
@@ -166,7 +166,7 @@ extension Presentation {
     func authorityTable(_ authorities: [WireAuthority]) -> [String] {
         var table = Table(columns: [
             .init(title: "FINGERPRINT"), .init(title: "SUBJECT", minimumWidth: 20), .init(title: "SITE"),
-            .init(title: "EXPIRES", isRight: true), .init(title: "TRUSTED BY"),
+            .init(title: "EXPIRES", isRightAligned: true), .init(title: "TRUSTED BY"),
             .init(title: "NODES", minimumWidth: 10, dropOrder: 0),
         ])
         table.rows = authorities.map { authority in
@@ -190,9 +190,9 @@ extension Presentation {
     func top(_ jobs: [WireJobSummary], nodes: [WireNode]) -> [String] {
         var nodeTable = Table(columns: [
             .init(title: "NODE", minimumWidth: 8), .init(title: "STATE"), .init(title: "CPU"),
-            .init(title: "USED", isRight: true), .init(title: "ALLOCATED", isRight: true, dropOrder: 0),
-            .init(title: "VCPUS", isRight: true), .init(title: "MEMORY", isRight: true, dropOrder: 1),
-            .init(title: "JOBS", isRight: true, dropOrder: 2),
+            .init(title: "USED", isRightAligned: true), .init(title: "ALLOCATED", isRightAligned: true, dropOrder: 0),
+            .init(title: "VCPUS", isRightAligned: true), .init(title: "MEMORY", isRightAligned: true, dropOrder: 1),
+            .init(title: "JOBS", isRightAligned: true, dropOrder: 2),
         ])
         nodeTable.rows = nodes.sorted { ($1.usedVcpus, $0.name) < ($0.usedVcpus, $1.name) }.map { node in
             let share = node.capacityVcpus > 0 ? node.usedVcpus / node.capacityVcpus : 0
@@ -205,10 +205,10 @@ extension Presentation {
         guard !jobs.isEmpty else { return nodeTable.lines(self) + ["", "no jobs"] }
         var jobTable = Table(columns: [
             .init(title: "JOB", minimumWidth: 10), .init(title: "NODE", minimumWidth: 6), .init(title: "STATE"),
-            .init(title: "USED", isRight: true), .init(title: "ALLOCATED", isRight: true, dropOrder: 0),
-            .init(title: "MEMORY", isRight: true, dropOrder: 1), .init(title: "PROGRESS", isRight: true, dropOrder: 2),
-            .init(title: "GPU", isRight: true, isOptional: true),
-            .init(title: "GPU MEMORY", isRight: true, isOptional: true),
+            .init(title: "USED", isRightAligned: true), .init(title: "ALLOCATED", isRightAligned: true, dropOrder: 0),
+            .init(title: "MEMORY", isRightAligned: true, dropOrder: 1), .init(title: "PROGRESS", isRightAligned: true, dropOrder: 2),
+            .init(title: "GPU", isRightAligned: true, isOptional: true),
+            .init(title: "GPU MEMORY", isRightAligned: true, isOptional: true),
             .init(title: "CONDITION", dropOrder: 3, isOptional: true),
             .init(title: "USER", dropOrder: 4, isOptional: true),
         ])

@@ -43,7 +43,7 @@ extension Presentation {
     func serviceTable(_ services: [WireService]) -> [String] {
         guard !services.isEmpty else { return ["no services; 'godwit service apply' creates one"] }
         var table = Table(columns: [
-            .init(title: "NAME"), .init(title: "STATE"), .init(title: "READY", isRight: true),
+            .init(title: "NAME"), .init(title: "STATE"), .init(title: "READY", isRightAligned: true),
             .init(title: "INSTANCES", dropOrder: 2), .init(title: "VERSION"), .init(title: "USER", dropOrder: 1),
             .init(title: "ROUTES", minimumWidth: 12, isOptional: true),
         ])
@@ -71,15 +71,15 @@ extension Presentation {
         fields.add("user", service.user)
         fields.add("id", service.id)
         var table = Table(columns: [
-            .init(title: "INSTANCE"), .init(title: "STATE"), .init(title: "VERSION", isRight: true),
-            .init(title: "NODE"), .init(title: "ADDRESS", dropOrder: 1), .init(title: "RESTARTS", isRight: true),
+            .init(title: "INSTANCE"), .init(title: "STATE"), .init(title: "VERSION", isRightAligned: true),
+            .init(title: "NODE"), .init(title: "ADDRESS", dropOrder: 1), .init(title: "RESTARTS", isRightAligned: true),
             .init(title: "LAST FAILURE", minimumWidth: 12, isOptional: true),
         ])
-        table.rows = service.instances.map { one in
+        table.rows = service.instances.map { instance in
             [
-                .init(one.name, .strong), .init(one.state, one.state == "notReady" ? .bad : .plain),
-                .init("\(one.version)"), .init(one.node), .init(one.address), .init("\(one.restarts)"),
-                .init(oneLine(one.lastFailure)),
+                .init(instance.name, .strong), .init(instance.state, instance.state == "notReady" ? .bad : .plain),
+                .init("\(instance.version)"), .init(instance.node), .init(instance.address), .init("\(instance.restarts)"),
+                .init(oneLine(instance.lastFailure)),
             ]
         }
         return [paint(printable(service.name), .strong)] + fields.lines(self)
@@ -136,10 +136,10 @@ extension Presentation {
     }
 
     private func load(_ load: WireService.Load) -> String {
-        let open = "\(load.inFlight) in flight, \(load.waiting) waiting"
-        guard load.requests > 0 else { return "no recent requests; \(open)" }
+        let pendingText = "\(load.inFlight) in flight, \(load.waiting) waiting"
+        guard load.requests > 0 else { return "no recent requests; \(pendingText)" }
         let latency = "p\(load.percentile.text(decimals: 0)) \((load.latencySeconds * 1000).text(decimals: 0)) ms"
         return
-            "\(count(load.requests, "request")) in \(length(load.seconds)), \(load.errors) failed, \(latency); \(open)"
+            "\(count(load.requests, "request")) in \(length(load.seconds)), \(load.errors) failed, \(latency); \(pendingText)"
     }
 }

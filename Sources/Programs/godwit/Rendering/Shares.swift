@@ -9,15 +9,15 @@ extension Presentation {
         guard !reply.accounts.isEmpty else { return ["no accounts; 'godwit account set' creates one", note] }
         var table = Table(columns: [.init(title: "NAME", minimumWidth: 10)])
         table.columns += ["WEIGHT", "SHARE", "USAGE", "VCPUS", "MEMORY", "GPUS", "JOBS", "WAITING"].map {
-            .init(title: $0, isRight: true, isOptional: true)
+            .init(title: $0, isRightAligned: true, isOptional: true)
         }
         table.columns += [
-            .init(title: "TIME LIMIT", isRight: true, dropOrder: 0, isOptional: true),
+            .init(title: "TIME LIMIT", isRightAligned: true, dropOrder: 0, isOptional: true),
             .init(title: "MEMBERS", minimumWidth: 10, dropOrder: 1, isOptional: true),
         ]
         table.rows = reply.accounts.map { account in
             var cells = [account.weight.documentText, percent(account.share), percent(account.usage)]
-            cells += holdings(account).map(\.value)
+            cells += allocations(account).map(\.value)
             cells += [
                 "\(account.waitingJobs)", limit(account.longestRunSeconds), account.members.joined(separator: ","),
             ]
@@ -40,7 +40,7 @@ extension Presentation {
             "",
             "\(hours(used.vcpus)) vCPU, \(hours(used.memoryBytes / 0x1p30)) GiB, \(hours(used.gpus)) GPU hours"
         )
-        for (name, value) in holdings(account) { fields.add(name, value) }
+        for (name, value) in allocations(account) { fields.add(name, value) }
         fields.add("waiting", count(account.waitingJobs, "job"))
         fields.add("time limit", limit(account.longestRunSeconds))
         fields.add("priority", "at most \(account.highestPriority)")
@@ -48,7 +48,7 @@ extension Presentation {
     }
 
     /// An account's allocated resources, shown as `3 of 4` where it has a quota.
-    private func holdings(_ account: WireShareAccount) -> KeyValuePairs<String, String> {
+    private func allocations(_ account: WireShareAccount) -> KeyValuePairs<String, String> {
         let held = account.held
         let quota = account.quota
         func gpus(_ amount: Double) -> String { ((amount * 1000).rounded() / 1000).documentText }
@@ -66,7 +66,7 @@ extension Presentation {
     func queues(_ reply: WireSharesReply) -> [String] {
         var table = Table(columns: [.init(title: "QUEUE"), .init(title: "STATE")])
         table.columns += ["NODES", "RUNNING", "WAITING", "PRIORITY", "TIME LIMIT"].map {
-            .init(title: $0, isRight: true, isOptional: true)
+            .init(title: $0, isRightAligned: true, isOptional: true)
         }
         table.columns += ["LABELS", "ACCOUNTS"].map { .init(title: $0, minimumWidth: 10, isOptional: true) }
         table.rows = reply.queues.map { queue in
@@ -86,31 +86,31 @@ extension Presentation {
     func reservationTable(_ reservations: [WireReservation]) -> [String] {
         var table = Table(columns: ["RESERVATION", "FROM", "UNTIL", "PER NODE"].map { .init(title: $0) })
         table.columns += ["FOR", "NODES"].map { .init(title: $0, minimumWidth: 11) }
-        table.rows = reservations.map { one in
-            let gpus = one.each.gpus > 0 ? ", \(whole(one.each.gpus)) GPUs" : ""
+        table.rows = reservations.map { reservation in
+            let gpus = reservation.each.gpus > 0 ? ", \(whole(reservation.each.gpus)) GPUs" : ""
             return [
-                .init(one.name, .strong), .init(moment(one.startUnixSeconds)), .init(clock(one.endUnixSeconds)),
-                .init(one.hasEach ? "\(vcpus(one.each.vcpus)) vCPUs, \(memory(one.each.memoryBytes))\(gpus)" : "all"),
-                .init(one.accounts.isEmpty ? "maintenance" : one.accounts.joined(separator: ",")),
-                .init(one.nodes.joined(separator: ",")),
+                .init(reservation.name, .strong), .init(moment(reservation.startUnixSeconds)), .init(clock(reservation.endUnixSeconds)),
+                .init(reservation.hasEach ? "\(vcpus(reservation.each.vcpus)) vCPUs, \(memory(reservation.each.memoryBytes))\(gpus)" : "all"),
+                .init(reservation.accounts.isEmpty ? "maintenance" : reservation.accounts.joined(separator: ",")),
+                .init(reservation.nodes.joined(separator: ",")),
             ]
         }
         return table.lines(self)
     }
 
-    /// The result of a job control request; `done` is a word such as `held`.
-    func controlResult(_ reply: WireJobSteerReply, _ done: String) -> [String] {
+    /// The result of a job control request; `pastVerb` is a word such as `held`.
+    func controlResult(_ reply: WireJobSteerReply, _ pastVerb: String) -> [String] {
         var lines: [String] = []
         let more = Int(reply.changedCount) - reply.changed.count
         if reply.changedCount > 0 {
-            lines.append("\(done) \(reply.changed.joined(separator: ", "))" + (more > 0 ? " and \(more) more" : ""))
+            lines.append("\(pastVerb) \(reply.changed.joined(separator: ", "))" + (more > 0 ? " and \(more) more" : ""))
         }
         if reply.unchangedCount > 0 { lines.append("nothing changed for \(count(reply.unchangedCount, "job"))") }
         if !reply.pending.isEmpty {
             lines.append("not in effect until their nodes have applied it: \(reply.pending.joined(separator: ", "))")
         }
         if reply.refusedCount > 0 {
-            lines += ["not \(done): \(count(reply.refusedCount, "job"))"] + reply.refusals.map { "  " + $0 }
+            lines += ["not \(pastVerb): \(count(reply.refusedCount, "job"))"] + reply.refusals.map { "  " + $0 }
         }
         return lines.map(printable)
     }

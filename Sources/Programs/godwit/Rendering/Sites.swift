@@ -10,11 +10,11 @@ extension Presentation {
         var table = Table(columns: [
             .init(title: "SITE", minimumWidth: 8),
             .init(title: "STATE"),
-            .init(title: "NODES", isRight: true),
+            .init(title: "NODES", isRightAligned: true),
             .init(title: "GATEWAYS", minimumWidth: 10, dropOrder: 1),
-            .init(title: "ROUND TRIP", isRight: true, isOptional: true),
+            .init(title: "ROUND TRIP", isRightAligned: true, isOptional: true),
             .init(title: "THROUGH", minimumWidth: 8, isOptional: true),
-            .init(title: "TIMEOUT", isRight: true, dropOrder: 2),
+            .init(title: "TIMEOUT", isRightAligned: true, dropOrder: 2),
         ])
         table.rows = reply.sites.map { site in
             let since = site.cutOffSinceUnixSeconds > 0 ? " since \(clock(site.cutOffSinceUnixSeconds))" : ""
@@ -32,7 +32,7 @@ extension Presentation {
     func siteDetails(_ reply: WireSiteShowReply) -> [String] {
         var table = Table(columns: [
             .init(title: "LINK FROM"), .init(title: "TO"), .init(title: "DIALLED", minimumWidth: 12),
-            .init(title: "ROUND TRIP", isRight: true), .init(title: "LIMIT", isRight: true, isOptional: true),
+            .init(title: "ROUND TRIP", isRightAligned: true), .init(title: "LIMIT", isRightAligned: true, isOptional: true),
         ])
         table.rows = reply.links.map { link in
             let address = link.address + (link.throughProxy ? " by proxy" : "")
@@ -57,8 +57,8 @@ extension Presentation {
 
     /// A route, hop by hop.
     func siteTrace(_ reply: WireSiteTraceReply) -> [String] {
-        let whole = reply.roundTripSeconds > 0 ? "\(roundTrip(reply.roundTripSeconds)) from end to end. " : ""
-        var lines = hopTable(reply.hops, titles: ("NODE", "ROUND TRIP")) + paragraph(whole + reply.why)
+        let totalText = reply.roundTripSeconds > 0 ? "\(roundTrip(reply.roundTripSeconds)) from end to end. " : ""
+        var lines = hopTable(reply.hops, titles: ("NODE", "ROUND TRIP")) + paragraph(totalText + reply.why)
         if !reply.packetHops.isEmpty {
             lines += [""] + hopTable(reply.packetHops, titles: ("PACKET AT", "ANSWERED IN"))
         }
@@ -68,7 +68,7 @@ extension Presentation {
 
     private func hopTable(_ hops: [WireSiteHop], titles: (node: String, time: String)) -> [String] {
         var table = Table(columns: [
-            .init(title: titles.node), .init(title: "SITE"), .init(title: titles.time, isRight: true),
+            .init(title: titles.node), .init(title: "SITE"), .init(title: titles.time, isRightAligned: true),
             .init(title: "HOW", minimumWidth: 12),
         ])
         table.rows = hops.map { hop in
@@ -81,7 +81,7 @@ extension Presentation {
     func siteRoutes(_ reply: WireSiteRoutesReply) -> [String] {
         var table = Table(columns: [
             .init(title: "FROM"), .init(title: "TO SITE"), .init(title: "PATH"),
-            .init(title: "ROUND TRIP", isRight: true), .init(title: "SINCE", dropOrder: 1),
+            .init(title: "ROUND TRIP", isRightAligned: true), .init(title: "SINCE", dropOrder: 1),
             .init(title: "WHY", minimumWidth: 30),
         ])
         table.rows = reply.routes.map { route in
@@ -92,15 +92,15 @@ extension Presentation {
                 .init(clock(route.sinceUnixSeconds)), .init(path.isEmpty ? "" : route.why),
             ]
         }
-        let obstacles = reply.routes.filter(\.path.isEmpty).flatMap { paragraph("\($0.from) to \($0.site): \($0.why)") }
-        return gatewayLines(table, silent: reply.silent) + obstacles
+        let missingRouteLines = reply.routes.filter(\.path.isEmpty).flatMap { paragraph("\($0.from) to \($0.site): \($0.why)") }
+        return gatewayLines(table, silent: reply.silent) + missingRouteLines
     }
 
     /// The links that carry packets.
     func siteLinks(_ reply: WireSiteLinksReply) -> [String] {
         var table = Table(columns: [
             .init(title: "FROM"), .init(title: "TO"), .init(title: "STATE"), .init(title: "SINCE", dropOrder: 1),
-            .init(title: "ROUND TRIP", isRight: true), .init(title: "LOSS", isRight: true),
+            .init(title: "ROUND TRIP", isRightAligned: true), .init(title: "LOSS", isRightAligned: true),
             .init(title: "HEARD FROM", dropOrder: 2),
         ])
         table.rows = reply.links.map { link in

@@ -5,7 +5,7 @@ struct Table {
     /// A column, and how it is shortened or dropped on a narrow terminal.
     struct Column {
         var title: String
-        var isRight = false
+        var isRightAligned = false
         /// The width down to which long cells are shortened; nil means never.
         var minimumWidth: Int?
         /// If the table is too wide, columns with the highest number are dropped first; nil means never.
@@ -23,9 +23,9 @@ struct Table {
 
         init(_ text: String, _ tone: Presentation.Tone = .plain) {
             var text = text
-            let isPlain = text.withUTF8 { unsafe $0.allSatisfy { $0 &- 0x20 < 0x5F } }
-            self.text = isPlain ? text : printable(text)
-            width = isPlain ? text.utf8.count : Reports.columns(of: self.text)
+            let isPrintableASCII = text.withUTF8 { unsafe $0.allSatisfy { $0 &- 0x20 < 0x5F } }
+            self.text = isPrintableASCII ? text : printable(text)
+            width = isPrintableASCII ? text.utf8.count : Reports.columns(of: self.text)
             self.tone = tone
         }
 
@@ -41,7 +41,7 @@ struct Table {
     struct Layout {
         /// Whether more pages follow, which may fill a column that is empty so far.
         var isContinued = false
-        fileprivate var shown: [Int]?
+        fileprivate var visibleColumns: [Int]?
         fileprivate var widths: [Int]?
     }
 
@@ -55,40 +55,40 @@ struct Table {
     ///
     /// Only the first page has the header.
     func lines(_ style: Presentation, _ layout: inout Layout) -> [String] {
-        let isFirst = layout.shown == nil
+        let isFirst = layout.visibleColumns == nil
         let keepsEmpty = layout.isContinued && style.width == nil
-        var shown =
-            layout.shown
+        var visibleColumns =
+            layout.visibleColumns
             ?? columns.indices.filter { column in
                 !columns[column].isOptional || keepsEmpty || rows.contains { !$0[column].text.isEmpty }
             }
-        var natural = layout.widths ?? columns.map { Reports.columns(of: $0.title) }
+        var naturalWidths = layout.widths ?? columns.map { Reports.columns(of: $0.title) }
         for row in rows {
-            for column in shown { natural[column] = max(natural[column], row[column].width) }
+            for column in visibleColumns { naturalWidths[column] = max(naturalWidths[column], row[column].width) }
         }
         defer {
-            layout.shown = shown
-            layout.widths = natural
+            layout.visibleColumns = visibleColumns
+            layout.widths = naturalWidths
         }
-        var widths = natural
+        var widths = naturalWidths
         if let available = style.width {
-            while !fit(&widths, natural: natural, shown: shown, available: available), isFirst {
-                let droppable = shown.filter { columns[$0].dropOrder != nil }
-                guard let victim = droppable.max(by: { columns[$0].dropOrder ?? 0 < columns[$1].dropOrder ?? 0 }) else {
+            while !fit(&widths, naturalWidths: naturalWidths, visibleColumns: visibleColumns, available: available), isFirst {
+                let droppable = visibleColumns.filter { columns[$0].dropOrder != nil }
+                guard let droppedColumn = droppable.max(by: { columns[$0].dropOrder ?? 0 < columns[$1].dropOrder ?? 0 }) else {
                     break
                 }
-                shown.removeAll { $0 == victim }
+                visibleColumns.removeAll { $0 == droppedColumn }
             }
         }
-        let header = line(columns.map { Cell($0.title, .strong) }, shown, widths, style)
-        return (isFirst ? [header] : []) + rows.map { line($0, shown, widths, style) }
+        let header = line(columns.map { Cell($0.title, .strong) }, visibleColumns, widths, style)
+        return (isFirst ? [header] : []) + rows.map { line($0, visibleColumns, widths, style) }
     }
 
     /// Shortens the widest column that may be shortened until all fit; false when they cannot.
-    private func fit(_ widths: inout [Int], natural: [Int], shown: [Int], available: Int) -> Bool {
-        widths = natural
-        while shown.reduce(2 * (shown.count - 1), { $0 + widths[$1] }) > available {
-            let candidates = shown.filter { column in columns[column].minimumWidth.map { widths[column] > $0 } ?? false
+    private func fit(_ widths: inout [Int], naturalWidths: [Int], visibleColumns: [Int], available: Int) -> Bool {
+        widths = naturalWidths
+        while visibleColumns.reduce(2 * (visibleColumns.count - 1), { $0 + widths[$1] }) > available {
+            let candidates = visibleColumns.filter { column in columns[column].minimumWidth.map { widths[column] > $0 } ?? false
             }
             guard let widest = candidates.max(by: { widths[$0] < widths[$1] }) else { return false }
             widths[widest] -= 1
@@ -97,23 +97,23 @@ struct Table {
     }
 
     /// Builds one line from bytes, for speed: a list may have a million cells.
-    private func line(_ cells: [Cell], _ shown: [Int], _ widths: [Int], _ style: Presentation) -> String {
+    private func line(_ cells: [Cell], _ visibleColumns: [Int], _ widths: [Int], _ style: Presentation) -> String {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(256)
-        var pending = 0
-        for column in shown {
+        var pendingSpaces = 0
+        for column in visibleColumns {
             var cell = cells[column]
             if cell.width > widths[column] {
                 cell = Cell(shortened(cell.text, to: widths[column], usesUnicode: style.usesUnicode), cell.tone)
             }
             let padding = max(0, widths[column] - cell.width)
-            if columns[column].isRight { pending += padding }
+            if columns[column].isRightAligned { pendingSpaces += padding }
             if !cell.text.isEmpty {
-                bytes += repeatElement(0x20, count: pending)
+                bytes += repeatElement(0x20, count: pendingSpaces)
                 bytes += style.paint(cell.text, cell.tone).utf8
-                pending = 0
+                pendingSpaces = 0
             }
-            pending += (columns[column].isRight ? 0 : padding) + 2
+            pendingSpaces += (columns[column].isRightAligned ? 0 : padding) + 2
         }
         return String(decoding: bytes, as: UTF8.self)
     }

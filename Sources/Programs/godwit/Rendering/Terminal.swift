@@ -4,10 +4,10 @@ import JobModel
 /// Filters the control sequences that reach a terminal.
 enum Terminal {
     /// The program's own escape sequences; none of them can hide text, move the cursor or query the terminal.
-    private static let ownSequences = Presentation.Tone.allCases.map(\.sequence) + [LiveScreen.restoration]
+    private static let ownSequences = Presentation.Tone.allCases.map(\.sequence) + [LiveScreen.showCursor]
 
     /// The text with all other control characters escaped.
-    static func harmless(_ text: String) -> String {
+    static func sanitized(_ text: String) -> String {
         RawText.isEnabled ? text : escapingControls(text, keeping: ownSequences)
     }
 }
@@ -27,7 +27,7 @@ struct Drawing {
 
     /// Adds text between two control sequences.
     mutating func add(_ before: StaticString, _ text: String = "", _ after: StaticString = "") {
-        self.text += "\(before)\(Terminal.harmless(text))\(after)"
+        self.text += "\(before)\(Terminal.sanitized(text))\(after)"
     }
 }
 

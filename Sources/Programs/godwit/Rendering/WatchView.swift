@@ -15,19 +15,19 @@ struct WatchView {
     private static let traceLimit = 40
     private static let decisionLimit = 200
     /// A line for an unchanged job is printed this often when the output is not a terminal.
-    private static let quietSeconds = 10.0
+    private static let repeatSeconds = 10.0
 
     private var traces: [String: Trace] = [:]
     private(set) var jobs: [WireJobSummary] = []
     private(set) var decisions: [WireDecision] = []
     private var newDecisions: [WireDecision] = []
-    private var newest: UInt64 = 0
+    private var lastSequence: UInt64 = 0
 
     /// Updates the view with one reply.
     mutating func receive(_ reply: WireJobWatchReply) {
         jobs = reply.jobs
-        let known = Set(jobs.map(\.id))
-        traces = traces.filter { known.contains($0.key) }
+        let jobIDs = Set(jobs.map(\.id))
+        traces = traces.filter { jobIDs.contains($0.key) }
         for job in jobs {
             traces[job.id, default: Trace()].allocation.append(job.allocationVcpus)
             traces[job.id, default: Trace()].usage.append(job.usageVcpus)
@@ -36,8 +36,8 @@ struct WatchView {
                 traces[job.id]?.usage.removeFirst()
             }
         }
-        newDecisions = reply.decisions.filter { $0.sequence == 0 || $0.sequence > newest }
-        newest = newDecisions.reduce(newest) { max($0, $1.sequence) }
+        newDecisions = reply.decisions.filter { $0.sequence == 0 || $0.sequence > lastSequence }
+        lastSequence = newDecisions.reduce(lastSequence) { max($0, $1.sequence) }
         let byID = Dictionary(jobs.map { ($0.id, $0) }) { first, _ in first }
         newDecisions.removeAll { decision in byID[decision.jobID].map { !decision.isRelevant(to: $0) } ?? false }
         decisions = Array((decisions + newDecisions).suffix(Self.decisionLimit))
@@ -54,9 +54,9 @@ struct WatchView {
             return [style.paint(title, .strong) + style.dot + clock, ""] + table
                 + latestDecisions(style, available: height - table.count - 5, showsJob: true)
         }
-        let picture = jobLines(job, style)
-        return [style.jobTitle(job) + style.dot + clock, ""] + picture
-            + latestDecisions(style, available: height - picture.count - 5, showsJob: false)
+        let detailLines = jobLines(job, style)
+        return [style.jobTitle(job) + style.dot + clock, ""] + detailLines
+            + latestDecisions(style, available: height - detailLines.count - 5, showsJob: false)
     }
 
     private func jobLines(_ job: WireJobSummary, _ style: Presentation) -> [String] {
@@ -126,7 +126,7 @@ struct WatchView {
         var lines = reported
         for job in jobs {
             if let last = traces[job.id]?.printed, last.state == job.stateText, last.condition == job.condition,
-                abs(last.allocation - job.allocationVcpus) < 0.05, style.now - last.time < Self.quietSeconds
+                abs(last.allocation - job.allocationVcpus) < 0.05, style.now - last.time < Self.repeatSeconds
             {
                 continue
             }

@@ -7,8 +7,8 @@ import SwiftProtobuf
 
 // `scancel` and `scontrol`.
 extension SlurmClient {
-    func scancel(_ words: [String]) async throws -> ExitStatus {
-        let command = try Scancel(words, caller: caller)
+    func scancel(_ arguments: [String]) async throws -> ExitStatus {
+        let command = try Scancel(arguments, caller: caller)
         if let signal = command.signal { return try await run(command.command(sending: signal), in: command.selection) }
         // Cancelling fails harmlessly for a job that has just ended, so report only failures that recur on a second
         // pass.
@@ -52,8 +52,8 @@ extension SlurmClient {
         }
     }
 
-    func scontrol(_ words: [String]) async throws -> ExitStatus {
-        let command = try Scontrol(words, caller: caller)
+    func scontrol(_ arguments: [String]) async throws -> ExitStatus {
+        let command = try Scontrol(arguments, caller: caller)
         switch command.action {
         case .text(let lines): return try print(lines)
         case .showJobs(let selection): return try print(command.lines(await jobs(selection), selection))
@@ -124,7 +124,7 @@ extension SlurmClient {
     }
 
     private func report(_ failures: [CommandFailure]) -> ExitStatus {
-        for failure in failures { context.tell(failure, as: command) }
+        for failure in failures { context.reportError(failure, as: command) }
         return failures.isEmpty ? .success : .failure
     }
 }

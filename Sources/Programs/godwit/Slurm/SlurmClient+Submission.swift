@@ -55,9 +55,9 @@ extension SlurmClient {
             script.bytes = try context.readStandardInput()
         }
         guard let text = ForeignJob.text(ofScript: script.bytes, isCertain: true), text.hasPrefix("#!") else {
-            let fault =
+            let message =
                 "This does not look like a batch script. The first line must start with #!, for instance #!/bin/sh"
-            throw SlurmError(script.bytes.isEmpty ? "Batch script is empty!" : fault)
+            throw SlurmError(script.bytes.isEmpty ? "Batch script is empty!" : message)
         }
         script.options = script.call.values(for: script.bytes, environment: context.environment)
         return script
@@ -68,8 +68,8 @@ extension SlurmClient {
         isStep: Bool
     ) throws -> (options: [(name: String?, words: [String])], rest: [String]) {
         let line = SbatchCall.split(words, isStep: isStep)
-        let ofBatchJobs = isStep ? ["array", "wrap", "wait", "parsable", "test-only"] : []
-        guard let unknown = line.options.first(where: { $0.name.map(ofBatchJobs.contains) ?? true }) else {
+        let batchOnlyOptions = isStep ? ["array", "wrap", "wait", "parsable", "test-only"] : []
+        guard let unknown = line.options.first(where: { $0.name.map(batchOnlyOptions.contains) ?? true }) else {
             return line
         }
         throw SlurmError("the option '\(unknown.words[0])' is not supported; --help lists the options")
@@ -80,23 +80,23 @@ extension SlurmClient {
         guard let name = program.first?.split(separator: "/").last else {
             throw SlurmError("No command given to execute.")
         }
-        let ofStep =
+        let stepOptionNames =
             SbatchCall.stepOptions.map { String($0.prefix { $0 != "=" }) } + ["output", "error", "input", "open-mode"]
-        let own = options.filter { ofStep.contains($0.name ?? "") && $0.name != "pty" }
+        let stepOptions = options.filter { stepOptionNames.contains($0.name ?? "") && $0.name != "pty" }
         let hasTerminal = options.contains { $0.name == "pty" }
         var script = Script(
             call: SbatchCall(
-                options: options.filter { !ofStep.contains($0.name ?? "") }.flatMap(\.words),
+                options: options.filter { !stepOptionNames.contains($0.name ?? "") }.flatMap(\.words),
                 clock: caller.clock
             )
         )
         script.bytes = Array("#!/bin/sh\nexec \"$@\"\n".utf8)
-        script.arguments = (hasTerminal ? [] : ["srun"] + own.flatMap(\.words) + ["--"]) + program
+        script.arguments = (hasTerminal ? [] : ["srun"] + stepOptions.flatMap(\.words) + ["--"]) + program
         script.call.streams = .log
         script.options = script.call.values(for: [], environment: context.environment)
         // A client can attach only to a job with one container.
-        let isSpread = script.options["ntasks"] != nil && script.options["ntasks-per-node"] != nil
-        let isAttached = script.options["nodes"].map { $0 == "1" } ?? !isSpread
+        let mayUseSeveralNodes = script.options["ntasks"] != nil && script.options["ntasks-per-node"] != nil
+        let isAttached = script.options["nodes"].map { $0 == "1" } ?? !mayUseSeveralNodes
         if hasTerminal, !isAttached { throw SlurmError("--pty needs a job with one node; use --nodes=1") }
         script.call.defaultName = String(name)
         if isAttached { script.call.streams = .attached }
@@ -106,7 +106,7 @@ extension SlurmClient {
         do { return try await job.follow(reply, until: (interruptions, receiver), in: context) } catch let failure
             as CommandFailure
         {
-            context.tell(failure, as: command)
+            context.reportError(failure, as: command)
             return failure.status
         }
     }
@@ -181,9 +181,9 @@ extension SlurmClient {
         // Accept the remaining differences from Slurm, which are only guesses from the script's text. Unsupported
         // options are rejected separately.
         submission.conversion.accepted = Difference.allCases
-        var isWanted = showsWarnings(of: script)
+        var shouldWarn = showsWarnings(of: script)
         submission.report = { event in
-            guard case .remarks(let remarks) = event, exchange(&isWanted, with: false) else { return }
+            guard case .remarks(let remarks) = event, exchange(&shouldWarn, with: false) else { return }
             for remark in remarks where remark.difference != nil || script.options["verbose"] != nil {
                 warn(located(remark.reason, at: remark.line, remark.subject))
             }

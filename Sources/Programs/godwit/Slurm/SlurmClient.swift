@@ -27,12 +27,12 @@ struct SlurmClient: Sendable {
         self.command = command
         self.context = context
         credentials = Result { try ControlConnection.credentials(for: Self.request) }
-        let known = try? credentials.get()
+        let loadedCredentials = try? credentials.get()
         let submitter = context.submitter
         caller = SlurmCaller(
-            user: known?.userName ?? submitter.userName,
+            user: loadedCredentials?.userName ?? submitter.userName,
             aliases: [submitter.userName, String(submitter.user.prefix { $0 != ":" })],
-            cluster: known?.identity.identity.cluster.rawValue ?? "",
+            cluster: loadedCredentials?.identity.identity.cluster.rawValue ?? "",
             clock: SlurmClock(now: Int(context.now()), offset: context.calendar.offsetSeconds),
             environment: context.environment
         )
@@ -40,11 +40,11 @@ struct SlurmClient: Sendable {
 
     /// Retries `body` for up to `retrySeconds` while no agent or no leader answers.
     func retrying<Value>(_ body: () async throws -> Value) async throws -> Value {
-        let end = context.now() + Self.retrySeconds
+        let deadline = context.now() + Self.retrySeconds
         var backoff = Backoff(first: .milliseconds(50), maximum: .seconds(2))
         while true {
             do { return try await body() } catch let failure as CommandFailure
-                where [.unreachable, .timedOut].contains(failure.status) && context.now() < end
+                where [.unreachable, .timedOut].contains(failure.status) && context.now() < deadline
             {
                 let pause = backoff.next()
                 // Print only on a terminal, because some workflow engines treat any text on stderr as a failure.
@@ -89,25 +89,25 @@ struct SlurmClient: Sendable {
         return .success
     }
 
-    func squeue(_ words: [String]) async throws -> ExitStatus {
-        let command = try Squeue(words, caller: caller)
+    func squeue(_ arguments: [String]) async throws -> ExitStatus {
+        let command = try Squeue(arguments, caller: caller)
         return try print(command.lines(await jobs(command.selection)))
     }
 
-    func sacct(_ words: [String]) async throws -> ExitStatus {
-        let command = try Sacct(words, caller: caller)
+    func sacct(_ arguments: [String]) async throws -> ExitStatus {
+        let command = try Sacct(arguments, caller: caller)
         return try print(command.lines(await jobs(command.selection)))
     }
 
-    func sinfo(_ words: [String]) async throws -> ExitStatus {
-        let command = try Sinfo(words, caller: caller)
+    func sinfo(_ arguments: [String]) async throws -> ExitStatus {
+        let command = try Sinfo(arguments, caller: caller)
         return try print(command.lines(await cluster()))
     }
 
-    func sacctmgr(_ words: [String]) async throws -> ExitStatus {
-        let command = try Sacctmgr(words, caller: caller)
+    func sacctmgr(_ arguments: [String]) async throws -> ExitStatus {
+        let command = try Sacctmgr(arguments, caller: caller)
         let accounts = try await connected { try await $0.call(.sharesShow).accounts }
-        let own = accounts.filter { $0.name == command.user || $0.members.contains(command.user) }.map(\.name)
-        return try print(command.lines(accounts: own.isEmpty ? [command.user] : own))
+        let userAccounts = accounts.filter { $0.name == command.user || $0.members.contains(command.user) }.map(\.name)
+        return try print(command.lines(accounts: userAccounts.isEmpty ? [command.user] : userAccounts))
     }
 }

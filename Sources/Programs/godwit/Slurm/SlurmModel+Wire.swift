@@ -23,7 +23,7 @@ extension SlurmJob {
         self.init()
         let job = row.job
         func label(_ key: Label) -> String { row.labels[key.rawValue] ?? "" }
-        func given(_ seconds: Double) -> Int? { seconds > 0 ? Int(whole: seconds) : nil }
+        func secondsIfSet(_ seconds: Double) -> Int? { seconds > 0 ? Int(whole: seconds) : nil }
         id = job.id
         number = Int(clamping: job.number)
         user = job.user
@@ -48,11 +48,11 @@ extension SlurmJob {
         cpus = Int(whole: row.vcpus.rounded(.up))
         gpus = Int(row.gpus)
         mebibytes = Int(row.memoryLimitBytes >> 20)
-        timeLimit = given(job.longestRunSeconds)
+        timeLimit = secondsIfSet(job.longestRunSeconds)
         submitted = Int(whole: job.submittedUnixSeconds)
-        end = given(job.endedUnixSeconds)
-        notBefore = given(row.notBeforeUnixSeconds)
-        deadline = given(row.notAfterUnixSeconds)
+        end = secondsIfSet(job.endedUnixSeconds)
+        notBefore = secondsIfSet(row.notBeforeUnixSeconds)
+        deadline = secondsIfSet(row.notAfterUnixSeconds)
         elapsed = Int(whole: job.runSeconds)
         cpuMilliseconds = Int(whole: job.consumedCpuSeconds * 1000)
         dependencies = row.dependencies.map {
@@ -61,11 +61,11 @@ extension SlurmJob {
         state = State(row)
         if state == .pending {
             reason = row.isHeldByAdministrator ? "JobHeldAdmin" : Self.reasons[job.waitReason.code] ?? "Resources"
-            start = given(max(job.estimate.startUnixSeconds, row.notBeforeUnixSeconds))
+            start = secondsIfSet(max(job.estimate.startUnixSeconds, row.notBeforeUnixSeconds))
         } else {
             reason = Self.failures[state] ?? "None"
             nodes = row.nodes
-            start = given(job.startedUnixSeconds) ?? (state.isFinal ? nil : now)
+            start = secondsIfSet(job.startedUnixSeconds) ?? (state.isFinal ? nil : now)
         }
         guard state.isFinal else { return }
         exitCode = Int(whole: row.exit.numbers["exitCode"] ?? 0)

@@ -7,7 +7,7 @@ import SlurmCLI
 /// One of Slurm's commands; as in Slurm, every failure has the exit status 1.
 struct SlurmProgram {
     private let name: String
-    private let words: [String]
+    private let commandArguments: [String]
 
     /// Nil unless the arguments are `slurm` and the name of a command.
     init?(_ arguments: [String]) {
@@ -15,7 +15,7 @@ struct SlurmProgram {
             return nil
         }
         name = arguments[1]
-        words = Array(arguments.dropFirst(2))
+        commandArguments = Array(arguments.dropFirst(2))
     }
 
     /// The path of this executable.
@@ -32,17 +32,17 @@ struct SlurmProgram {
     }
 
     /// If this is `srun` inside a job, executes the container's init program, which starts the job step.
-    static func becomeStepIfInJob(_ arguments: [String]) {
+    static func execStepIfInJob(_ arguments: [String]) {
         let program = "/.godwit-init"
         guard arguments.starts(with: ["slurm", "srun"]), unsafe getenv("SLURM_JOB_ID") != nil, File.exists(program)
         else { return }
-        let words: [String] = [program, "--srun"] + arguments.dropFirst()
-        unsafe execv(program, words.map { unsafe strdup($0) } + [nil])
+        let command: [String] = [program, "--srun"] + arguments.dropFirst()
+        unsafe execv(program, command.map { unsafe strdup($0) } + [nil])
     }
 
     func run(in context: CommandContext) async -> ExitStatus {
         do {
-            if let text = information {
+            if let text = helpOrVersion {
                 try context.output.send(text.map { $0 + "\n" }.joined())
                 return .success
             }
@@ -50,27 +50,27 @@ struct SlurmProgram {
         } catch is OutputClosed {
             return .success
         } catch {
-            context.tell(error, as: name)
+            context.reportError(error, as: name)
             return .failure
         }
     }
 
     private func run(_ client: SlurmClient) async throws -> ExitStatus {
         switch name {
-        case "sbatch": try await client.sbatch(words)
-        case "srun": try await client.srun(words)
-        case "squeue": try await client.squeue(words)
-        case "sacct": try await client.sacct(words)
-        case "sinfo": try await client.sinfo(words)
-        case "scancel": try await client.scancel(words)
-        case "scontrol": try await client.scontrol(words)
-        default: try await client.sacctmgr(words)
+        case "sbatch": try await client.sbatch(commandArguments)
+        case "srun": try await client.srun(commandArguments)
+        case "squeue": try await client.squeue(commandArguments)
+        case "sacct": try await client.sacct(commandArguments)
+        case "sinfo": try await client.sinfo(commandArguments)
+        case "scancel": try await client.scancel(commandArguments)
+        case "scontrol": try await client.scontrol(commandArguments)
+        default: try await client.sacctmgr(commandArguments)
         }
     }
 
     /// The answer to `--help` or `--version`.
-    private var information: [String]? {
-        guard let first = words.first else { return nil }
+    private var helpOrVersion: [String]? {
+        guard let first = commandArguments.first else { return nil }
         if ["-V", "--version"].contains(first) || name == "scontrol" && first == "version" {
             return ["slurm \(SlurmCluster.version)"]
         }
@@ -102,7 +102,7 @@ struct SlurmProgram {
 
 extension CommandContext {
     /// Prints an error as Slurm's commands do.
-    func tell(_ error: any Error, as command: String) {
+    func reportError(_ error: any Error, as command: String) {
         let slurm = error as? SlurmError
         let text = slurm?.text ?? calendar.localized((error as? CommandFailure)?.message ?? "\(error)")
         diagnostics.write((slurm?.isBare == true ? "" : "\(command): error: ") + printable(text) + "\n")

@@ -13,7 +13,7 @@ extension Gateway {
 
     private static let grantLimit = 65_536
     /// Exceeds the lifetime of any datagram, so an older claim cannot arrive after a newer one has expired.
-    private static let grantLife = Duration.seconds(20)
+    private static let grantLifetime = Duration.seconds(20)
 
     mutating func send(_ message: PathMessage, to other: NodeID) {
         if let hop = hop(to: other) { effects.append(.send(message, to: other, over: hop)) }
@@ -21,29 +21,29 @@ extension Gateway {
 
     private func hop(to other: NodeID) -> Hop? { peerIndices[other].flatMap { peers[$0].link.hop } }
 
-    mutating func pass(_ message: PathMessage, from sender: NodeID, now: Duration) {
+    mutating func handleRelayMessage(_ message: PathMessage, from sender: NodeID, now: Duration) {
         switch message {
         case .probe: break
         case .claim(let claim): grant(claim, from: sender, now: now)
         case .granted(let claim):
-            guard hasReturned(message, along: claim.path, from: sender), var tunnel = tunnels[claim.tunnel],
+            guard forwardReply(message, along: claim.path, from: sender), var tunnel = tunnels[claim.tunnel],
                 tunnel.version == claim.version
             else { return }
             tunnel.handshake = nil
             tunnel.claimCount = 0
-            tunnel.claimAt = now + Self.grantLife / 4
+            tunnel.claimAt = now + Self.grantLifetime / 4
             tunnels[claim.tunnel] = tunnel
         case .trace(let id, let number, let path):
             guard path.last == sender, !path.contains(node) else { return }
             send(.traced(number: number, path: path + [node]), to: sender)
             if let next = grants[id.reversed]?.next { send(.trace(id, number: number, path: path + [node]), to: next) }
         case .traced(let number, let path):
-            if hasReturned(message, along: path, from: sender) { effects.append(.traced(number: number, path: path)) }
+            if forwardReply(message, along: path, from: sender) { effects.append(.traced(number: number, path: path)) }
         }
     }
 
     /// Forwards a reply towards the start of its path, and returns true if this gateway is the start.
-    private mutating func hasReturned(_ message: PathMessage, along path: [NodeID], from sender: NodeID) -> Bool {
+    private mutating func forwardReply(_ message: PathMessage, along path: [NodeID], from sender: NodeID) -> Bool {
         guard let position = path.dropLast().firstIndex(of: node), path[position + 1] == sender else { return false }
         if position > 0 { send(message, to: path[position - 1]) }
         return position == 0
@@ -57,14 +57,14 @@ extension Gateway {
             let hop = hop(to: sender),
             path.first == id.near.node, path.last == id.far.node,
             path.allSatisfy({ $0 == node || peerIndices[$0] != nil }),
-            old != nil || grants.count < Self.grantLimit, claim.indices.allSatisfy({ owners[$0] ?? id == id })
+            old != nil || grants.count < Self.grantLimit, claim.indices.allSatisfy({ indexOwners[$0] ?? id == id })
         else { return }
         // This prevents loops: the next hop always has a newer claim, or received the same one earlier.
         guard claim.version >= old?.claim.version ?? 0 else { return }
-        grants[id] = Grant(claim: claim, next: sender, until: now + Self.grantLife)
+        grants[id] = Grant(claim: claim, next: sender, until: now + Self.grantLifetime)
         if old?.claim.version != claim.version { steer(claim.indices, of: id, .onward(hop), for: old?.claim.indices) }
         guard id.far.node == node else { return send(.claim(claim), to: path[position + 1]) }
-        if old?.claim.path != path { chooseAt = .zero }
+        if old?.claim.path != path { routeUpdateAt = .zero }
         // An unanswered claim is repeated until this end knows the tunnel's key.
         guard let isNew = tunnels[id.reversed]?.accepts(claim.handshake, leads: node < id.near.node, now: now) else {
             return
@@ -75,19 +75,19 @@ extension Gateway {
 
     /// Replaces the forwarding rules for a tunnel's `old` WireGuard receiver indices with rules for `indices`.
     mutating func steer(_ indices: [UInt32], of id: TunnelID, _ steering: Steering?, for old: [UInt32]?) {
-        for index in old ?? [] where !indices.contains(index) && owners[index] == id {
-            owners[index] = nil
+        for index in old ?? [] where !indices.contains(index) && indexOwners[index] == id {
+            indexOwners[index] = nil
             effects.append(.steer(index, nil))
         }
         for index in indices {
-            owners[index] = id
+            indexOwners[index] = id
             effects.append(.steer(index, steering))
         }
     }
 
-    mutating func withdraw(where isOver: (Grant) -> Bool) {
-        let over = grants.values.filter(isOver).map(\.claim)
-        for claim in over.sorted(by: { $0.indices.lexicographicallyPrecedes($1.indices) }) {
+    mutating func removeGrants(where shouldRemove: (Grant) -> Bool) {
+        let removedClaims = grants.values.filter(shouldRemove).map(\.claim)
+        for claim in removedClaims.sorted(by: { $0.indices.lexicographicallyPrecedes($1.indices) }) {
             grants[claim.tunnel] = nil
             steer([], of: claim.tunnel, nil, for: claim.indices)
         }

@@ -19,9 +19,9 @@ extension Gateway {
         guard tunnels[id] == nil, let position = peerIndices[id.far.node] else { return }
         tunnels[id] = Tunnel()
         peers[position].tunnels.append(id)
-        watch(position)
+        markActive(position)
         restart(id, now: now)
-        chooseAt = .zero
+        routeUpdateAt = .zero
     }
 
     /// Ends a tunnel.
@@ -29,22 +29,22 @@ extension Gateway {
         guard let tunnel = tunnels.removeValue(forKey: id), let position = peerIndices[id.far.node] else { return }
         steer([], of: id, nil, for: tunnel.claimed)
         peers[position].tunnels.removeAll { $0 == id }
-        chooseAt = .zero
+        routeUpdateAt = .zero
     }
 
     /// Sends a local WireGuard handshake to the far end.
-    package mutating func carry(_ handshake: [UInt8], through id: TunnelID, now: Duration) {
+    package mutating func sendHandshake(_ handshake: [UInt8], through id: TunnelID, now: Duration) {
         guard let position = peerIndices[id.far.node], tunnels[id]?.send(handshake, now: now) == true else { return }
         renewClaim(id)
         sendDueMessages(id, of: position, now: now)
     }
 
     /// Notes the answer to an echo.
-    package mutating func echoed(_ id: TunnelID, isLarge: Bool, now: Duration) {
+    package mutating func receiveEchoReply(_ id: TunnelID, isLarge: Bool, now: Duration) {
         guard var tunnel = tunnels[id] else { return }
         if tunnel.readySince == nil {
             tunnel.readySince = now
-            chooseAt = .zero
+            routeUpdateAt = .zero
         }
         tunnel.unanswered = (0, isLarge ? 0 : tunnel.unanswered.large)
         tunnel.echoAt = now + .milliseconds(250)
@@ -63,7 +63,7 @@ extension Gateway {
     }
 
     /// Whether all peers have had time to switch to this gateway's new key.
-    package func hasChangedOver(now: Duration) -> Bool {
+    package func hasFinishedKeyRotation(now: Duration) -> Bool {
         peers.allSatisfy { peer in
             guard let id = readyTunnel(to: peer), let since = tunnels[id]?.readySince else { return true }
             return id == preferredTunnels(to: peer).first && now - since > .seconds(2)
@@ -107,7 +107,7 @@ extension Gateway {
         let time = map.measure(path).roundTrip
         if now >= tunnel.claimAt {
             var claim = PathMessage.Claim(tunnel: id, version: tunnel.version, path: path, indices: tunnel.claimed)
-            if let (bytes, at) = tunnel.handshake, now - at < Tunnel.handshakeLife { claim.handshake = bytes }
+            if let (bytes, at) = tunnel.handshake, now - at < Tunnel.handshakeLifetime { claim.handshake = bytes }
             send(.claim(claim), to: path[1])
             tunnel.claimCount += 1
             tunnel.claimAt = now + time + .milliseconds(15) * min(tunnel.claimCount, 60)
@@ -116,39 +116,39 @@ extension Gateway {
             effects.append(.echo(id, isLarge: false))
             if !tunnel.sessions.isEmpty { tunnel.unanswered.small += 1 }
             let count = tunnel.unanswered.small
-            tunnel.echoAt = now + time / 2 + .milliseconds(count > Tunnel.muteCount ? 250 : 50)
+            tunnel.echoAt = now + time / 2 + .milliseconds(count > Tunnel.unansweredEchoLimit ? 250 : 50)
             // A relay may have restarted and lost the claim.
             if count == 4 { tunnel.claimAt = now }
-            if count == Tunnel.muteCount {
+            if count == Tunnel.unansweredEchoLimit {
                 tunnel.readySince = nil
-                chooseAt = .zero
+                routeUpdateAt = .zero
             }
         }
         tunnels[id] = tunnel
     }
 
-    func isMute(_ peer: Peer) -> Bool {
+    func dropsPackets(_ peer: Peer) -> Bool {
         !peer.path.isEmpty && !peer.tunnels.isEmpty
-            && peer.tunnels.allSatisfy { tunnels[$0]?.unanswered.small ?? 0 >= Tunnel.muteCount }
+            && peer.tunnels.allSatisfy { tunnels[$0]?.unanswered.small ?? 0 >= Tunnel.unansweredEchoLimit }
     }
 
-    mutating func choose(now: Duration) {
-        chooseAt = now + .milliseconds(500)
-        var offers: [SiteID: [(tunnel: TunnelID, cost: Int)]] = exits.mapValues { _ in [] }
+    mutating func updateRoutes(now: Duration) {
+        routeUpdateAt = now + .milliseconds(500)
+        var candidates: [SiteID: [(tunnel: TunnelID, cost: Int)]] = exits.mapValues { _ in [] }
         var broken: Set<NodeID> = []
-        for position in watched where !peers[position].tunnels.isEmpty {
+        for position in activePeers where !peers[position].tunnels.isEmpty {
             if !choosePath(to: position, now: now) { broken.insert(peers[position].node) }
             let peer = peers[position]
             guard let id = readyTunnel(to: peer), let cost = map.cost(peer.path) else { continue }
-            offers[peer.site, default: []].append((id, cost + (now < peer.penalizedUntil ? cost / 2 : 0)))
+            candidates[peer.site, default: []].append((id, cost + (now < peer.penalizedUntil ? cost / 2 : 0)))
         }
         let before = exits.compactMapValues(\.tunnel)
-        for (site, offers) in offers {
+        for (site, candidates) in candidates {
             var exit = exits[site] ?? Exit(since: now)
-            var chosen = offers.first { $0.tunnel.far.node == exit.tunnel?.far.node }
+            var chosen = candidates.first { $0.tunnel.far.node == exit.tunnel?.far.node }
             if chosen.map({ broken.contains($0.tunnel.far.node) }) == true { chosen = nil }
-            if let best = offers.min(by: { $0.cost < $1.cost }),
-                exit.hysteresis.yields(chosen?.cost, to: best.cost, now: now)
+            if let best = candidates.min(by: { $0.cost < $1.cost }),
+                exit.hysteresis.shouldSwitch(chosen?.cost, to: best.cost, now: now)
             {
                 chosen = best
             }
@@ -169,24 +169,24 @@ extension Gateway {
     private mutating func choosePath(to position: Int, now: Duration) -> Bool {
         var peer = peers[position]
         defer { peers[position] = peer }
-        if now > peer.shunned.until { peer.shunned.links = [] }
-        if isMute(peer) {
+        if now > peer.avoided.until { peer.avoided.links = [] }
+        if dropsPackets(peer) {
             let links = zip(peer.path, peer.path.dropFirst()).map { [$0, $1] }
             // Avoid these links for exponentially longer periods. A brief fault such as a firewall reload ends soon,
             // but each retry of a lasting fault costs a second.
-            if peer.shunned.links.isEmpty {
-                let isAgain = now - peer.shunned.until < .seconds(60)
-                peer.shunTime = min(max(.seconds(15), isAgain ? peer.shunTime * 4 : .zero), .seconds(900))
+            if peer.avoided.links.isEmpty {
+                let isRecurring = now - peer.avoided.until < .seconds(60)
+                peer.avoidanceTime = min(max(.seconds(15), isRecurring ? peer.avoidanceTime * 4 : .zero), .seconds(900))
             }
-            peer.shunned = (peer.shunned.links.union(links), now + peer.shunTime)
+            peer.avoided = (peer.avoided.links.union(links), now + peer.avoidanceTime)
         }
-        if shortest == nil { shortest = map.paths(from: node) }
-        let shunned = peer.shunned.links
-        let best = (shunned.isEmpty ? shortest : map.paths(from: node, shunning: shunned))?[peer.node] ?? []
-        let present = map.cost(peer.path, shunning: shunned)
-        guard peer.hysteresis.yields(present, to: map.cost(best, shunning: shunned) ?? 0, now: now), best != peer.path
+        if shortestPaths == nil { shortestPaths = map.paths(from: node) }
+        let avoided = peer.avoided.links
+        let best = (avoided.isEmpty ? shortestPaths : map.paths(from: node, avoiding: avoided))?[peer.node] ?? []
+        let currentCost = map.cost(peer.path, avoiding: avoided)
+        guard peer.hysteresis.shouldSwitch(currentCost, to: map.cost(best, avoiding: avoided) ?? 0, now: now), best != peer.path
         else { return true }
-        let hasBroken = present == nil && !peer.path.isEmpty
+        let hasBroken = currentCost == nil && !peer.path.isEmpty
         // Penalize the peer briefly: it may have died, and the adverts that withdraw its other links may not have
         // arrived yet.
         if hasBroken { peer.penalizedUntil = now + .seconds(1) }

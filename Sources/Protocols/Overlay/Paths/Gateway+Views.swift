@@ -31,23 +31,23 @@ extension Gateway {
             roundTrip: map.measure(path).roundTrip,
             since: exit?.since,
             changeCount: max(0, exit?.changeCount ?? 0),
-            why: path.isEmpty ? obstacle(to: site) : reason(for: path, to: site)
+            why: path.isEmpty ? unreachableReason(to: site) : reason(for: path, to: site)
         )
     }
 
     private func reason(for path: [NodeID], to site: SiteID) -> String {
-        let theirs = peers.filter { $0.site == site }
-        guard let cost = map.cost(path), let end = theirs.first(where: { $0.node == path.last }) else {
+        let siteGateways = peers.filter { $0.site == site }
+        guard let cost = map.cost(path), let end = siteGateways.first(where: { $0.node == path.last }) else {
             return "One of its links has just failed."
         }
-        if cost >= PathMap.lastResort { return "It passes a drained gateway, as nothing else leads there." }
-        let others = theirs.filter { readyTunnel(to: $0) != nil }.compactMap { shortest?[$0.node] }
+        if cost >= PathMap.lastResortCost { return "It passes a drained gateway, as nothing else leads there." }
+        let others = siteGateways.filter { readyTunnel(to: $0) != nil }.compactMap { shortestPaths?[$0.node] }
         if let better = others.first(where: { map.cost($0) ?? .max < cost - 1000 }) {
             let names = better.map(\.rawValue).joined(separator: " > ")
-            guard end.shunned.links.isEmpty else { return "\(names) is shorter, but has dropped packets recently." }
+            guard end.avoided.links.isEmpty else { return "\(names) is shorter, but has dropped packets recently." }
             return "It is kept until \(names) (\(Self.text(map.measure(better).roundTrip))) is 10 % better for 3 s."
         }
-        let drained = theirs.filter(\.advert.isDraining).map { " \($0.node) is drained." }.joined()
+        let drained = siteGateways.filter(\.advert.isDraining).map { " \($0.node) is drained." }.joined()
         guard path.count > 2 else { return "The direct link is the shortest." + drained }
         let direct = map.measure([node, end.node])
         let fault =
@@ -61,14 +61,14 @@ extension Gateway {
 
     private static func text(_ time: Duration) -> String { "\((time.inSeconds * 1000).text(decimals: 1)) ms" }
 
-    private func obstacle(to other: SiteID) -> String {
-        let theirs = peers.filter { $0.site == other && !$0.advert.keys.isEmpty }
-        guard let first = theirs.first(where: { $0.link.hop != nil }) ?? theirs.first else {
+    private func unreachableReason(to other: SiteID) -> String {
+        let siteGateways = peers.filter { $0.site == other && !$0.advert.keys.isEmpty }
+        guard let first = siteGateways.first(where: { $0.link.hop != nil }) ?? siteGateways.first else {
             return
                 "No gateway there has published its key: see `godwit site show \(other)`, and `godwitd doctor` on them."
         }
-        if let peer = theirs.first(where: { !$0.path.isEmpty }) { return packetLossMessage(peer) }
-        if let peer = theirs.first(where: { $0.link.state == .oneWay }) { return oneWay(peer) }
+        if let peer = siteGateways.first(where: { !$0.path.isEmpty }) { return packetLossMessage(peer) }
+        if let peer = siteGateways.first(where: { $0.link.state == .oneWay }) { return oneWay(peer) }
         let endpoint = first.link.hop?.endpoint ?? first.advert.endpoints.first
         return "Nothing comes from its gateways. If they run, a firewall seems to block UDP port "
             + "\(endpoint?.port ?? first.advert.port) of \(endpoint?.address.description ?? first.node.rawValue): allow it "
@@ -94,7 +94,7 @@ extension Gateway {
             // If the site has no path at all, `route(to:)` reports the cause.
             if exits[peer.site]?.tunnel != nil || peer.site == site {
                 if link.state == .oneWay, age > Self.grace { lines.append(oneWay(peer)) }
-                if isMute(peer) { lines.append(packetLossMessage(peer)) }
+                if dropsPackets(peer) { lines.append(packetLossMessage(peer)) }
             }
             if link.state == .silent, link.roundTrip != nil, node < peer.node, readyTunnel(to: peer) != nil,
                 age > Self.grace, age < .seconds(3600), let endpoint = link.hop?.endpoint

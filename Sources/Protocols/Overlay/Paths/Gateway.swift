@@ -38,8 +38,8 @@ package struct Gateway: Sendable {
         var hysteresis = Hysteresis()
         var penalizedUntil = Duration.zero
         /// Links to avoid for a while, because their path delivered probes but dropped tunnel packets.
-        var shunned: (links: Set<[NodeID]>, until: Duration) = ([], .zero)
-        var shunTime = Duration.zero
+        var avoided: (links: Set<[NodeID]>, until: Duration) = ([], .zero)
+        var avoidanceTime = Duration.zero
     }
 
     /// How often `tick` is to be called.
@@ -54,18 +54,19 @@ package struct Gateway: Sendable {
     var peerIndices: [NodeID: Int] = [:]
     var map = PathMap()
     /// The cached shortest paths; nil after the map has changed.
-    var shortest: [NodeID: [NodeID]]?
+    var shortestPaths: [NodeID: [NodeID]]?
     var tunnels: [TunnelID: Tunnel] = [:]
     var exits: [SiteID: Exit] = [:]
     var version: UInt64 = 0
     /// The accepted forwarding requests (claims) of tunnels that pass through or end at this gateway.
     var grants: [TunnelID: Grant] = [:]
-    var owners: [UInt32: TunnelID] = [:]
+    /// The tunnel that each WireGuard receiver index belongs to.
+    var indexOwners: [UInt32: TunnelID] = [:]
     var effects: [Effect] = []
-    var chooseAt = Duration.zero
+    var routeUpdateAt = Duration.zero
 
     /// The indices of the peers that are heard or have tunnels; only these are checked at each tick.
-    var watched: [Int] = []
+    var activePeers: [Int] = []
     private var tickedAt: Duration?
     private var probeAt = Duration.zero
     private var searchAt = Duration.zero
@@ -90,7 +91,7 @@ package struct Gateway: Sendable {
     }
 
     /// Applies another gateway's verified advert.
-    package mutating func take(_ advert: GatewayAdvert, of other: NodeID, site: SiteID, now: Duration) {
+    package mutating func applyAdvert(_ advert: GatewayAdvert, of other: NodeID, site: SiteID, now: Duration) {
         guard other != node else { return }
         if let position = peerIndices[other], peers[position].site == site {
             if peers[position].advert.probeKey != advert.probeKey {
@@ -98,7 +99,7 @@ package struct Gateway: Sendable {
                 isAdvertDue = true
                 searchAt = .zero
             }
-            if !advert.keys.contains(where: peers[position].advert.keys.contains) { peers[position].shunned.links = [] }
+            if !advert.keys.contains(where: peers[position].advert.keys.contains) { peers[position].avoided.links = [] }
             peers[position].advert = advert
         } else {
             forget(other)
@@ -113,7 +114,7 @@ package struct Gateway: Sendable {
     package mutating func forget(_ other: NodeID) {
         guard let position = peerIndices[other] else { return }
         for id in peers[position].tunnels { close(id) }
-        withdraw { $0.next == other || $0.claim.tunnel.near.node == other || $0.claim.tunnel.far.node == other }
+        removeGrants { $0.next == other || $0.claim.tunnel.near.node == other || $0.claim.tunnel.far.node == other }
         peers.remove(at: position)
         peerIndices[other] = nil
         isAdvertDue = true
@@ -123,26 +124,26 @@ package struct Gateway: Sendable {
 
     private mutating func renumber(from first: Int) {
         for position in first..<peers.count { peerIndices[peers[position].node] = position }
-        watched = []
+        activePeers = []
         searchAt = .zero
     }
 
-    mutating func watch(_ position: Int) { if !watched.contains(position) { watched.append(position) } }
+    mutating func markActive(_ position: Int) { if !activePeers.contains(position) { activePeers.append(position) } }
 
     private mutating func updateMap(_ advert: GatewayAdvert?, of node: NodeID) {
-        map.take(advert, of: node)
-        shortest = nil
-        chooseAt = .zero
+        map.applyAdvert(advert, of: node)
+        shortestPaths = nil
+        routeUpdateAt = .zero
     }
 
     /// Handles an authenticated message, which must be newer than all earlier ones from `sender`.
     package mutating func receive(_ message: PathMessage, from sender: NodeID, over hop: Hop, now: Duration) {
         guard let position = peerIndices[sender] else { return }
-        guard case .probe(let probe) = message else { return pass(message, from: sender, now: now) }
+        guard case .probe(let probe) = message else { return handleRelayMessage(message, from: sender, now: now) }
         let state = peers[position].link.state
         let before = peers[position].link.hop
         peers[position].link.receive(probe, over: hop, leads: node < sender, now: now)
-        if state == .silent { watch(position) }
+        if state == .silent { markActive(position) }
         if (state == .up) != (peers[position].link.state == .up) { isAdvertDue = true }
         guard peers[position].link.hop != before else { return }
         for index in grants.values.filter({ $0.next == sender }).flatMap(\.claim.indices).sorted() {
@@ -152,14 +153,14 @@ package struct Gateway: Sendable {
 
     /// Sends the probes, adverts and claims that are due.
     package mutating func tick(now: Duration) {
-        let standstill = max(.zero, now - (tickedAt ?? now) - Self.period * 2)
+        let stallTime = max(.zero, now - (tickedAt ?? now) - Self.period * 2)
         tickedAt = now
         if now >= searchAt { search(now: now) }
         let isDue = now >= probeAt
         if isDue { probeAt = now + .milliseconds(Int(probeMilliseconds) - 5) }
-        for position in watched {
+        for position in activePeers {
             let wasUp = peers[position].link.state == .up
-            peers[position].link.tick(now: now, standstill: standstill)
+            peers[position].link.tick(now: now, stallTime: stallTime)
             let link = peers[position].link
             if wasUp, link.state != .up { isAdvertDue = true }
             // Keeps probing a silent link for a while, so that the other end learns that it is not heard.
@@ -168,7 +169,7 @@ package struct Gateway: Sendable {
         }
         if now >= reviewAt {
             reviewAt = now + .seconds(1)
-            withdraw { now > $0.until }
+            removeGrants { now > $0.until }
             if zip(advert.links, measuredLinks).contains(where: Self.differ) { isAdvertDue = true }
         }
         if exchange(&isAdvertDue, with: false) {
@@ -176,8 +177,8 @@ package struct Gateway: Sendable {
             updateMap(advert, of: node)
             effects.append(.advertise(advert))
         }
-        if now >= chooseAt { choose(now: now) }
-        for position in watched { for id in peers[position].tunnels { sendDueMessages(id, of: position, now: now) } }
+        if now >= routeUpdateAt { updateRoutes(now: now) }
+        for position in activePeers { for id in peers[position].tunnels { sendDueMessages(id, of: position, now: now) } }
     }
 
     /// The probe interval, which grows with the number of links but still detects a failure within 0.35 s.
@@ -193,10 +194,10 @@ package struct Gateway: Sendable {
     /// The peers do the same, which punches through most NATs.
     private mutating func search(now: Duration) {
         searchAt = now + .milliseconds(200)
-        watched = []
+        activePeers = []
         for position in peers.indices {
             let link = peers[position].link
-            if link.hop != nil || !peers[position].tunnels.isEmpty { watched.append(position) }
+            if link.hop != nil || !peers[position].tunnels.isEmpty { activePeers.append(position) }
             guard link.state != .up, now >= link.searchAt else { continue }
             peers[position].link.searchAt = now + min(.milliseconds(900), now - link.since)
             var hops = link.hop.map { [$0] } ?? []
@@ -208,7 +209,7 @@ package struct Gateway: Sendable {
     }
 
     private var measuredLinks: [GatewayAdvert.Link] {
-        watched.sorted().compactMap { position in
+        activePeers.sorted().compactMap { position in
             let link = peers[position].link
             guard link.state == .up, let hop = link.hop, let time = link.roundTrip else { return nil }
             return GatewayAdvert.Link(
@@ -221,9 +222,9 @@ package struct Gateway: Sendable {
     }
 
     /// Whether a link has changed enough to be advertised again.
-    private static func differ(_ told: GatewayAdvert.Link, _ new: GatewayAdvert.Link) -> Bool {
-        let losses = [told, new].map { max(0, Int($0.lostPerMille) - PathMap.toleratedPerMille) }
-        return abs(Int(told.microseconds) - Int(new.microseconds)) > max(300, new.microseconds / 20)
-            || abs(losses[0] - losses[1]) > losses[1] / 4 || told.endpoint != new.endpoint
+    private static func differ(_ advertised: GatewayAdvert.Link, _ new: GatewayAdvert.Link) -> Bool {
+        let losses = [advertised, new].map { max(0, Int($0.lostPerMille) - PathMap.toleratedPerMille) }
+        return abs(Int(advertised.microseconds) - Int(new.microseconds)) > max(300, new.microseconds / 20)
+            || abs(losses[0] - losses[1]) > losses[1] / 4 || advertised.endpoint != new.endpoint
     }
 }

@@ -7,7 +7,7 @@ struct PathMap: Sendable {
     /// A fixed cost added to each hop's round trip, so that measurement noise does not cause detours.
     static let hopCost = 3000
     /// The penalty for a link that is used only if there is no other path.
-    static let lastResort = 600_000_000
+    static let lastResortCost = 600_000_000
     /// Loss up to this level adds no cost, because chance alone would make one of two equal links look better.
     static let toleratedPerMille = 50
 
@@ -17,17 +17,18 @@ struct PathMap: Sendable {
     private var draining: Set<NodeID> = []
 
     /// Applies a gateway's advert; nil removes the gateway.
-    mutating func take(_ advert: GatewayAdvert?, of node: NodeID) {
+    mutating func applyAdvert(_ advert: GatewayAdvert?, of node: NodeID) {
         for (other, _) in costs.removeValue(forKey: node) ?? [:] { costs[other]?[node] = nil }
         links[node] = nil
         if advert?.isDraining == true { draining.insert(node) } else { draining.remove(node) }
-        for there in advert?.links ?? [] {
-            links[node, default: [:]][there.node] = there
-            guard let back = links[there.node]?[node] else { continue }
-            let excess = max(0, Int(max(there.lostPerMille, back.lostPerMille)) - Self.toleratedPerMille)
-            let cost = Self.hopCost + Int(max(there.microseconds, back.microseconds)) + excess * 4000
-            costs[node, default: [:]][there.node] = cost
-            costs[there.node, default: [:]][node] = cost
+        for forward in advert?.links ?? [] {
+            links[node, default: [:]][forward.node] = forward
+            guard let reverse = links[forward.node]?[node] else { continue }
+            let excess = max(0, Int(max(forward.lostPerMille, reverse.lostPerMille)) - Self.toleratedPerMille)
+            // Each per mille of excess loss costs as much as 4 ms of round trip.
+            let cost = Self.hopCost + Int(max(forward.microseconds, reverse.microseconds)) + excess * 4000
+            costs[node, default: [:]][forward.node] = cost
+            costs[forward.node, default: [:]][node] = cost
         }
     }
 
@@ -47,23 +48,23 @@ struct PathMap: Sendable {
     }
 
     /// The cost of a path; nil if one of its links is missing.
-    func cost(_ path: [NodeID], shunning shunned: Set<[NodeID]> = []) -> Int? {
+    func cost(_ path: [NodeID], avoiding avoided: Set<[NodeID]> = []) -> Int? {
         guard path.count > 1 else { return nil }
         var sum = 0
         for (from, to) in zip(path, path.dropFirst()) {
             guard let cost = costs[from]?[to] else { return nil }
-            sum += cost + toll(from, to, shunned)
+            sum += cost + penalty(from, to, avoided)
         }
         return sum
     }
 
-    private func toll(_ from: NodeID, _ to: NodeID, _ shunned: Set<[NodeID]>) -> Int {
-        (draining.contains(to) ? Self.lastResort : 0)
-            + (!shunned.isEmpty && shunned.contains([from, to]) ? 2 * Self.lastResort : 0)
+    private func penalty(_ from: NodeID, _ to: NodeID, _ avoided: Set<[NodeID]>) -> Int {
+        (draining.contains(to) ? Self.lastResortCost : 0)
+            + (!avoided.isEmpty && avoided.contains([from, to]) ? 2 * Self.lastResortCost : 0)
     }
 
     /// Finds the shortest paths with Dijkstra's algorithm, breaking ties by node name.
-    func paths(from origin: NodeID, shunning shunned: Set<[NodeID]> = []) -> [NodeID: [NodeID]] {
+    func paths(from origin: NodeID, avoiding avoided: Set<[NodeID]> = []) -> [NodeID: [NodeID]] {
         var done: [NodeID: [NodeID]] = [:]
         var open = [origin: (cost: 0, before: origin)]
         while let (node, best) = open.min(by: { ($0.value.cost, $0.key) < ($1.value.cost, $1.key) }) {
@@ -72,7 +73,7 @@ struct PathMap: Sendable {
             done[node] = path
             guard path.count < SourceRoute.nodeLimit else { continue }
             for (next, cost) in costs[node] ?? [:] where done[next] == nil {
-                let sum = best.cost + cost + toll(node, next, shunned)
+                let sum = best.cost + cost + penalty(node, next, avoided)
                 if sum < open[next]?.cost ?? .max { open[next] = (sum, node) }
             }
         }
@@ -85,10 +86,11 @@ struct Hysteresis: Sendable {
     private var betterSince: Duration?
 
     /// Whether to switch from the current choice, whose cost is nil if it no longer works.
-    mutating func yields(_ present: Int?, to best: Int, now: Duration) -> Bool {
+    mutating func shouldSwitch(_ currentCost: Int?, to best: Int, now: Duration) -> Bool {
         let since = betterSince.take() ?? now
-        guard let present, present - best < PathMap.lastResort / 2 else { return true }
-        guard present - best > 1000 + present % PathMap.lastResort / 10 else { return false }
+        guard let currentCost, currentCost - best < PathMap.lastResortCost / 2 else { return true }
+        // The other choice must be better by 1 ms plus 10 % of the cost without penalties, for 3 s.
+        guard currentCost - best > 1000 + currentCost % PathMap.lastResortCost / 10 else { return false }
         if now - since < .seconds(3) { betterSince = since }
         return betterSince == nil
     }

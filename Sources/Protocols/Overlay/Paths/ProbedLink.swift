@@ -16,8 +16,8 @@ package struct ProbedLink: Sendable {
     /// retransmission.
     private static let timeoutInPeriods = 7
     /// The probes over which loss is averaged.
-    private static let memory = 512.0
-    private static let window = Duration.seconds(5)
+    private static let lossWindowProbes = 512.0
+    private static let roundTripWindow = Duration.seconds(5)
 
     package private(set) var state = State.silent
     /// When the link last went up or down.
@@ -32,13 +32,13 @@ package struct ProbedLink: Sendable {
     private var last: (probe: PathMessage.Probe, at: Duration)?
     private var hopHeardAt = Duration.zero
     private var deadline = Duration.zero
-    private var pause = (length: Duration.zero, until: Duration.zero)
-    private var least: (present: Duration, before: Duration, until: Duration)?
+    private var longestGap = (length: Duration.zero, until: Duration.zero)
+    private var minimumRoundTrips: (present: Duration, before: Duration, until: Duration)?
 
     init(now: Duration) { since = now }
 
     /// The minimum recent round trip, which excludes queueing so that load does not change paths.
-    package var roundTrip: Duration? { least.map { min($0.present, $0.before) } }
+    package var roundTrip: Duration? { minimumRoundTrips.map { min($0.present, $0.before) } }
 
     mutating func makeProbe(periodMilliseconds: UInt8, now: Duration) -> PathMessage {
         number &+= 1
@@ -51,37 +51,37 @@ package struct ProbedLink: Sendable {
     }
 
     /// Handles a probe; if several addresses work, the end that `leads` keeps one and the other end follows.
-    mutating func receive(_ probe: PathMessage.Probe, over way: Hop, leads: Bool, now: Duration) {
+    mutating func receive(_ probe: PathMessage.Probe, over arrivalHop: Hop, leads: Bool, now: Duration) {
         let period = Duration.milliseconds(Int(probe.periodMilliseconds))
-        if hop == way || !leads || state == .silent || now - hopHeardAt > period * 3 {
-            hop = way
+        if hop == arrivalHop || !leads || state == .silent || now - hopHeardAt > period * 3 {
+            hop = arrivalHop
             hopHeardAt = now
         }
         if let last, last.probe.echo != 0, probe.number != last.probe.number {
             if state == .up {
-                for _ in 1..<min(32, probe.number &- last.probe.number) { loss += (1 - loss) / Self.memory }
-                loss -= loss / Self.memory
+                for _ in 1..<min(32, probe.number &- last.probe.number) { loss += (1 - loss) / Self.lossWindowProbes }
+                loss -= loss / Self.lossWindowProbes
             }
             // A link or machine that has stalled is likely to stall again, so the timeout grows.
             let gap = now - last.at
-            if gap < .milliseconds(500), gap > pause.length || now > pause.until { pause = (gap, now + .seconds(60)) }
+            if gap < .milliseconds(500), gap > longestGap.length || now > longestGap.until { longestGap = (gap, now + .seconds(60)) }
         }
         last = (probe, now)
-        deadline = now + max(period * Self.timeoutInPeriods, min(pause.length + period * 2, .milliseconds(300)))
+        deadline = now + max(period * Self.timeoutInPeriods, min(longestGap.length + period * 2, .milliseconds(300)))
         enter(probe.echo == 0 ? .oneWay : .up, now: now)
         guard state == .up else { return }
         let time = min(max(.microseconds(1), now - .nanoseconds(probe.echo)), .seconds(5))
-        if let known = least, now < known.until {
-            least?.present = min(known.present, time)
+        if let minimums = minimumRoundTrips, now < minimums.until {
+            minimumRoundTrips?.present = min(minimums.present, time)
         } else {
-            least = (time, least?.present ?? time, now + Self.window)
+            minimumRoundTrips = (time, minimumRoundTrips?.present ?? time, now + Self.roundTripWindow)
         }
     }
 
     /// Checks the timeout, not counting the time for which this process was stalled.
-    mutating func tick(now: Duration, standstill: Duration) {
+    mutating func tick(now: Duration, stallTime: Duration) {
         guard state != .silent else { return }
-        deadline += standstill
+        deadline += stallTime
         // A peer that hears nothing sends only one probe per second.
         if now >= deadline, state == .up || now >= deadline + .seconds(3) { enter(.silent, now: now) }
     }

@@ -5,9 +5,9 @@ struct Tunnel: Sendable {
     /// The most receiver indices per tunnel: WireGuard keeps three sessions and may be negotiating a fourth.
     static let indexLimit = 4
     /// The number of unanswered echoes after which the tunnel counts as down.
-    static let muteCount = 20
+    static let unansweredEchoLimit = 20
     /// WireGuard abandons a handshake within this time (whitepaper, section 6.1).
-    static let handshakeLife = Duration.milliseconds(5500)
+    static let handshakeLifetime = Duration.milliseconds(5500)
 
     /// WireGuard's message types (whitepaper, section 5.4).
     private static let initiationType: UInt8 = 1
@@ -57,7 +57,7 @@ struct Tunnel: Sendable {
         guard let initiation else { return true }
         if bytes[0] == Self.responseType, Self.index(bytes[8..<12]) == initiation.index { begin(initiation.index) }
         // Simultaneous initiations cancel each other and cost five seconds, so the leading end ignores the other's.
-        return bytes[0] != Self.initiationType || !leads || now - initiation.at > Self.handshakeLife
+        return bytes[0] != Self.initiationType || !leads || now - initiation.at > Self.handshakeLifetime
     }
 
     private mutating func begin(_ index: UInt32) {

@@ -6,15 +6,15 @@ package import NIO
 ///
 /// Closing the socket resets the connection unless ``finish()`` was called, even if the process dies. This keeps the
 /// peer from mistaking truncated data for complete data.
-package struct CarriedSocket: Sendable {
+package struct TunnelledSocket: Sendable {
     private let socket: NIOAsyncChannel<ByteBuffer, Never>
 
     /// Wraps a channel, from a bootstrap's channel initializer.
-    package static func wrap(_ channel: any Channel) -> EventLoopFuture<CarriedSocket> {
+    package static func wrap(_ channel: any Channel) -> EventLoopFuture<TunnelledSocket> {
         resetAtClose(true, channel).flatMapThrowing {
             try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
             try channel.syncOptions?.setOption(.tcpOption(.tcp_nodelay), value: 1)
-            return CarriedSocket(socket: try NIOAsyncChannel(wrappingChannelSynchronously: channel))
+            return TunnelledSocket(socket: try NIOAsyncChannel(wrappingChannelSynchronously: channel))
         }
     }
 
@@ -22,7 +22,7 @@ package struct CarriedSocket: Sendable {
     ///
     /// `send` is called with the data read from the socket, and with nil at EOF. `receive` must call ``write(_:)`` and
     /// then ``finish()``.
-    package func carry(
+    package func relay(
         send: @escaping @Sendable (Data?) async throws -> Void,
         receive: @escaping @Sendable () async throws -> Void
     ) async throws {

@@ -7,7 +7,7 @@ struct Inbox: Sendable {
         case open
         /// The caller has half-closed the call, and its buffered messages can still be read.
         case finished
-        case brokenOff
+        case aborted
     }
 
     private struct State {
@@ -18,7 +18,7 @@ struct Inbox: Sendable {
         /// Credit that has not been granted yet.
         ///
         /// It starts as the whole window, so a handler that never reads is sent nothing.
-        var owed: Int
+        var ungrantedCredit: Int
     }
 
     private let state: Watched<State>
@@ -30,7 +30,7 @@ struct Inbox: Sendable {
         self.stream = stream
         self.window = window
         self.queue = queue
-        state = Watched(State(owed: window))
+        state = Watched(State(ungrantedCredit: window))
     }
 
     /// The message sequence that the handler reads.
@@ -58,24 +58,24 @@ struct Inbox: Sendable {
     }
 
     /// Drops unread messages, and fails pending reads.
-    func breakOff() {
+    func abort() {
         state.change { state in
-            state.phase = .brokenOff
+            state.phase = .aborted
             state.messages.removeAll()
         }
     }
 
     private func next() async throws -> ByteBuffer? {
         try await state.wait { (state) -> ByteBuffer?? in
-            guard state.phase != .brokenOff else { throw CancellationError() }
+            guard state.phase != .aborted else { throw CancellationError() }
             let message = state.messages.popFirst()
             guard state.phase == .open else { return .some(message) }
-            if let message { state.owed += FrameHeader.callerCredit(for: message.readableBytes) }
+            if let message { state.ungrantedCredit += FrameHeader.callerCredit(for: message.readableBytes) }
             // Grant credit half a window at a time, to keep credit frames rare.
-            if state.owed > window / 2 {
-                queue.push(.credit(stream: stream, bytes: state.owed))
-                state.credit = state.credit + state.owed
-                state.owed = 0
+            if state.ungrantedCredit > window / 2 {
+                queue.push(.credit(stream: stream, bytes: state.ungrantedCredit))
+                state.credit = state.credit + state.ungrantedCredit
+                state.ungrantedCredit = 0
             }
             guard let message else { return .none }
             return .some(message)

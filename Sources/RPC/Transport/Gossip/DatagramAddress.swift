@@ -18,14 +18,14 @@ package struct DatagramAddress: Hashable, Sendable, CustomStringConvertible {
 
     /// Parses a numeric address such as `10.0.0.1` or `fd00::1`, and fails for anything else.
     package init?(numeric text: String, port: UInt16) {
-        var four = in_addr()
-        if unsafe inet_pton(AF_INET, text, &four) == 1 {
-            self.init(ipv4: UInt32(bigEndian: four.s_addr), port: port)
+        var address4 = in_addr()
+        if unsafe inet_pton(AF_INET, text, &address4) == 1 {
+            self.init(ipv4: UInt32(bigEndian: address4.s_addr), port: port)
             return
         }
-        var six = in6_addr()
-        guard unsafe inet_pton(AF_INET6, text, &six) == 1 else { return nil }
-        self.init(six, port: port)
+        var address6 = in6_addr()
+        guard unsafe inet_pton(AF_INET6, text, &address6) == 1 else { return nil }
+        self.init(address6, port: port)
     }
 
     init(_ address: in6_addr, port: UInt16) {
@@ -37,12 +37,12 @@ package struct DatagramAddress: Hashable, Sendable, CustomStringConvertible {
 
     init?(_ address: SocketAddress) {
         switch address {
-        case .v4(let four):
+        case .v4(let address4):
             self.init(
-                ipv4: UInt32(bigEndian: four.address.sin_addr.s_addr),
-                port: UInt16(bigEndian: four.address.sin_port)
+                ipv4: UInt32(bigEndian: address4.address.sin_addr.s_addr),
+                port: UInt16(bigEndian: address4.address.sin_port)
             )
-        case .v6(let six): self.init(six.address.sin6_addr, port: UInt16(bigEndian: six.address.sin6_port))
+        case .v6(let address6): self.init(address6.address.sin6_addr, port: UInt16(bigEndian: address6.address.sin6_port))
         case .unixDomainSocket: return nil
         }
     }
@@ -78,24 +78,24 @@ package struct DatagramAddress: Hashable, Sendable, CustomStringConvertible {
         isInet6: Bool,
         _ body: (UnsafePointer<sockaddr>, socklen_t) -> Result
     ) -> Result {
-        func give<Address>(_ address: Address) -> Result {
+        func callBody<Address>(_ address: Address) -> Result {
             unsafe withUnsafePointer(to: address) { pointer in
                 unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
                     unsafe body($0, socklen_t(MemoryLayout<Address>.size))
                 }
             }
         }
-        return isInet6 ? give(inet6) : give(inet4)
+        return isInet6 ? callBody(inet6) : callBody(inet4)
     }
 
     package var description: String {
         var text = [CChar](repeating: 0, count: 64)
         if ipv4 != nil {
-            var four = inet4.sin_addr
-            unsafe inet_ntop(AF_INET, &four, &text, socklen_t(text.count))
+            var address4 = inet4.sin_addr
+            unsafe inet_ntop(AF_INET, &address4, &text, socklen_t(text.count))
         } else {
-            var six = inet6.sin6_addr
-            unsafe inet_ntop(AF_INET6, &six, &text, socklen_t(text.count))
+            var address6 = inet6.sin6_addr
+            unsafe inet_ntop(AF_INET6, &address6, &text, socklen_t(text.count))
         }
         let name = String(decoding: text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
         return ipv4 != nil ? "\(name):\(port)" : "[\(name)]:\(port)"

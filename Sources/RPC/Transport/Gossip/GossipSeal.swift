@@ -59,12 +59,12 @@ package final class GossipSeal {
         var ciphers: [UInt16: AuthenticatedCipher] = [:]
         var salt: UInt32
         var window: ReplayWindow
-        var heardAt: ContinuousClock.Instant
+        var lastReceivedAt: ContinuousClock.Instant
 
-        init(salt: UInt32, window: ReplayWindow, heardAt: ContinuousClock.Instant) {
+        init(salt: UInt32, window: ReplayWindow, lastReceivedAt: ContinuousClock.Instant) {
             self.salt = salt
             self.window = window
-            self.heardAt = heardAt
+            self.lastReceivedAt = lastReceivedAt
         }
     }
 
@@ -74,17 +74,17 @@ package final class GossipSeal {
     /// The offset of the key number in the header.
     private let keyOffset: Int
     private let headerByteCount: Int
-    private let own: UInt64
+    private let ownKey: UInt64
     private let salt: UInt32
     private var counter: UInt64
     private let senderLimit: Int
     package private(set) var keyring: GossipKeyring
-    private var sending: AuthenticatedCipher
+    private var sendingCipher: AuthenticatedCipher
     /// The newer generation of a bounded cache of senders.
     ///
-    /// When it is full it replaces `older`, so active senders stay cached.
-    private var recent: [UInt64: Sender] = [:]
-    private var older: [UInt64: Sender] = [:]
+    /// When it is full it replaces `olderSenders`, so active senders stay cached.
+    private var recentSenders: [UInt64: Sender] = [:]
+    private var olderSenders: [UInt64: Sender] = [:]
 
     /// Creates the encryption state for one pool, in which this node's member key is `sender`.
     ///
@@ -108,20 +108,20 @@ package final class GossipSeal {
         keyOffset = Self.clearByteCount + bytes.count
         headerByteCount = keyOffset + 2 + 4 + 8
         scope = Array((pool.isEmpty ? cluster.rawValue : "\(cluster)/\(pool)").utf8)
-        own = sender
+        ownKey = sender
         salt = session.salt
         counter = session.firstCounter
         self.senderLimit = senderLimit
         self.keyring = keyring
-        sending = try Self.cipher(keyring, keyring.sendingNumber, sender, scope)
+        sendingCipher = try Self.cipher(keyring, keyring.sendingNumber, sender, scope)
     }
 
     /// Seals and opens with these keys from now on; what was sealed with a key that is in both is still opened.
     /// - Throws: `TLSError` when libcrypto has no memory; nothing is changed then.
     package func replaceKeyring(_ keyring: GossipKeyring) throws(TLSError) {
         guard keyring != self.keyring else { return }
-        sending = try Self.cipher(keyring, keyring.sendingNumber, own, scope)
-        for table in [recent, older] {
+        sendingCipher = try Self.cipher(keyring, keyring.sendingNumber, ownKey, scope)
+        for table in [recentSenders, olderSenders] {
             for sender in table.values {
                 sender.ciphers = sender.ciphers.filter { keyring.key($0.key) == self.keyring.key($0.key) }
             }
@@ -153,7 +153,7 @@ package final class GossipSeal {
         let additional = additional(bytes)
         bytes += datagram[Self.clearByteCount...]
         do {
-            try sending.seal(&bytes, from: headerByteCount, nonce: nonce, additional: additional)
+            try sendingCipher.seal(&bytes, from: headerByteCount, nonce: nonce, additional: additional)
         } catch { throw .library(error.message) }
         return bytes
     }
@@ -170,13 +170,13 @@ package final class GossipSeal {
         guard sealed.count <= Self.sealedByteLimit else { throw .tooLong }
         guard sealed[0] == (tag.isEmpty ? Self.version : Self.namedVersion) else { throw .version }
         guard sealed[Self.clearByteCount..<keyOffset].elementsEqual(tag) else { throw .otherPool }
-        let name = Self.integer(sealed, 1, UInt64.self)
-        guard name != own else { throw .ownName }
+        let senderKey = Self.integer(sealed, 1, UInt64.self)
+        guard senderKey != ownKey else { throw .ownName }
         let number = Self.integer(sealed, keyOffset, UInt16.self)
         let salt = Self.integer(sealed, keyOffset + 2, UInt32.self)
         let counter = Self.integer(sealed, keyOffset + 6, UInt64.self)
         guard keyring.key(number) != nil else { throw .unknownKey }
-        let sender = find(name)
+        let sender = find(senderKey)
         if let sender {
             // Checked before decryption, so that rejecting a replay is cheap.
             guard Self.isNew(salt, counter, to: sender, now: now) else { throw .replayed }
@@ -185,7 +185,7 @@ package final class GossipSeal {
         if let known = sender?.ciphers[number] {
             cipher = known
         } else {
-            do { cipher = try Self.cipher(keyring, number, name, scope) } catch { throw .forged }
+            do { cipher = try Self.cipher(keyring, number, senderKey, scope) } catch { throw .forged }
         }
         var bytes = sealed
         guard
@@ -196,7 +196,7 @@ package final class GossipSeal {
                 additional: additional(sealed)
             )
         else { throw .forged }
-        remember(name, sender, salt, counter, cipher, number, now: now)
+        remember(senderKey, sender, salt, counter, cipher, number, now: now)
         bytes.removeSubrange(Self.clearByteCount..<headerByteCount)
         // Restore the inner datagram's version, which `seal` overwrites in a named pool.
         bytes[0] = Self.version
@@ -214,15 +214,15 @@ package final class GossipSeal {
         now: ContinuousClock.Instant
     ) -> Bool {
         if salt == sender.salt { return sender.window.accepts(counter) }
-        return counter > sender.window.highest || now - sender.heardAt >= sessionTimeout
+        return counter > sender.window.highest || now - sender.lastReceivedAt >= sessionTimeout
     }
 
-    private func find(_ name: UInt64) -> Sender? {
-        recent[name] ?? older[name]
+    private func find(_ senderKey: UInt64) -> Sender? {
+        recentSenders[senderKey] ?? olderSenders[senderKey]
     }
 
     private func remember(
-        _ name: UInt64,
+        _ senderKey: UInt64,
         _ known: Sender?,
         _ salt: UInt32,
         _ counter: UInt64,
@@ -230,26 +230,26 @@ package final class GossipSeal {
         _ number: UInt16,
         now: ContinuousClock.Instant
     ) {
-        let sender = known ?? Sender(salt: salt, window: ReplayWindow(first: counter), heardAt: now)
+        let sender = known ?? Sender(salt: salt, window: ReplayWindow(first: counter), lastReceivedAt: now)
         if sender.salt == salt {
             sender.window.note(counter)
         } else {
             sender.salt = salt
             sender.window = ReplayWindow(first: counter)
         }
-        sender.heardAt = now
+        sender.lastReceivedAt = now
         sender.ciphers[number] = cipher
-        guard recent[name] == nil else { return }
-        if recent.count >= senderLimit / 2 {
-            older = recent
-            recent = [:]
+        guard recentSenders[senderKey] == nil else { return }
+        if recentSenders.count >= senderLimit / 2 {
+            olderSenders = recentSenders
+            recentSenders = [:]
         }
-        older[name] = nil
-        recent[name] = sender
+        olderSenders[senderKey] = nil
+        recentSenders[senderKey] = sender
     }
 
     /// The number of cached senders.
-    package var senderCount: Int { recent.count + older.count }
+    package var senderCount: Int { recentSenders.count + olderSenders.count }
 
     // MARK: Parts of the layout
 

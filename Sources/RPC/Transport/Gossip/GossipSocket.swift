@@ -25,7 +25,7 @@ package final class GossipSocket: Sendable {
     /// Called on the event loop with each datagram that arrives.
     package typealias Receive = @Sendable (_ bytes: [UInt8], _ source: DatagramAddress) -> Void
     /// Reports errors at most once a second: the last one, and their number since the previous call.
-    package typealias Complain = @Sendable (_ sentence: String, _ count: Int) -> Void
+    package typealias ReportError = @Sendable (_ message: String, _ count: Int) -> Void
 
     /// Datagrams that are read before timers run, so that a delayed agent counts the acks that have already arrived.
     private static let batchCount: UInt = 64
@@ -52,11 +52,11 @@ package final class GossipSocket: Sendable {
         _ address: DatagramAddress,
         datagramByteLimit: Int,
         eventLoop: any EventLoop,
-        complain: @escaping Complain,
+        reportError: @escaping ReportError,
         receive: @escaping Receive
     ) async throws -> GossipSocket {
         let descriptor = try DatagramDescriptor(address)
-        let counters = DatagramCounters(complain: complain)
+        let counters = DatagramCounters(reportError: reportError)
         let channel = try await DatagramBootstrap(group: eventLoop)
             // One datagram per system call: they mostly arrive alone, and preparing a vector read costs more.
             .channelOption(.maxMessagesPerRead, value: batchCount)
@@ -118,16 +118,16 @@ final class DatagramCounters: Sendable {
     }
 
     private let state = Mutex(State())
-    private let complain: GossipSocket.Complain
+    private let reportError: GossipSocket.ReportError
 
-    init(complain: @escaping GossipSocket.Complain) { self.complain = complain }
+    init(reportError: @escaping GossipSocket.ReportError) { self.reportError = reportError }
 
     var statistics: GossipSocket.Statistics { state.withLock { $0.statistics } }
 
     func change(_ body: (inout GossipSocket.Statistics) -> Void) { state.withLock { body(&$0.statistics) } }
 
     /// Counts an error, and reports it unless one was reported within the last second.
-    func note(failure number: Int32, _ doing: @autoclosure () -> String) {
+    func note(failure number: Int32, _ operation: @autoclosure () -> String) {
         let now = NIODeadline.now()
         let count: Int? = state.withLock { state in
             state.statistics.failures[number, default: 0] += 1
@@ -137,7 +137,7 @@ final class DatagramCounters: Sendable {
             return state.unreportedCount
         }
         guard let count else { return }
-        complain("cannot \(doing()): \(GossipSocketError.reason(number))", count)
+        reportError("cannot \(operation()): \(GossipSocketError.reason(number))", count)
     }
 }
 
@@ -174,10 +174,10 @@ final class DatagramDescriptor: Sendable {
 
     private let number: Int32
     private let isInet6: Bool
-    private let wanted: DatagramAddress
+    private let requestedAddress: DatagramAddress
 
     init(_ address: DatagramAddress) throws(GossipSocketError) {
-        wanted = address
+        requestedAddress = address
         isInet6 = address.ipv4 == nil
         number = socket(
             isInet6 ? AF_INET6 : AF_INET,
@@ -185,10 +185,10 @@ final class DatagramDescriptor: Sendable {
             0
         )
         guard number >= 0 else { throw GossipSocketError(address: address, number: errno) }
-        var (no, size): (Int32, Int32) = (0, Self.bufferBytes)
+        var (disabled, size): (Int32, Int32) = (0, Self.bufferBytes)
         let length = socklen_t(MemoryLayout<Int32>.size)
         // `::` listens on both address families. The kernel silently caps the buffer size.
-        if isInet6 { unsafe setsockopt(number, Int32(IPPROTO_IPV6), IPV6_V6ONLY, &no, length) }
+        if isInet6 { unsafe setsockopt(number, Int32(IPPROTO_IPV6), IPV6_V6ONLY, &disabled, length) }
         unsafe setsockopt(number, SOL_SOCKET, SO_RCVBUF, &size, length)
         // `deinit` closes the socket also when this throws.
         let bound = unsafe address.withSocketAddress(isInet6: isInet6) { unsafe bind(number, $0, $1) }
@@ -200,25 +200,25 @@ final class DatagramDescriptor: Sendable {
     /// Duplicates the descriptor for the receiving channel, which must close it.
     func duplicate() throws(GossipSocketError) -> Int32 {
         let other = fcntl(number, F_DUPFD_CLOEXEC, 0)
-        guard other >= 0 else { throw GossipSocketError(address: wanted, number: errno) }
+        guard other >= 0 else { throw GossipSocketError(address: requestedAddress, number: errno) }
         return other
     }
 
     func boundAddress() throws(GossipSocketError) -> DatagramAddress {
         if isInet6 {
             var address = sockaddr_in6()
-            guard named(&address) else { throw GossipSocketError(address: wanted, number: errno) }
+            guard readSocketName(&address) else { throw GossipSocketError(address: requestedAddress, number: errno) }
             return DatagramAddress(address.sin6_addr, port: UInt16(bigEndian: address.sin6_port))
         }
         var address = sockaddr_in()
-        guard named(&address) else { throw GossipSocketError(address: wanted, number: errno) }
+        guard readSocketName(&address) else { throw GossipSocketError(address: requestedAddress, number: errno) }
         return DatagramAddress(
             ipv4: UInt32(bigEndian: address.sin_addr.s_addr),
             port: UInt16(bigEndian: address.sin_port)
         )
     }
 
-    private func named<Address>(_ address: inout Address) -> Bool {
+    private func readSocketName<Address>(_ address: inout Address) -> Bool {
         var length = socklen_t(MemoryLayout<Address>.size)
         return unsafe withUnsafeMutableBytes(of: &address) { bytes in
             guard let base = bytes.baseAddress else { return false }

@@ -60,7 +60,7 @@ extension SimulatedAgent {
         guard raft?.isLeader == true, liveness?.term == raft?.term else { return }
         let requester = world.agents[other]
         let pause = bugs.contains(.takesPauseForSilence) ? .zero : renewal.pause
-        raft?.wasAsked(by: requester.member, pause: pause, now: now)
+        raft?.recordRequest(from: requester.member, pause: pause, now: now)
         noteAnswering(requester.node)
         liveness?.heard(from: requester.node, keeping: revision, pause: pause, at: now)
         requestRead(for: .node(other, renewal))
@@ -74,7 +74,7 @@ extension SimulatedAgent {
         )
         renewFences()
         guard world.rests else { return }
-        raft?.wasAnswered(by: world.agents[leader].member, pause: renewal.pause, now: now)
+        raft?.recordReply(from: world.agents[leader].member, pause: renewal.pause, now: now)
         // End the pause between two regular renewal times, so that clock drift skips none.
         idleBackoff.nextRenewal = renewal.sent + renewal.pause + world.fencing.period / 2
     }

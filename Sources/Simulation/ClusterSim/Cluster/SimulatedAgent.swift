@@ -163,7 +163,7 @@ final class SimulatedAgent {
     func drain() {
         while let ready = raft?.ready() {
             noteLeadership()
-            send(ready.prompt)
+            send(ready.immediateMessages)
             if ready.needsPersisting {
                 world.checkers.noteAppended(ready.entries, by: member) { disk.term(at: $0) }
                 disk.write(ready)
@@ -299,7 +299,7 @@ final class SimulatedAgent {
         idleBackoff.noteActivity(at: now)
         raft?.mayQuiesce = world.rests
         let election = machine.state.sites.electionTimeout
-        raft?.stretch(waiting: election.longer, leading: election.shorter)
+        raft?.extendTimeouts(ownTimeout: election.longer, commonTimeout: election.shorter)
         raft?.defersToOtherCandidates = machine.state.sites.firstJoined != nil
         lease.keep(to: machine.state.timeout(keptBy: node, member: member.rawValue, at: site), at: now)
         lease.applied(through: machine.applied)
@@ -390,7 +390,7 @@ final class SimulatedAgent {
             let context = lastNumber
             reads[context] = requester
             var mode: ReadMode = world.profile.hasSoundClocks && context % 4 != 0 ? .lease : .quorum
-            if world.rests, requester.isNode { mode = .unhurried }
+            if world.rests, requester.isNode { mode = .nextHeartbeat }
             if mode == .lease { world.statistics.leaseReads += 1 }
             do throws(ReadError) { try self.raft?.requestRead(context, mode: mode, now: now) } catch {
                 reads[context] = nil

@@ -223,7 +223,7 @@ package struct SimulatedSites {
             for pool in nodes[index].pools.keys.sorted() {
                 guard let changes = nodes[index].pools[pool]?.takeChanges(), !changes.isEmpty else { continue }
                 for other in nodes[index].pools.keys.sorted() where other != pool {
-                    act(on: index, other) { $0.tell(changes, now: $1) }
+                    act(on: index, other) { $0.mergeBridged(changes, now: $1) }
                 }
             }
         }

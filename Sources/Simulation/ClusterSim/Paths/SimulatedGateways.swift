@@ -126,7 +126,7 @@ package struct SimulatedGateways {
             carryOut(to)
         case .advert(let from, let to):
             isAdvertUnderWay[from][to] = false
-            cores[to].take(cores[from].advert, of: cores[from].node, site: cores[from].site, now: now)
+            cores[to].applyAdvert(cores[from].advert, of: cores[from].node, site: cores[from].site, now: now)
         }
     }
 
@@ -153,7 +153,7 @@ package struct SimulatedGateways {
         case .route(let routes): exits[own] = routes
         case .echo(let id, let isLarge):
             if sessions[id]?.isDone == true {
-                if path(id) != nil, path(id.reversed) != nil { cores[own].echoed(id, isLarge: isLarge, now: now) }
+                if path(id) != nil, path(id.reversed) != nil { cores[own].receiveEchoReply(id, isLarge: isLarge, now: now) }
             } else if sessions[id].map({ milliseconds - $0.at > 5000 }) ?? true {
                 shakeHands(id, at: own, answering: [])
             }
@@ -169,6 +169,6 @@ package struct SimulatedGateways {
         var bytes: [UInt8] = [other.isEmpty ? 1 : 2, 0, 0, 0]
         bytes.appendInteger(index)
         bytes += other + repeatElement(0, count: other.isEmpty ? 140 : 80)
-        cores[own].carry(bytes, through: id, now: now)
+        cores[own].sendHandshake(bytes, through: id, now: now)
     }
 }

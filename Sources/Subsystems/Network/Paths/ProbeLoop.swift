@@ -100,11 +100,11 @@ final class ProbeLoop: Sendable {
         for _ in 0..<Self.burstLimit {
             guard let (count, target) = echoes.receive() else { break }
             guard let id = state.tunnels.first(where: { $0.value.far == target })?.key else { continue }
-            state.core.echoed(id, isLarge: count > EchoPort.minimumBytes, now: Self.now)
+            state.core.receiveEchoReply(id, isLarge: count > EchoPort.minimumBytes, now: Self.now)
         }
         for (id, tunnel) in state.tunnels where ready.contains(tunnel.handshakes.descriptor) {
             guard let (bytes, hop) = tunnel.handshakes.receive(), hop.endpoint.port == tunnel.listener else { continue }
-            state.core.carry(bytes, through: id, now: Self.now)
+            state.core.sendHandshake(bytes, through: id, now: Self.now)
         }
     }
 

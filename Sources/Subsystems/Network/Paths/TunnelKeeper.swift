@@ -77,7 +77,7 @@ struct TunnelKeeper {
                 peerAdverts[member.node] = (attachment, advert.keys)
                 loop.state.withLock { [advert] in
                     $0.seal.learn(advert.probeKey, of: member.node)
-                    $0.core.take(advert, of: member.node, site: member.site, now: ProbeLoop.now)
+                    $0.core.applyAdvert(advert, of: member.node, site: member.site, now: ProbeLoop.now)
                 }
             }
             gone.remove(member.node)
@@ -99,7 +99,7 @@ struct TunnelKeeper {
             try set.addKey()
             keyMadeAt = now
         } else if set.keys.count > 1,
-            now - keyMadeAt > Self.overlapLimit || loop.state.withLock({ $0.core.hasChangedOver(now: now) })
+            now - keyMadeAt > Self.overlapLimit || loop.state.withLock({ $0.core.hasFinishedKeyRotation(now: now) })
         {
             set.dropOldKey()
             context.logger.info("tunnel.key.replaced")
