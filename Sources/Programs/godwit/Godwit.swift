@@ -9,8 +9,8 @@ import JobModel
 //     Rendering/     pure functions from messages of proto/control.proto and values of Reports to tables and JSON
 //     CommandContext everything a command takes from outside (terminal, clock, files, connection); tests replace it
 //
-// The program is thin: JobClient submits, and the agent checks and decides. It does not use Foundation beyond what
-// ArgumentParser and SwiftProtobuf need of FoundationEssentials, because people wait for it to start.
+// The CLI has little logic: JobClient submits jobs, and the agent validates them. For fast startup it uses only
+// FoundationEssentials, which ArgumentParser and SwiftProtobuf need anyway.
 
 /// The root of all commands.
 struct Godwit: ParsableCommand {

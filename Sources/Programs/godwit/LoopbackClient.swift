@@ -29,6 +29,7 @@ extension LoopbackClient {
     /// The owner of its socket in `/proc/net/tcp` or `tcp6`; nil if it is not listed, or closed.
     func user(in table: String) -> UInt32? {
         for row in table.split(separator: "\n") {
+            // Columns 1 and 2 are the local and remote address, 7 is the user ID, and 9 the inode.
             let columns = row.split(separator: " ").map(String.init)
             guard columns.count > 9, client.contains(columns[1]), server.contains(columns[2]) else { continue }
             // A closed socket has no inode, and is listed as root's.

@@ -104,7 +104,7 @@ extension Message {
 
     /// Reads a message that fills `bytes`.
     ///
-    /// - Throws: `DecodeError` when no member could have written it.
+    /// - Throws: `DecodeError` if the message is malformed.
     package static func decode(_ bytes: Span<UInt8>) throws(DecodeError) -> Message {
         guard bytes.count <= byteLimit else {
             throw .tooLong(field: "raft message", count: bytes.count, limit: byteLimit)

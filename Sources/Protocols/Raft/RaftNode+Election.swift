@@ -2,10 +2,10 @@ internal import ClusterModel
 
 /// Elections (Raft, sections 5.2 and 5.4.1; pre-vote: thesis, section 9.6).
 extension RaftNode {
-    /// Stands for election without waiting for the timer, as the only founder of a group may do.
+    /// Starts an election without waiting for the timer, for example on the only member of a new group.
     ///
-    /// - Returns: false when this member may not stand: it is no voter, leads already, or heard from a leader a moment
-    ///   ago.
+    /// - Returns: false if this member is not a voter, is the leader, has recently heard from one, or has a stalled
+    ///   disk.
     @discardableResult
     package mutating func standForElection(now: Instant) -> Bool {
         self.now = max(self.now, now)

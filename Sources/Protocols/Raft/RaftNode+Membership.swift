@@ -5,12 +5,12 @@ extension RaftNode {
     /// Starts a membership change, which takes effect at once and becomes permanent when its entry is committed.
     ///
     /// - Parameters:
-    ///   - change: what becomes of whom.
-    ///   - context: bytes for the shells, which find them beside the membership in `Ready.committed`; at most
+    ///   - change: the members to add, promote, demote or remove.
+    ///   - context: opaque data that every member receives with the membership entry in `Ready.committed`; at most
     ///     `Message.contextByteLimit`.
-    ///   - now: the time.
-    /// - Returns: the entry.
-    /// - Throws: when nothing was begun.
+    ///   - now: the current time.
+    /// - Returns: the index of the membership entry.
+    /// - Throws: `MembershipError` if the change is refused; the log is then unchanged.
     @discardableResult
     package mutating func changeMembership(
         _ change: MembershipChange,
@@ -88,16 +88,16 @@ extension RaftNode {
         }
     }
 
-    // MARK: Hand-over
+    // MARK: Leadership transfer
 
     /// Transfers leadership to another voter.
     ///
     /// Proposals are refused until that voter leads or an election timeout has passed.
     ///
     /// - Parameters:
-    ///   - target: nil: the voter whose log is longest.
-    ///   - now: the time.
-    /// - Throws: when the hand-over does not begin; when it fails later, this member goes on leading.
+    ///   - target: the new leader; nil selects the voter with the longest log.
+    ///   - now: the current time.
+    /// - Throws: `TransferError` if the transfer cannot start. If it fails later, this member remains the leader.
     package mutating func transferLeadership(to target: RaftMemberID? = nil, now: Instant) throws(TransferError) {
         self.now = max(self.now, now)
         guard isLeader else { throw .notLeader(leader) }

@@ -108,7 +108,7 @@ extension RaftNode {
         asLeader.progress[position].contact = self.now
     }
 
-    // MARK: The others
+    // MARK: Followers and learners
 
     mutating func receiveQuiescentHeartbeat(commit: LogIndex, round: UInt64, from sender: RaftMemberID) {
         receiveHeartbeat(commit: commit, round: round, from: sender)

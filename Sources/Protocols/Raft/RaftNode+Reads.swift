@@ -32,10 +32,10 @@ extension RaftNode {
     /// Requests the read index for a linearizable read, which arrives in `Ready.reads`.
     ///
     /// - Parameters:
-    ///   - context: comes back in the answer.
-    ///   - mode: what the answer relies on.
-    ///   - now: read after the request for the read had come, or a lease could have ended unseen between the two.
-    /// - Throws: when there will be no answer.
+    ///   - context: the caller's ID for the read, which is returned in the `ReadAnswer`.
+    ///   - mode: how leadership is confirmed.
+    ///   - now: a clock reading taken after the request arrived; an earlier one could hide an expired lease.
+    /// - Throws: `ReadError` if the read is refused; no `ReadAnswer` follows.
     package mutating func requestRead(
         _ context: UInt64,
         mode: ReadMode,

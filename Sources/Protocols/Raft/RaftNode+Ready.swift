@@ -58,7 +58,7 @@ extension RaftNode {
 
     /// Records that the state machine has applied the snapshot or committed entries up to `index`.
     ///
-    /// - Precondition: they were handed out.
+    /// - Precondition: `ready()` has returned those entries.
     package mutating func applied(through index: LogIndex) {
         precondition(index <= handedForApply, "entry \(index) was applied, but only \(handedForApply) was handed out")
         appliedIndex = max(appliedIndex, index)

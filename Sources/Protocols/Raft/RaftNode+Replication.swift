@@ -99,7 +99,7 @@ extension RaftNode {
     /// A proposal has succeeded when `Ready.committed` has its index with the returned term. If an entry of another
     /// term appears there, the proposal is lost.
     ///
-    /// - Throws: when nothing was appended; either all are taken or none.
+    /// - Throws: `ProposalError` if the batch is refused. A batch is never appended in part.
     package mutating func propose(
         _ proposals: [[UInt8]],
         now: Instant

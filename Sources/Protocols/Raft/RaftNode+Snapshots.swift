@@ -11,7 +11,7 @@ extension RaftNode {
         var data: [UInt8] = []
     }
 
-    // MARK: On the member that has it
+    // MARK: Compacting and sending
 
     /// The metadata for a snapshot of the state at `index`.
     ///
@@ -27,8 +27,8 @@ extension RaftNode {
     ///
     /// - Parameters:
     ///   - snapshot: with the metadata of `snapshotMetadata(at:)`; one that is not newer than the last is ignored.
-    ///   - byteCount: bytes of log to keep nevertheless for followers that are a little behind.
-    /// - Returns: the last forgotten entry; the shell may delete the log on disk up to it.
+    ///   - byteCount: how many bytes of log to retain for followers that lag slightly.
+    /// - Returns: the index of the last discarded entry; the caller may delete the log on disk up to it.
     package mutating func compact(to snapshot: Snapshot, keeping byteCount: Int) -> LogIndex {
         let index = snapshot.metadata.index
         guard index > self.snapshot.metadata.index, index <= appliedIndex, log.term(at: index) == snapshot.metadata.term
@@ -126,7 +126,7 @@ extension RaftNode {
         asLeader.progress[position].state = .snapshot(transfer)
     }
 
-    // MARK: On the member that needs it
+    // MARK: Receiving
 
     mutating func receiveChunk(_ chunk: SnapshotChunk, from sender: RaftMemberID) {
         let metadata = chunk.metadata

@@ -78,13 +78,13 @@ package struct RaftNode: Sendable {
     /// Starts a member from its persisted state.
     ///
     /// - Parameters:
-    ///   - id: the number that was drawn when the log was created.
-    ///   - configuration: times and bounds; a value with `problems` traps.
-    ///   - persisted: everything that was synced.
-    ///   - applied: what the state machine has applied durably; it starts from the snapshot when this is nil.
-    ///   - seed: different on every member and at every start, or elections may tie again and again.
-    ///   - now: read after the disk was.
-    /// - Throws: when a correct shell cannot have written this disk.
+    ///   - id: the random ID that was generated when the log was created.
+    ///   - configuration: the timeouts and limits; traps if they are invalid.
+    ///   - persisted: the state loaded from disk.
+    ///   - applied: the last index that the state machine has durably applied; nil means the snapshot's index.
+    ///   - seed: the random seed; it must differ between members and restarts, to avoid repeated split votes.
+    ///   - now: a clock reading taken after the state was loaded.
+    /// - Throws: `RestartError` if the persisted state is inconsistent.
     package init(
         id: RaftMemberID,
         configuration: RaftConfiguration = RaftConfiguration(),
@@ -93,7 +93,7 @@ package struct RaftNode: Sendable {
         seed: UInt64,
         now: Instant
     ) throws(RestartError) {
-        precondition(id.rawValue != 0, "member 0 is nobody")
+        precondition(id.rawValue != 0, "0 is not a valid member ID")
         precondition(configuration.problems.isEmpty, configuration.problems.joined(separator: "; "))
         let base = persisted.snapshot.metadata
         let entries = Array(persisted.entries.drop { $0.index <= base.index })
@@ -216,8 +216,8 @@ extension RaftNode {
 extension RaftNode {
     /// Advances the time, and fires the timers that are due.
     ///
-    /// - Parameter now: read after everything that happened before this call, or a lease could be thought longer than
-    ///   it is; a time before the last one counts as the last one.
+    /// - Parameter now: a fresh clock reading, because a stale one could extend the lease. Time never moves backwards:
+    ///   a value before the previous one is ignored.
     package mutating func tick(now: Instant) {
         self.now = max(self.now, now)
         if isLeader {

@@ -62,8 +62,8 @@ package struct PersistedState: Sendable, Equatable {
 
     /// The initial state of a new member.
     ///
-    /// - Parameter membership: the same voters on every founding member; empty on a member that joins later, which
-    ///   learns from the log who the others are and does not stand for election before.
+    /// - Parameter membership: the initial voters, identical on every founding member. It is empty on a member that
+    ///   joins later, which does not campaign until it has learned the membership from the log.
     package init(founding membership: Membership) {
         let metadata = SnapshotMetadata(index: 0, term: .zero, membership: membership)
         self.init(hardState: HardState(), snapshot: Snapshot(metadata: metadata, data: []), entries: [])

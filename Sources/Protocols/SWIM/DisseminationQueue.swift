@@ -67,12 +67,13 @@ package struct DisseminationQueue: Sendable {
 
     /// Appends what fits into `packet` until it holds `byteLimit` bytes, least often sent first.
     ///
-    /// - Returns: how many pieces were appended.
+    /// - Returns: the number of updates appended.
     @discardableResult
     package mutating func take(into packet: inout [UInt8], byteLimit: Int, transmitLimit: Int) -> Int {
         var taken: [(key: MemberKey, update: Update)] = []
         var oversizedUpdates: [(key: MemberKey, stamp: UInt64, level: Int)] = []
         var level = 0
+        // The smallest update, a `left` message, takes 13 bytes.
         while level < levels.count, oversizedUpdates.count < Self.oversizedLimit, packet.count + 13 <= byteLimit {
             guard let entry = levels[level].pop() else {
                 level += 1

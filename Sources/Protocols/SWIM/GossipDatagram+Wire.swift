@@ -23,7 +23,7 @@ extension GossipDatagram {
 
     /// Decodes a datagram, and rejects all of it if any message is invalid.
     ///
-    /// - Throws: `DecodeError` for everything that no correct member of this version writes.
+    /// - Throws: `DecodeError` if the datagram is malformed or has a different protocol version.
     package static func decode(_ bytes: Span<UInt8>) throws(DecodeError) -> GossipDatagram {
         var offset = 0
         let sender = try readHeader(bytes, at: &offset)

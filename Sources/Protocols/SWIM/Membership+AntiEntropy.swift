@@ -128,7 +128,7 @@ extension Membership {
 
     /// Merges a peer's exchange request, and returns the encoded reply with the entries that the peer lacks.
     ///
-    /// - Throws: `DecodeError`, after nothing was changed, for bytes that no correct member writes.
+    /// - Throws: `DecodeError` if the bytes are malformed; the state is then unchanged.
     package mutating func answerExchange(
         _ request: Span<UInt8>,
         now: ContinuousClock.Instant
@@ -156,7 +156,7 @@ extension Membership {
 
     /// Merges the reply to an exchange.
     ///
-    /// - Throws: `DecodeError` for bytes that no correct member writes; the exchange has failed then.
+    /// - Throws: `DecodeError` if the reply is malformed, in which case the exchange has failed.
     package mutating func exchangeSucceeded(
         _ id: UInt32,
         answer: Span<UInt8>,
@@ -237,7 +237,7 @@ extension Membership {
         scheduleReconnect()
     }
 
-    // MARK: Beyond a healed partition
+    // MARK: Reconnecting after a partition
 
     mutating func scheduleReconnect() {
         guard !isReconnectScheduled, !members.deadKeys.isEmpty else { return }

@@ -107,7 +107,7 @@ extension Membership {
     /// Gossips new metadata (facts) about this node.
     ///
     /// Publishing is rate-limited by the size of the pool, and newer facts replace pending ones.
-    /// - Returns: false, and nothing is changed, if they are larger than `factsByteLimit`.
+    /// - Returns: false, without any change, if the facts are larger than `factsByteLimit`.
     @discardableResult
     package mutating func publish(facts: [UInt8], now: ContinuousClock.Instant) -> Bool {
         advance(to: now)

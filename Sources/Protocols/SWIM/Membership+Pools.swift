@@ -15,7 +15,7 @@ extension Membership {
 
     /// Switches to a new configuration, such as the WAN settings when a second site joins.
     ///
-    /// - Throws: `MembershipConfigurationError`, and nothing is changed, for a value out of its range.
+    /// - Throws: `MembershipConfigurationError` if a value is out of range; the old configuration then remains.
     package mutating func adopt(
         _ configuration: MembershipConfiguration,
         now: ContinuousClock.Instant
@@ -85,7 +85,7 @@ extension Membership {
         for entry in entries { mergePoolEntry(entry, shouldGossip: entries.count <= Self.gossipBatchLimit, acceptsSameFacts: false) }
     }
 
-    // MARK: Hearing
+    // MARK: Merging
 
     /// Merges an entry about a member of another pool.
     ///

@@ -125,7 +125,7 @@ extension Membership {
         after(wait, .remindSuspect(target, stamp: stamp))
     }
 
-    // MARK: Verdicts
+    // MARK: Dead and departed members
 
     mutating func handleDeath(of target: MemberKey, _ incarnation: MemberIncarnation, accuser: MemberKey) {
         guard let member = members[target], incarnation >= member.incarnation else { return }

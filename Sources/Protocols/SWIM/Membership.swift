@@ -103,9 +103,9 @@ package struct Membership: Sendable {
 
     /// Creates a membership that contains this node and any remembered members.
     ///
-    /// `node` is a DNS label, `endpoint` where others reach it. `incarnation` lies above those of the node's earlier
-    /// lives; seconds of wall time will do. `remembered` holds members of an earlier life, or of a simulated pool; this
-    /// node itself is replaced. `seed` is that of all that is random.
+    /// `node` must be a DNS label, and `endpoint` is its advertised address. `incarnation` must exceed those of the
+    /// node's earlier runs; the Unix time in seconds is suitable. `remembered` holds the members known from an earlier
+    /// run, in which this node's entry is replaced. `seed` seeds all random choices.
     /// - Throws: `MembershipConfigurationError` for a value out of its range.
     package init(
         node: NodeID,
@@ -195,7 +195,7 @@ package struct Membership: Sendable {
     /// Handles an authenticated datagram.
     ///
     /// Answers go to `source`, where it came from.
-    /// - Throws: `DecodeError`, after nothing was changed, for bytes that no correct member writes.
+    /// - Throws: `DecodeError` if the bytes are malformed; the state is then unchanged.
     package mutating func receive(
         _ bytes: Span<UInt8>,
         from source: MemberEndpoint,
@@ -258,7 +258,7 @@ package struct Membership: Sendable {
         scheduleReconnect()
     }
 
-    // MARK: What the parts share
+    // MARK: Helpers
 
     mutating func report(_ event: MembershipEvent) { effects.append(.report(event)) }
 

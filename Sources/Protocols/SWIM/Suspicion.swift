@@ -24,8 +24,8 @@ struct Suspicion: Sendable {
 
     /// Adds new accusers, up to `limit`.
     ///
-    /// - Returns: whether somebody was added. Only that is worth telling others (Lifeguard, section IV-B: the first K
-    ///   independent suspicions).
+    /// - Returns: whether an accuser was added. Only then is the suspicion gossiped again (Lifeguard, section IV-B: the
+    ///   first K independent suspicions).
     mutating func add(_ keys: [MemberKey], limit: Int) -> Bool {
         let before = accusers.count
         for key in keys where accusers.count < min(limit, GossipLimits.accuserCount) && !accusers.contains(key) {

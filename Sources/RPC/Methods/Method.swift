@@ -26,20 +26,19 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
     ///
     /// - Parameters:
     ///   - number: its number in `proto/methods.proto`.
-    ///   - place: where it is answered.
-    ///   - right: who may call it.
-    ///   - scope: what it is about.
-    ///   - effect: nil means an act for what users ask only the leader and is answered once, and else a view.
-    ///   - flow: how many messages go each way.
+    ///   - place: the node that serves it.
+    ///   - right: the role or kind of identity that the caller needs.
+    ///   - scope: the kind of resource that it accesses.
+    ///   - effect: defaults to `write` for unary, leader-only methods that are not restricted to nodes, and otherwise
+    ///     to `read`.
+    ///   - flow: unary or streaming.
     ///   - lane: the connection that carries it between agents.
-    ///   - since: the version of the state that all nodes must know before it is answered; nil when only the agent that
-    ///     answers must know it.
-    ///   - lineage: the field that keeps out other cluster lineages.
-    ///   - subject: what a request names, for places that depend on it.
-    ///   - repeated: the request as it may be asked twice with the effect of once; nil when twice could do harm.
-    ///   - isEndless: whether a request is answered for as long as somebody listens. A stopping agent does not wait for
-    ///     those.
-    ///   - timeout: how long a caller waits for the one answer.
+    ///   - since: the state format version that all nodes must support before it is served; nil for no minimum.
+    ///   - lineage: the request field that is checked to reject callers from another cluster lineage.
+    ///   - subject: extracts the job or node name by which a request is routed.
+    ///   - idempotentForm: returns the request in a form that is safe to retry; nil if retries are unsafe.
+    ///   - isEndless: whether a request may stay open indefinitely. Shutdown does not wait for such requests.
+    ///   - timeout: how long a caller waits for a unary reply.
     package init(
         _ number: WireMethod,
         place: MethodPlace,
@@ -55,7 +54,7 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
         isEndless: (@Sendable (Request) -> Bool)? = nil,
         timeout: @escaping @Sendable (Request) -> Duration = { _ in .seconds(30) }
     ) {
-        precondition(idempotentForm == nil || flow == .once, "what was handed out of a stream cannot be taken back")
+        precondition(idempotentForm == nil || flow == .once, "a streaming method cannot be retried")
         self.timeout = timeout
         self.lineage = lineage
         self.idempotentForm = idempotentForm

@@ -17,7 +17,7 @@ package final class AuthenticatedCipher {
     private let decryptionContext: OpaquePointer
 
     /// Expands a key of `keyByteCount` bytes.
-    /// - Throws: `TLSError` with code `library` when libcrypto has no memory.
+    /// - Throws: `TLSError` with code `library` if libcrypto runs out of memory.
     package init(key: [UInt8]) throws(TLSError) {
         precondition(key.count == Self.keyByteCount, "a key of \(key.count) bytes, not \(Self.keyByteCount)")
         LibSSL.enter()
@@ -68,8 +68,7 @@ package final class AuthenticatedCipher {
 
     /// Decrypts `bytes[start...]` in place and takes the tag off its end.
     ///
-    /// - Returns: whether exactly this was sealed under this key and nonce with `additional`; when not, the bytes are
-    ///   worth nothing.
+    /// - Returns: whether authentication succeeded. If it failed, the caller must discard the bytes.
     package func open(_ bytes: inout [UInt8], from start: Int, nonce: [UInt8], additional: [UInt8]) -> Bool {
         precondition(nonce.count == Self.nonceByteCount)
         let count = bytes.count - start - Self.tagByteCount
@@ -95,9 +94,9 @@ package final class AuthenticatedCipher {
 package enum KeyDerivation {
     /// The first 32 bytes of HKDF-Expand with SHA-256 (RFC 5869, section 2.3).
     ///
-    /// `key` is uniformly random already, so the extraction step is left out (section 3.3). Different `info` give keys
-    /// that say nothing about each other.
-    /// - Throws: `TLSError` with code `library` when libcrypto has no memory.
+    /// `key` is uniformly random already, so the extraction step is left out (section 3.3). Different `info` values
+    /// give independent keys.
+    /// - Throws: `TLSError` with code `library` if libcrypto runs out of memory.
     package static func expand(_ key: [UInt8], info: [UInt8]) throws(TLSError) -> [UInt8] {
         LibSSL.enter()
         let message = info + [1]
@@ -125,8 +124,8 @@ package enum KeyDerivation {
 
 /// Random bytes for keys and salts.
 package enum SecureRandom {
-    /// That many bytes of libcrypto's generator, which draws its seed from the kernel.
-    /// - Throws: `TLSError` with code `library` when the kernel gives no randomness.
+    /// Returns `count` bytes from libcrypto's random generator, which the kernel seeds.
+    /// - Throws: `TLSError` with code `library` if the random generator fails.
     package static func bytes(_ count: Int) throws(TLSError) -> [UInt8] {
         LibSSL.enter()
         var bytes = [UInt8](repeating: 0, count: count)

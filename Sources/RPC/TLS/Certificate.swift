@@ -63,8 +63,7 @@ package final class Certificate: @unchecked Sendable {
 
     /// The identity that the certificate was issued to.
     ///
-    /// - Throws: `TLSError` with code `identityInvalid` when the certificate does not say it in exactly the form that
-    ///   `PeerIdentity` reads.
+    /// - Throws: `TLSError` with code `identityInvalid` unless the certificate has a valid `PeerIdentity`.
     package var identity: PeerIdentity {
         get throws {
             LibSSL.enter()

@@ -58,7 +58,7 @@ package struct CertificateAuthority: Sendable {
     ///
     /// The intermediate CA expires no later than this CA.
     ///
-    /// - Throws: `TLSError` when this one is a delegate itself, or was made by a version that knew no delegates.
+    /// - Throws: `TLSError` if this CA is an intermediate itself, or its path length constraint allows none.
     package func delegate(
         site: SiteID? = nil,
         now: Timestamp,
@@ -171,7 +171,7 @@ package struct CertificateAuthority: Sendable {
     /// The key is reused unless `hasNewKey` is set. The lifetime defaults to that of the old certificate. The bundle's
     /// other CAs are kept, so that other sites stay trusted.
     ///
-    /// - Throws: `TLSError` when the bundle is of another cluster.
+    /// - Throws: `TLSError` if the bundle belongs to another cluster.
     package func renew(
         _ bundle: IdentityBundle,
         now: Timestamp,
@@ -201,8 +201,8 @@ package struct CertificateAuthority: Sendable {
     /// `identity` is the requester's authenticated identity. The result is the certificate chain in PEM, which contains
     /// no secret. `allowsUsers` is only for invitations, since agents never renew a user's certificate.
     ///
-    /// - Throws: `TLSError`: with code `wrongPeer` when the request is for somebody else, or this CA may not
-    ///   vouch for the node.
+    /// - Throws: `TLSError` with code `wrongPeer` if the request names a different identity, or this CA may not issue
+    ///   for the node.
     package func answer(
         _ request: [UInt8],
         from identity: PeerIdentity,

@@ -130,7 +130,7 @@ package struct PendingCertificate: Sendable {
     /// `authorities` are trusted in addition to the old bundle's CAs. `revocations` is the list that peers will check
     /// the certificate against.
     ///
-    /// - Throws: `TLSError`, which says what does not fit; nothing was changed.
+    /// - Throws: `TLSError`, which names the check that failed.
     package func completed(
         with pem: [UInt8],
         trusting authorities: [Certificate] = [],

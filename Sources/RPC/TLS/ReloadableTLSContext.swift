@@ -62,9 +62,8 @@ package final class ReloadableTLSContext: Sendable {
 
     /// Reloads the file if it has changed; otherwise costs one `stat(2)`.
     ///
-    /// - Returns: whether new connections show another certificate or trust other CAs than before.
-    /// - Throws: `TLSError` once for each change of the file that cannot be used; `problem` tells it as long as it
-    ///   lasts.
+    /// - Returns: whether the certificate or the trusted CAs changed.
+    /// - Throws: `TLSError` once for each invalid version of the file; `problem` reports it until it is fixed.
     @discardableResult
     package func reloadIfChanged() throws -> Bool {
         try state.withLock { state in

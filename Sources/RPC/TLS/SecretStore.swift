@@ -4,7 +4,7 @@ import Glibc
 package enum SecretStore {
     /// Atomically writes the file with mode 0600.
     ///
-    /// They are on disk when the call returns; after a crash the file holds the old bytes or the new ones.
+    /// The bytes are on disk when the call returns; after a crash the file holds the old bytes or the new ones.
     /// - Throws: `TLSError` with code `file`, which says what to do.
     package static func replace(_ path: String, with bytes: [UInt8]) throws {
         let temporary = path + ".new"
@@ -39,8 +39,7 @@ package enum SecretStore {
     }
 
     /// Reads the file; one that others could read is refused.
-    /// - Throws: `TLSError` with code `file`, which says what to do; `missingHint` is its remedy for a file that is not
-    ///   there.
+    /// - Throws: `TLSError` with code `file`; if the file is missing, its message ends with `missingHint`.
     package static func read(_ path: String, missingHint: String) throws -> [UInt8] {
         try SecretFile.read(path, isSecret: true, missingHint: missingHint)
     }

@@ -44,7 +44,7 @@ package final class TLSContext: Sendable {
     ///
     /// The identity must stay the same.
     ///
-    /// - Throws: `TLSError`; the context is as it was then.
+    /// - Throws: `TLSError`, leaving the context unchanged.
     package func use(_ bundle: IdentityBundle, trusting authorities: [Certificate] = []) throws {
         guard bundle.identity == identity else {
             throw TLSError(
@@ -141,6 +141,7 @@ private func isRevoked(
     guard let issuer = unsafe Certificate(borrowing: issuer), let anchor = unsafe Certificate(borrowing: anchor) else {
         return 0
     }
+    // 0 accepts the certificate, 1 means revoked, and 2 means that its CA may not issue it.
     return revocations.allows(certificate, issuer: issuer, anchor: anchor) ? 0 : 2
 }
 

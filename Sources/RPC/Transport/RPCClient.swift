@@ -103,8 +103,8 @@ package final class RPCClient: Sendable {
 
     /// Connects, performs the TLS handshake and exchanges hello messages.
     ///
-    /// - Throws: `RPCFailure`: `unavailable` when another agent may do, `forbidden` when the certificates do not fit,
-    ///   `unimplemented` when the versions do not.
+    /// - Throws: `RPCFailure` with code `unavailable` if the agent is unreachable, `forbidden` if either certificate is
+    ///   rejected, or `unimplemented` if there is no common protocol version.
     package static func connect(
         host: String,
         port: Int,

@@ -149,6 +149,7 @@ struct JobResize: GodwitCommand {
             var request = WireJobResizeRequest()
             request.job = job.reference
             if cpus != nil || auto { request.vcpus = cpus ?? 0 }
+            // In both limits, -1 removes the limit and 0 leaves it unchanged.
             switch cpuLimit {
             case .vcpus(let count): request.cpuLimitVcpus = count
             case .some(.none): request.cpuLimitVcpus = -1

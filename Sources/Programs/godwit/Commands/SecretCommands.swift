@@ -57,6 +57,7 @@ struct SecretSet: GodwitCommand {
         var value =
             try file.map { try File.read($0) } ?? context.askSecret("Secret \(name): ")
             ?? context.readStandardInput()
+        // Strip a final LF or CRLF.
         if file == nil, value.last == 10 { value.removeLast(value.dropLast().last == 13 ? 2 : 1) }
         if value.isEmpty, file == nil {
             throw CommandFailure(

@@ -37,7 +37,7 @@ package struct GossipKeyring: Sendable, Equatable {
     }
 
     /// A keyring with one new random key, numbered `firstNumber`.
-    /// - Throws: `TLSError` when there is no randomness.
+    /// - Throws: `TLSError` if the random generator fails.
     package static func random() throws -> GossipKeyring {
         GossipKeyring(key: try SecureRandom.bytes(keyByteCount))
     }
@@ -58,9 +58,9 @@ package struct GossipKeyring: Sendable, Equatable {
 
     // MARK: Changing keys
 
-    /// Adds a new random key to receive with.
+    /// Adds a new random decryption key.
     /// - Returns: its number, one above the highest.
-    /// - Throws: `GossipKeyringError` when the keyring is full; `TLSError` when there is no randomness.
+    /// - Throws: `GossipKeyringError` when the keyring is full; `TLSError` if the random generator fails.
     @discardableResult
     package mutating func addRandomKey() throws -> UInt16 { try addNext(SecureRandom.bytes(Self.keyByteCount)) }
 
@@ -74,7 +74,7 @@ package struct GossipKeyring: Sendable, Equatable {
         return number
     }
 
-    /// Adds a key to receive with; once more the same changes nothing.
+    /// Adds a decryption key; adding the same key again has no effect.
     /// - Throws: `GossipKeyringError` when the keyring is full or the number belongs to another key.
     package mutating func add(_ key: [UInt8], number: UInt16) throws(GossipKeyringError) {
         guard key.count == Self.keyByteCount, number != 0 else {
@@ -89,13 +89,13 @@ package struct GossipKeyring: Sendable, Equatable {
     }
 
     /// Sends with this key from now on.
-    /// - Throws: `GossipKeyringError` when it was not added.
+    /// - Throws: `GossipKeyringError` if the key is not in the keyring.
     package mutating func use(_ number: UInt16) throws(GossipKeyringError) {
         guard keys[number] != nil else { throw .unknown(number: number, numbers: keyNumbers) }
         sendingNumber = number
     }
 
-    /// Forgets a key; what is sealed with it is refused from now on.
+    /// Removes a key, so that datagrams encrypted with it are rejected.
     /// - Throws: `GossipKeyringError` for the key that is in use, or one that is not there.
     package mutating func remove(_ number: UInt16) throws(GossipKeyringError) {
         guard keys[number] != nil else { throw .unknown(number: number, numbers: keyNumbers) }
@@ -145,7 +145,7 @@ package struct GossipKeyring: Sendable, Equatable {
     }
 
     /// Reads the keyring from a file that only its owner may read.
-    /// - Throws: an error whose text says what to do.
+    /// - Throws: `TLSError`, whose message includes the remedy.
     package static func load(_ path: String) throws -> GossipKeyring {
         let bytes = try SecretStore.read(path, missingHint: "join the cluster again to get the keyring")
         do { return try decode(bytes.span) } catch {
@@ -154,7 +154,7 @@ package struct GossipKeyring: Sendable, Equatable {
     }
 
     /// Writes the keyring to a file of mode 0600, in place of the one that is there.
-    /// - Throws: an error whose text says what to do.
+    /// - Throws: `TLSError`, whose message includes the remedy.
     package func save(_ path: String) throws { try SecretStore.replace(path, with: encoded()) }
 }
 

@@ -9,7 +9,7 @@ import WireFormat
 package final class GossipSeal {
     /// The number of leading bytes that are not encrypted.
     package static let clearByteCount = 9
-    /// The bytes that encryption adds to a datagram.
+    /// The bytes that encryption adds to a datagram: key number, salt, counter and authentication tag.
     package static let overheadByteCount = 2 + 4 + 8 + AuthenticatedCipher.tagByteCount
     /// The extra header bytes for the tag of a named pool, which is a site's own gossip pool.
     package static let poolTagByteCount = 4
@@ -47,7 +47,7 @@ package final class GossipSeal {
         /// No node sustains a million datagrams a second, so sessions do not overlap. If the clock is set back, their
         /// salts still differ.
         ///
-        /// - Throws: `TLSError` when there is no randomness.
+        /// - Throws: `TLSError` if the random generator fails.
         package static func random(now: Timestamp) throws(TLSError) -> Session {
             let salt = try SecureRandom.bytes(4).reduce(UInt32(0)) { $0 << 8 | UInt32($1) }
             return Session(salt: salt, firstCounter: UInt64(max(1, now.rawValue / 1_000)))
@@ -88,9 +88,9 @@ package final class GossipSeal {
 
     /// Creates the encryption state for one pool, in which this node's member key is `sender`.
     ///
-    /// `pool` is empty for the pool of all agents of a cluster; else `tag` says in clear text which pool it is, and is
-    /// not 0. `senderLimit` bounds what is remembered of others, 16 or more.
-    /// - Throws: `TLSError` when libcrypto has no memory.
+    /// `pool` is empty for the cluster-wide common pool. Any other pool needs a nonzero `tag`, which identifies it in
+    /// the clear-text header. `senderLimit` is the size of the sender cache, at least 16.
+    /// - Throws: `TLSError` if libcrypto runs out of memory.
     package init(
         cluster: ClusterID,
         pool: String = "",
@@ -116,8 +116,8 @@ package final class GossipSeal {
         sendingCipher = try Self.cipher(keyring, keyring.sendingNumber, sender, scope)
     }
 
-    /// Seals and opens with these keys from now on; what was sealed with a key that is in both is still opened.
-    /// - Throws: `TLSError` when libcrypto has no memory; nothing is changed then.
+    /// Switches to a new keyring, keeping the cached ciphers of unchanged keys.
+    /// - Throws: `TLSError` if libcrypto runs out of memory; nothing is changed then.
     package func replaceKeyring(_ keyring: GossipKeyring) throws(TLSError) {
         guard keyring != self.keyring else { return }
         sendingCipher = try Self.cipher(keyring, keyring.sendingNumber, ownKey, scope)
@@ -129,9 +129,9 @@ package final class GossipSeal {
         self.keyring = keyring
     }
 
-    // MARK: Sealing
+    // MARK: Encrypting
 
-    /// Seals a datagram whose first nine bytes are its version and this node's key.
+    /// Encrypts a datagram whose first nine bytes are its version and this node's key.
     /// - Throws: `GossipSealError`; nothing may be sent then.
     package func seal(_ datagram: [UInt8]) throws(GossipSealError) -> [UInt8] {
         guard datagram.count >= Self.clearByteCount,
@@ -158,7 +158,7 @@ package final class GossipSeal {
         return bytes
     }
 
-    // MARK: Opening
+    // MARK: Decrypting
 
     /// Authenticates and decrypts a datagram.
     ///

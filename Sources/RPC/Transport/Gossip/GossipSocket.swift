@@ -45,9 +45,8 @@ package final class GossipSocket: Sendable {
 
     /// Opens the port and begins to receive.
     ///
-    /// Port 0 takes a free one. `datagramByteLimit` is the largest datagram that is expected; of a larger one the end
-    /// is missing.
-    /// - Throws: `GossipSocketError` when the address cannot be had.
+    /// Port 0 selects a free port. Datagrams longer than `datagramByteLimit` are truncated.
+    /// - Throws: `GossipSocketError` if the address cannot be bound.
     package static func open(
         _ address: DatagramAddress,
         datagramByteLimit: Int,
