@@ -52,7 +52,7 @@ struct SiteNetworkTests {
         )
         let running = Task { await service.run() }
         defer { running.cancel() }
-        try await expectTold("those of node b")
+        try await expectTold("belong to node b")
         let lan = KernelRoute(try #require(IPPrefix("10.208.0.0/24")), device: "eth0")
         kernel.change { ($0.links, $0.machineRoutes) = ([:], [lan]) }
         try await expectTold("eth0 collides")

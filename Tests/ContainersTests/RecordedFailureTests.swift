@@ -38,7 +38,7 @@ import Testing
         "address-missing": "an address that the program uses does not exist",
         "file-missing": "the file /out/data, which the program had open, is missing",
         "file-of-other-size": "the file /out/data, which the program had open, has 10 bytes and had 5",
-        "file-of-other-mode": "the file /out/data, which the program had open, has other permissions",
+        "file-of-other-mode": "the file /out/data, which the program had open, has different permissions",
         "memory-too-small": "its processes were killed before they ran",
     ]
 

@@ -258,7 +258,7 @@ struct WireJobsTests {
         (ContainerExit.exited(code: 3), "exit code 3"),
         (.signalled(number: 15, isOutOfMemory: false), "ended by signal 15"),
         (.signalled(number: 9, isOutOfMemory: true), "killed by the kernel: out of memory"),
-        (.notStarted(reason: "no image"), "not started: no image"), (.lost, "lost: nobody saw it end"),
+        (.notStarted(reason: "no image"), "not started: no image"), (.lost, "lost: no exit was recorded"),
         (.fenced, "ended by its node, which had lost contact with the cluster"),
     ])
     func anExitIsASentence(exit: ContainerExit, sentence: String) {

@@ -66,7 +66,7 @@ struct WaitingReasonTests {
             }
         }
         // The leader does not overwrite a reason that the node reported.
-        let own = "Waits for memory: it asks for 8 GiB, and 4 GiB of 8 GiB are promised to other jobs."
+        let own = "Waits for memory: it asks for 8 GiB, and 4 GiB of 8 GiB are reserved for other jobs."
         let cause = Reason(.insufficientMemory, numbers: ["neededBytes": 0x1p33])
         bench.apply(.job(.waiting(job: Bench.id(15), reason: own, time: Bench.at(5), cause: cause)))
         #expect(bench.plan(at: 6) == [])

@@ -191,7 +191,7 @@ extension NodeController {
         guard claimed + wanted <= settings.memory else {
             return (
                 Reason(.insufficientMemory, node: node, numbers: ["neededBytes": Double(wanted.rawValue)]),
-                "Waits for memory: it asks for \(wanted), and \(claimed) of \(settings.memory) are promised to other jobs."
+                "Waits for memory: it asks for \(wanted), and \(claimed) of \(settings.memory) are reserved for other jobs."
             )
         }
         if let wanted = specification.container.disk, let total = settings.disk {
@@ -199,7 +199,7 @@ extension NodeController {
             guard claimed + wanted <= total else {
                 return (
                     Reason(.insufficientDisk, node: node, numbers: ["neededBytes": Double(wanted.rawValue)]),
-                    "Waits for disk: it asks for \(wanted), and \(claimed) of \(total) are promised to other jobs."
+                    "Waits for disk: it asks for \(wanted), and \(claimed) of \(total) are reserved for other jobs."
                 )
             }
         }
@@ -223,7 +223,7 @@ extension NodeController {
         if specification.isMirrored {
             let remedy = "start an agent on a login node with `batch.mirror: true`"
             return host.mirroring?.isEnabled == true
-                ? nil : "it has a `batchScript`, and the node submits none; \(remedy)"
+                ? nil : "it has a `batchScript`, and the node does not submit batch jobs; \(remedy)"
         }
         if let memory = specification.resources.memory, memory > settings.memory {
             return "it asks for \(memory) of memory, and the node has \(settings.memory) for jobs; ask for less"
@@ -250,7 +250,7 @@ extension NodeController {
             }
             if let wanted = network.text, !network.fits(offered) {
                 return
-                    "it asks for the address \(wanted), and the node's bridge is in \(offered.subnet); name one of that"
+                    "it asks for the address \(wanted), and the node's bridge is in \(offered.subnet); choose an address in that subnet"
             }
         }
         return nil

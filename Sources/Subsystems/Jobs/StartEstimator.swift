@@ -126,7 +126,7 @@ package actor StartEstimator: Service {
         guard await replica.visibility.includes(broken.admittedJob) else {
             throw Refusal(
                 .conflict,
-                "\(outcome): the admitted deadline of another user's job counts on what this would take or keep. "
+                "\(outcome): the admitted deadline of another user's job depends on resources that this would use. "
                     + "\(remedy), or try again later."
             )
         }
@@ -137,7 +137,7 @@ package actor StartEstimator: Service {
             ? "first run `godwit job hold \(admitted)`" : "wait for the end of '\(admitted)'"
         throw Refusal(
             .conflict,
-            "\(outcome): the admitted deadline of '\(admitted)' counts on what '\(cause)' would take or keep. "
+            "\(outcome): the admitted deadline of '\(admitted)' depends on resources that '\(cause)' would use. "
                 + "\(remedy), or \(alternative)."
         )
     }

@@ -58,7 +58,7 @@ extension NetworkContext {
         func read<Value>(_ text: String, _ example: String, _ parse: (String) -> Value?) throws -> Value? {
             guard let value = parse(text) else {
                 if text.isEmpty { return nil }
-                throw RPCFailure(.invalid, "'\(text.prefix(60))' is not understood; write it like \(example)")
+                throw RPCFailure(.invalid, "'\(text.prefix(60))' is invalid; write it like \(example)")
             }
             return value
         }

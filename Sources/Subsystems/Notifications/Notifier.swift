@@ -46,7 +46,7 @@ package struct Notifier: Sendable {
         of job: JobRecord,
         to decrypted: JobSpecification.Notify? = nil
     ) async -> Outcome {
-        guard let notify = decrypted ?? job.specification.notify else { return .refused("the job asks for none") }
+        guard let notify = decrypted ?? job.specification.notify else { return .refused("the job requests no notification") }
         // Check again: the job may have been submitted to a leader with other rules.
         if let refusal = rules.refusal(of: notify, by: notification.channel) { return .refused(refusal) }
         let key = "\(job.id).\(notification.end.rawValue)"
@@ -128,7 +128,7 @@ package struct Notifier: Sendable {
         do {
             let command = ProgramCommand(sendmail, ["-i", address])
             let result = try await ProcessRunner.run(command, input: Array(text.utf8), timeout: Self.timeLimit)
-            return result.isSuccess ? .sent : .failed("\(sendmail) did not take it: \(result.complaint.prefix(200))")
+            return result.isSuccess ? .sent : .failed("\(sendmail) rejected the mail: \(result.complaint.prefix(200))")
         } catch {
             return .failed("\(error)")
         }

@@ -21,7 +21,7 @@ enum JobPort {
         // A free port and another program's port get the same error, so users cannot scan the node.
         let refusal = RPCFailure(
             .conflict,
-            "the job does not listen on port \(port), or not alone; wait until it does, or give it another port"
+            "the job does not listen on port \(port), or shares it with another process; wait, or give it another port"
         )
         guard let first = processes.first else { throw refusal }
         let socket = try await NetworkNamespace.run(at: "/proc/\(first)/ns/net") { () throws(SystemError) -> Int32? in

@@ -43,17 +43,17 @@ struct PassTable: Sendable {
             let target = passes[user]?[index].target
         else { throw RPCFailure(.notFound, "\(user) has no such pass here, or it is used up; open the port again") }
         // The audit log has recorded only one run of the program.
-        if case .command = target, number > 0 { throw RPCFailure(.invalid, "a program is connection 0 of its pass") }
+        if case .command = target, number > 0 { throw RPCFailure(.invalid, "an exec pass allows only one connection") }
         guard passes[user]?[index].used.insert(number).inserted == true else {
             throw RPCFailure(
                 .conflict,
-                "this connection was asked for before, and a request counts once; connect again"
+                "this connection number was already used; connect again"
             )
         }
         guard connectionCounts[user] ?? 0 < Self.userLimit, connectionCounts.values.reduce(0, +) < Self.nodeLimit else {
             throw RPCFailure(
                 .exhausted,
-                "a node forwards \(Self.userLimit) connections of a user at a time, \(Self.nodeLimit) in all; close some"
+                "a node forwards at most \(Self.userLimit) connections per user and \(Self.nodeLimit) in total; close some"
             )
         }
         connectionCounts[user, default: 0] += 1

@@ -105,7 +105,7 @@ final class PortService: Sendable {
             throw RPCFailure(.conflict, "'\(name)' is a function; name one of its running calls, as '\(name)[N]'")
         }
         guard job.state.mayHaveContainer, let holder = job.node else {
-            throw RPCFailure(.conflict, "job '\(name)' does not run; `godwit job explain \(name)` says why")
+            throw RPCFailure(.conflict, "job '\(name)' is not running; `godwit job explain \(name)` says why")
         }
         return holder
     }
@@ -136,7 +136,7 @@ final class PortService: Sendable {
         guard await replica.votes(try call.request.callingNode()) else {
             throw RPCFailure(
                 .forbidden,
-                "\(call.peer) has no vote that node \(node) knows of, and only the leader allows passes; use `godwit forward`"
+                "\(call.peer) is not a voter known to node \(node), and only the leader authorizes passes; use `godwit forward`"
             )
         }
         return try await issuePass(request)

@@ -25,7 +25,7 @@ enum PortTarget: Sendable, Equatable {
         let port = request.port
         guard request.command.isEmpty, !request.isOwn else {
             guard request.command.reduce(0, { $0 + $1.utf8.count + 1 }) <= 128 << 10 else {
-                throw RPCFailure(.invalid, "a command has at most 128 KiB; pass more as its input")
+                throw RPCFailure(.invalid, "the command exceeds 128 KiB; pass large data on its standard input")
             }
             self = .command(JobID(rawValue: job), request.command)
             return
@@ -53,7 +53,7 @@ enum PortTarget: Sendable, Equatable {
             {
                 return RPCFailure(
                     .notFound,
-                    "the work space sleeps or migrates; `godwit workspace open` waits until it runs"
+                    "the work space is asleep or migrating; `godwit workspace open` waits until it runs"
                 )
             }
             // This includes a job that has just ended here, whose last output may still be in transit.

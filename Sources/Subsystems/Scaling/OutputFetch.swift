@@ -73,7 +73,7 @@ struct OutputFetch: Sendable {
                 }
             }
             try await fetchLogs(request, from: record, into: output)
-            if let lack { throw RPCFailure(.conflict, "it keeps output for which there is no room. \(lack)") }
+            if let lack { throw RPCFailure(.conflict, "it has output that cannot be moved. \(lack)") }
         }
     }
 
@@ -130,7 +130,7 @@ struct OutputFetch: Sendable {
         let job = JobID(rawValue: kept.job)
         guard [KeptOutputs.id(ofResultOf: job), "\(job)-\(kept.incarnation)"].contains(kept.id),
             try await mayHaveOutput(machine, of: job, user: kept.user)
-        else { throw RPCFailure(.forbidden, "it keeps output of a job that is not its owner's") }
+        else { throw RPCFailure(.forbidden, "it keeps output of a job that does not belong to its owner") }
     }
 
     func answer(_ request: WireOutputFetchRequest, _ replies: Replies<WireOutputFetchReply>) async throws {

@@ -22,7 +22,7 @@ extension ScaleService {
         guard node.owner == user, known == nil || known?.owner == user else {
             throw RPCFailure(
                 .forbidden,
-                "only administrators change this; name a class of your own nodes, such as \(user)--pilots"
+                "only administrators may change this; name a class of your own nodes, such as \(user)--pilots"
             )
         }
     }
@@ -42,7 +42,7 @@ extension ScaleService {
         let others = state.machines.classes.filter { $0.owner == owner && $0.name != new.name }
         let old = state.machines.settings(new.name)
         guard old != nil || others.count < Self.classLimitPerOwner else {
-            throw Refusal(.exhausted, "A user has at most \(Self.classLimitPerOwner) classes. Remove one first.")
+            throw Refusal(.exhausted, "A user may have at most \(Self.classLimitPerOwner) classes. Remove one first.")
         }
         let permanent = state.nodes.count { $0.owner?.user == owner && $0.state != .left && $0.machineRank == nil }
         let limit = state.access.ownerRule(for: owner)?.nodeLimit ?? 0

@@ -105,7 +105,7 @@ struct ScaleService: Sendable {
 
     func act(_ request: WireScaleActRequest, _ call: RPCCall) async throws -> WireScaleReply {
         guard let verb = ScaleVerb(rawValue: request.verb) else {
-            throw RPCFailure(.invalid, "say start, stop, pause or resume")
+            throw RPCFailure(.invalid, "the action must be start, stop, pause or resume")
         }
         try authorize(call, for: request.name, in: await dependencies.replica.state)
         let user = UserID(rawValue: call.peer.commonName)

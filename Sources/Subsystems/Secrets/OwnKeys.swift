@@ -37,7 +37,7 @@ package struct OwnKeys: Sendable {
 
     private static func read(_ path: String) throws -> SealingKey {
         let remedy =
-            "put its backup there; without one remove it, and the other voters encrypt the secrets for it again"
+            "restore it from a backup, or else delete it so that the other voters encrypt the secrets for it again"
         let secret = try SecretStore.read(path, missingHint: remedy)
         guard secret.count == SealingKey.byteCount else { throw Refusal(.invalid, "\(path) is damaged: \(remedy)") }
         return try SealingKey(secret: secret)
@@ -85,7 +85,7 @@ package struct OwnKeys: Sendable {
     static func remedy(for key: CheckpointKey, in state: ClusterState) -> String {
         let names = state.openers(of: key).map(\.rawValue).joined(separator: " or ")
         return
-            "that takes the file \(fileName) of \(names.isEmpty ? "an earlier voter" : "node \(names)"). Copy it from "
+            "decryption needs the file \(fileName) of \(names.isEmpty ? "an earlier voter" : "node \(names)"). Copy it from "
             + "its disk or backup into the leader's state folder as sealing-old.key, and restart that agent; "
             + "without it, cancel the jobs and submit them again"
     }

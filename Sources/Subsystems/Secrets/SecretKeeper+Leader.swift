@@ -17,7 +17,7 @@ extension SecretKeeper {
         guard caller == node || state.node(withMember: request.member)?.node == caller else {
             throw RPCFailure(
                 .forbidden,
-                "node \(caller) is not member \(request.member), and may tell only its own sealing key; join first"
+                "node \(caller) is not member \(request.member), and may publish only its own sealing key; join first"
             )
         }
         // An invalid public key would block the shares of all voters.
@@ -72,7 +72,7 @@ extension SecretKeeper {
         guard await voters(opening: key).isEmpty else {
             return RPCFailure(
                 .unavailable,
-                "only another voter than node \(node) can decrypt the job's secrets; try again"
+                "node \(node) cannot decrypt the job's secrets, but another voter can; try again"
             )
         }
         return RPCFailure(.notFound, "no voter can decrypt the job's secrets: \(OwnKeys.remedy(for: key, in: state))")
@@ -88,7 +88,7 @@ extension SecretKeeper {
     /// The state after confirming leadership; a stale one could give secrets to a node that has lost the job.
     func leadersState() async throws -> ClusterState {
         guard await replica.isUpToDate() else {
-            throw RPCFailure(.unavailable, "node \(node) does not lead; try again", wasNotBegun: true)
+            throw RPCFailure(.unavailable, "node \(node) is not the leader; try again", wasNotBegun: true)
         }
         return await replica.state
     }

@@ -57,7 +57,7 @@ package struct SecretKeeper: Sendable {
             throw RPCFailure(
                 .invalid,
                 "the values in env and the texts in files take more than \(ByteCount.bytes(Int64(SealingPlan.byteLimit))); "
-                    + "put what is long into a file, and name that in `files` with `from`"
+                    + "move long values into a file, and name that in `files` with `from`"
             )
         }
         guard state.sealsSecrets && !values.isEmpty || secrets.gangSeed != nil else { return submission }

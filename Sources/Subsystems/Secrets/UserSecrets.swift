@@ -76,7 +76,7 @@ extension SecretKeeper {
             )
         }
         guard request.value.count <= SecretUse.byteLimit else {
-            throw RPCFailure(.invalid, "a secret has at most 64 KiB; store the key to a larger file instead")
+            throw RPCFailure(.invalid, "a secret may have at most 64 KiB; encrypt a larger file and store its key")
         }
         let state = await replica.state
         guard state.sealsSecrets, let key = keys.open(state.checkpointKeys.last) else {

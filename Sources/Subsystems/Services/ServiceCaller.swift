@@ -51,7 +51,7 @@ package final class ServiceCaller: Sendable {
             }
             if let status { return status }
         }
-        throw Unreachable(description: "\(Self.attemptLimit) instances of its service stopped while they worked on it")
+        throw Unreachable(description: "\(Self.attemptLimit) instances of its service stopped while handling the call")
     }
 
     /// Waits for a ready instance, and picks the one with the fewest requests in flight from this node.

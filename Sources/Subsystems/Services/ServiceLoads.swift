@@ -23,7 +23,7 @@ package final class ServiceLoads: Sendable {
     /// Records a node's report; throws unless this member leads.
     package func receive(_ report: ServiceReport, from node: NodeID) async throws {
         guard let term = await replica.leadingTerm else {
-            throw RPCFailure(.unavailable, "only the leader takes reports about services", wasNotBegun: true)
+            throw RPCFailure(.unavailable, "only the leader accepts service reports", wasNotBegun: true)
         }
         if with(term, { $0.receive(report, from: node, now: now()) }) == true { leadership.requestPass() }
     }

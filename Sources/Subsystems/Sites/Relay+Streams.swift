@@ -134,7 +134,7 @@ extension Relay {
         }
         guard running != nil, link.channel.isActive, link.tickets.count < Self.segmentLimits.link,
             segments.count < Self.segmentLimits.all / (isUplink(link) ? 2 : 1)
-        else { throw RPCFailure(.unavailable, "\(own.node) takes no more streams with \(link.peer.node)") }
+        else { throw RPCFailure(.unavailable, "\(own.node) accepts no more streams with \(link.peer.node)") }
         let segment = Segment(ticket, on: link, isBulk: isBulk)
         segments[ticket] = segment
         link.tickets.insert(ticket)

@@ -62,7 +62,7 @@ struct UserStore: Sendable {
     /// The reply with a key that was just registered.
     func reply(withKey hash: String) async throws -> WireTokenReply {
         guard let key = await replica.users.key(hash: hash, at: now()) else {
-            throw RPCFailure(.conflict, "the key has ended already; try again")
+            throw RPCFailure(.conflict, "the key has already expired or been revoked; try again")
         }
         var reply = WireTokenReply()
         reply.token = key.wire

@@ -20,7 +20,7 @@ struct TokenHandler: Sendable {
         let caller = try call.requireUser()
         let now = store.now()
         guard let role = request.role.isEmpty ? caller.role : UserRole(rawValue: request.role) else {
-            throw RPCFailure(.invalid, "the role of a token is read, submit or admin")
+            throw RPCFailure(.invalid, "the role of a token must be read, submit or admin")
         }
         guard caller.role.permissions.allowRequests(of: role.permissions) else {
             throw RPCFailure(.forbidden, "a token has at most its owner's role, which is \(caller.role)")
@@ -59,13 +59,13 @@ struct TokenHandler: Sendable {
             return min(usual, limit ?? usual)
         }
         guard (1...UserKey.lifetimeLimit.inSeconds).contains(request.lifetimeSeconds) else {
-            throw RPCFailure(.invalid, "a token is valid for 1s to 366d")
+            throw RPCFailure(.invalid, "a token's lifetime must be 1s to 366d")
         }
         let wanted = now + .seconds(request.lifetimeSeconds)
         guard let limit, wanted > limit else { return wanted }
         throw RPCFailure(
             .invalid,
-            "a token cannot outlive the credential that it is made with, which ends at \(limit); ask for less"
+            "a token cannot outlive the credential that creates it, which expires at \(limit); request a shorter lifetime"
         )
     }
 

@@ -84,7 +84,7 @@ struct UserHandler: Sendable {
         }
         if let node = state.nodes.first(where: { $0.owner?.user == user && $0.state.isLive })?.node {
             warnings.append(
-                "The user's own nodes, such as \(node), are shut out. Their jobs recover as from a lost node."
+                "The user's own nodes, such as \(node), are locked out. Their jobs recover as from a lost node."
             )
         }
         return warnings

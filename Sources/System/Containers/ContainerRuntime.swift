@@ -431,7 +431,7 @@ package final class ContainerRuntime: Sendable {
     private func unsafeName(_ id: ContainerID) -> ContainerError {
         ContainerError(
             .settingInvalid,
-            "\"\(id)\" cannot name a container.",
+            "\"\(id)\" is not a valid container name.",
             remedy: "Names have 1 to 128 characters of [A-Za-z0-9_.-]."
         )
     }
@@ -468,7 +468,7 @@ package final class ContainerRuntime: Sendable {
     /// Throws unless this node has a working CRIU.
     func requireCRIU(for activity: String) throws {
         if criu?.works == true { return }
-        let complaint = criu.map { "; \($0.tool.banner) does not: \($0.complaint)" } ?? ""
+        let complaint = criu.map { "; \($0.tool.banner) fails: \($0.complaint)" } ?? ""
         throw ContainerError(
             .toolMissing,
             "This node has no working CRIU\(complaint), so nothing can be \(activity) on it.",

@@ -51,7 +51,7 @@ struct DayCommands: Scenario {
         ends 0 "a terminal" job exec -it three sh -c '[ -t 0 ] && echo a terminal'
         yes | "$godwit" job exec -it three sleep 0.3 >/dev/null
         ends 255 "absent" job exec three absent
-        ends 1 "does not run" job exec one sh
+        ends 1 "is not running" job exec one sh
         mkdir -p out/deep back && head -c 3000000 /dev/urandom >'out/deep/a b'
         "$godwit" job cp out three:/bin && "$godwit" job cp three:/bin/out/deep back
         cmp 'out/deep/a b' 'back/deep/a b'

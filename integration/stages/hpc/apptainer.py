@@ -86,7 +86,7 @@ def failed_start(world: World) -> None:
     mounts = [{"source": str(closed), "target": "/a"}]
     for name, keys, words in (
         ("nowhere", {"mounts": mounts, "workingDirectory": "/a/missing"}, "Apptainer could not start"),
-        ("limited", {"ulimits": {"nofile": 100}}, "gives no `ulimits`"),
+        ("limited", {"ulimits": {"nofile": 100}}, "does not support `ulimits`"),
     ):
         job = NODE[0].start(name, "true", retries={"limit": 0}, **keys)
         expect(words in json.dumps(job.ended("failed")), f"the failure is not explained: {job.summary()}")

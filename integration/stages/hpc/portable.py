@@ -93,7 +93,7 @@ def failed_dump(world: World) -> None:
         job = admin(world).start(f"deleted-{node}", script + "sleep 1; rm /tmp/s; " + COUNTER, **keys)
         job.expect_counting()
         said = job.do("checkpoint", status=1)
-        expect("runs on" in said and "/tmp/s" in said, f"the checkpoint said: {said}")
+        expect("keeps running" in said and "/tmp/s" in said, f"the checkpoint said: {said}")
         job.expect_counting()
 
 

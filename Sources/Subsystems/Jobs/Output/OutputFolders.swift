@@ -52,7 +52,7 @@ package struct OutputFolders: Sendable {
         try await transfer.withStagingFolder(for: machine) { staging in
             try await fetch { piece in
                 guard [piece.job, piece.file].allSatisfy(FolderTransfer.isSafeName) else {
-                    throw FolderTransfer.Failure(description: "\(machine) sent a file of no job")
+                    throw FolderTransfer.Failure(description: "\(machine) sent an invalid job or file name")
                 }
                 try FolderTransfer.requireSpace(in: staging)
                 let path = "\(staging)/\(piece.job)/\(piece.incarnation)"

@@ -84,7 +84,7 @@ extension ContainerExit {
         case .notStarted(let reason): "not started: \(reason)"
         case .fenced: "ended by its node, which had lost contact with the cluster"
         case .shutdown: "stopped because its node shut down"
-        case .lost: "lost: nobody saw it end"
+        case .lost: "lost: no exit was recorded"
         case .outOfGPUMemory(let used, _): "killed for using \(used) of GPU memory"
         case .volumeFull(let name, _, _): "killed because volume '\(name)' is over its quota"
         case .outOfDisk(_, _, let fileCount?): "killed for creating \(fileCount) files"

@@ -99,7 +99,7 @@ package actor UnknownDataService: Service {
             case .delete:
                 try await store.delete(item)
                 logger.notice("unknown.deleted", metadata: ["item": "\(item.id)"])
-            case .list, .UNRECOGNIZED: throw RPCFailure(.unimplemented, "node \(node) lacks this step; upgrade it")
+            case .list, .UNRECOGNIZED: throw RPCFailure(.unimplemented, "node \(node) does not support this operation; upgrade it")
             }
         } catch { throw RPCFailure(refusing: error) ?? RPCFailure(.conflict, "node \(node): \(error)") }
         return reply
@@ -113,14 +113,14 @@ package actor UnknownDataService: Service {
     fileprivate func problems() async -> [Problem] {
         var problems = await replica.state.strandedStorages.map { storage in
             let message =
-                "No node has the volumes of storage '\(storage.name)', so their jobs wait. An administrator says where "
+                "No node has the volumes of storage '\(storage.name)', so their jobs wait. An administrator must say where "
                 + "they are with `godwit volume storage set \(storage.name) --node NODE --repoint`."
             return Problem(Reason(.volumesStranded), message: message)
         }
         guard !found.isEmpty else { return problems }
         let kinds = found.map(\.plural).sorted().joined(separator: ", ")
         let message =
-            "Data that the cluster has no record of is being kept (\(kinds)). An administrator adopts or deletes it; "
+            "Data that the cluster has no record of is being kept (\(kinds)). An administrator can adopt or delete it; "
             + "see `godwit cluster unknown list`."
         problems.append(Problem(Reason(.unknownData, node: node), message: message))
         return problems
@@ -168,7 +168,7 @@ extension WireUnknownReply {
         }
         var reply = self
         reply.items = Array(items.sorted { rank($0) < rank($1) }.prefix(UnknownDataService.itemLimit))
-        if reply.items.count < items.count { reply.warnings.append("More data is unknown than one command takes.") }
+        if reply.items.count < items.count { reply.warnings.append("The list is truncated to \(UnknownDataService.itemLimit) items.") }
         reply.warnings = Array(Set(reply.warnings).sorted().prefix(100))
         return reply
     }

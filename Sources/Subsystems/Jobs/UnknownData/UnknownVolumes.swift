@@ -66,7 +66,7 @@ package actor UnknownVolumes: UnknownDataStore {
     }
 
     private func path(of item: WireUnknownItem) async throws -> String {
-        guard let volume = item.volume else { throw RPCFailure(.invalid, "\(item.id) is no volume") }
+        guard let volume = item.volume else { throw RPCFailure(.invalid, "\(item.id) is not a volume") }
         return "\(try await replica.state.volumes.existingStorage(volume.storage).root)/\(volume.folder)"
     }
 }

@@ -26,7 +26,7 @@ struct SiteInterfaces {
             owner != plan.own.node.rawValue
         else { return }
         throw NetworkProblem(
-            "The machine's interfaces are those of node \(owner). If that is gone, run `ip link delete group \(SystemNetwork.mark)`."
+            "The machine's interfaces belong to node \(owner). If that node is gone, run `ip link delete group \(SystemNetwork.mark)`."
         )
     }
 
@@ -59,7 +59,7 @@ struct SiteInterfaces {
         isSubnetFree = !collisions.contains { plan.site(own.site)?.claims[0].prefix.overlaps($0.prefix) == true }
         if let other = plan.gateways(of: own.site).first(where: { $0.underlay.isIPv6 != own.underlay.isIPv6 }) {
             problems.append(
-                "It is at \(own.underlay) and \(other.node) at \(other.underlay). Set cluster.advertise to one family."
+                "It is at \(own.underlay) and \(other.node) at \(other.underlay). Set cluster.advertise to one address family."
             )
         }
         try makeFloatingInterfaces(plan, routes)
@@ -104,7 +104,7 @@ struct SiteInterfaces {
         try kernel.ensureLink(name, .macvlan(parent: parent.index), mtu: parent.mtu)
         // The reverse path filter drops all packets to an interface without an address, as during a failover.
         try kernel.setAddresses([IPAddress(plan.own.address)], on: name)
-        guard let link = try kernel.link(name) else { throw NetworkProblem("Something removes \(name).") }
+        guard let link = try kernel.link(name) else { throw NetworkProblem("Another program has removed the interface \(name).") }
         return FloatingInterface(link: name, hardwareAddress: link.hardwareAddress, addresses: [address])
     }
 }

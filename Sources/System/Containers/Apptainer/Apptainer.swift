@@ -119,7 +119,7 @@ extension ContainerRuntime {
         guard let initProgram, specification.process.rlimits == nil, request.network == nil else {
             throw ContainerError(
                 .settingInvalid,
-                "This node runs containers with Apptainer, which needs godwit-init and gives no `ulimits` or `network`.",
+                "This node runs containers with Apptainer, which needs godwit-init and does not support `ulimits` or `network`.",
                 remedy: "Leave these keys out, or name other nodes in `constraints`."
             )
         }

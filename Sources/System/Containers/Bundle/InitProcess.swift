@@ -89,13 +89,13 @@ enum InitProcess {
         guard interpreter.hasSuffix("\r") else {
             return ContainerError(
                 .programInvalid,
-                "\"\(script)\" is to be run by \(interpreter), which is not in the image.",
-                remedy: "Correct the first line of the script, or take an image that has it."
+                "\"\(script)\" needs the interpreter \(interpreter), which is not in the image.",
+                remedy: "Correct the first line of the script, or use an image that has it."
             )
         }
         return ContainerError(
             .programInvalid,
-            "\"\(script)\" has Windows line endings, so its first line names no program that is there.",
+            "\"\(script)\" has Windows line endings, so its first line does not name an existing interpreter.",
             remedy: "Convert it to Unix line endings: `sed -i 's/\\r$//' FILE`."
         )
     }

@@ -11,7 +11,7 @@ extension RuntimeSpecification.Process {
                 throw ContainerError(
                     .settingInvalid,
                     "This node does not allow jobs the capability \(name).",
-                    remedy: "Take it out of `capabilities.add`, or ask an administrator to add it to the agent's "
+                    remedy: "Remove it from `capabilities.add`, or ask an administrator to add it to the agent's "
                         + "`limits.capabilities`."
                 )
             }
@@ -19,7 +19,7 @@ extension RuntimeSpecification.Process {
                 throw ContainerError(
                     .settingInvalid,
                     "The agent of this node lacks the capability \(name) itself.",
-                    remedy: "Take it out of `capabilities.add`, or ask an administrator to start the agent with it."
+                    remedy: "Remove it from `capabilities.add`, or ask an administrator to start the agent with it."
                 )
             }
         }

@@ -152,7 +152,7 @@ extension CRIULog {
         Cause(
             marks: ["Can't dump ghost file ", " of ", " size"],
             reason: "the program holds %1 open, a deleted file that is larger than the limit.",
-            remedy: "Let the program keep such files undeleted, or smaller."
+            remedy: "Change the program so that it does not delete large files while they are open."
         ),
         Cause(
             marks: ["Can't create link remap for ", ". Use"],
@@ -215,7 +215,7 @@ extension CRIULog {
         ),
         Cause(
             marks: ["): File ", " has bad mode"],
-            reason: "the file /%1, which the program had open, has other permissions than at the checkpoint.",
+            reason: "the file /%1, which the program had open, has different permissions than at the checkpoint.",
             remedy: "Restore its original permissions.",
             isOutside: true
         ),
@@ -223,7 +223,7 @@ extension CRIULog {
             marks: ["Address already in use (", ")"],
             reason: "the %1, which the program uses, is taken on this node.",
             remedy:
-                "Stop what uses it; after a container with connections was killed, the kernel keeps theirs for a minute.",
+                "Stop the process that uses it. The kernel holds the ports of a killed container for a minute.",
             isOutside: true
         ),
         Cause(

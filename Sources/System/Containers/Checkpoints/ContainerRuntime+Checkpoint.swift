@@ -118,7 +118,7 @@ extension ContainerRuntime {
             if group is Cgroup, isPortable(id) { try group.signalAll(SIGCONT) }
             try unfreeze(id)
         } catch let error as SystemError {
-            if !error.isAbsent { throw ContainerError(error, while: "letting \(id) run on") }
+            if !error.isAbsent { throw ContainerError(error, while: "thawing \(id)") }
         }
         bestEffort("remove the freeze marker", of: id) { try FileSystem.removeAll(folder.freezeMark) }
     }
@@ -275,7 +275,7 @@ extension ContainerRuntime {
         if result.isSuccess { return }
         throw CRIULog.failure(
             .checkpointFailed,
-            "The container \(id) could not be checkpointed and runs on",
+            "The container \(id) could not be checkpointed and keeps running",
             log: "\(options.folder)/work/dump.log",
             complaint: result.complaint
         )
@@ -291,7 +291,7 @@ extension ContainerRuntime {
         else { return }
         throw ContainerError(
             .checkpointFailed,
-            "The container \(id) could not be checkpointed and runs on: the program holds a file in \(FileSystem.parent(of: name)) open "
+            "The container \(id) could not be checkpointed and keeps running: the program holds a file in \(FileSystem.parent(of: name)) open "
                 + "whose name was deleted while another name remains.",
             remedy: "Close such files before a checkpoint.",
             details: "CRIU needs \(name)."

@@ -78,7 +78,7 @@ extension ContainerRuntime {
         }
         try cgroup?.signalAll(SIGSTOP)
         if cgroup != nil { try unfreeze(id) }
-        let failure = "The container \(id) could not be checkpointed and runs on"
+        let failure = "The container \(id) could not be checkpointed and keeps running"
         try await runCRIU(
             arguments,
             in: id,

@@ -23,7 +23,7 @@ final class Dumper {
         guard earlyRun?.lease.hasHeld == false else { return }
         throw ContainerError(
             .checkpointFailed,
-            "The container \(id) could not be checkpointed and runs on: its agent was stalled for too long.",
+            "The container \(id) could not be checkpointed and keeps running: its agent was stalled for too long.",
             remedy: "Try again, and look at the load of this node."
         )
     }

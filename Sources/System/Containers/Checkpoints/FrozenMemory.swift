@@ -90,7 +90,7 @@ package final class FrozenMemory: PageSource {
             else {
                 throw CRIUImageError(
                     place: "CRIU's answer about address \(address)",
-                    problem: "it is about something else"
+                    problem: "it does not match the request"
                 )
             }
             let length = Int(answer.pageCount) * Machine.pageBytes
@@ -245,7 +245,7 @@ extension ContainerRuntime {
             let log = (try? FileSystem.readText("\(folder)/work/runc.log", limit: 1 << 20)) ?? ""
             throw CRIULog.failure(
                 .checkpointFailed,
-                "The container \(id) could not be dumped and runs on",
+                "The container \(id) could not be dumped and keeps running",
                 log: "\(folder)/work/dump.log",
                 complaint: RuntimeLog.lastError(in: log) ?? ""
             )

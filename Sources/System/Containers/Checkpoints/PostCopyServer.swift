@@ -126,7 +126,7 @@ package final class PostCopyServer: Sendable {
                     else {
                         throw CRIUImageError(
                             place: "pages at \(message.address)",
-                            problem: "\(count) came instead of \(message.pageCount)"
+                            problem: "received \(count) pages instead of \(message.pageCount)"
                         )
                     }
                     output.replaceSubrange(
@@ -143,7 +143,7 @@ package final class PostCopyServer: Sendable {
                 case .add, .hole, .open, .openAnswered, .parent, .addWithFlags:
                     throw CRIUImageError(
                         place: "message of CRIU's page daemon",
-                        problem: "\(message.command), which it has no reason to send"
+                        problem: "unexpected command \(message.command)"
                     )
                 }
             }

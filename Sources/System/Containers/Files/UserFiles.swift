@@ -61,7 +61,7 @@ package struct UserFiles: Sendable {
                 throw ContainerError(
                     .settingInvalid,
                     "There is no folder \(FileSystem.parent(of: path)) on this node.",
-                    remedy: "Make it there, or name nodes that have it in `constraints`."
+                    remedy: "Create it there, or name nodes that have it in `constraints`."
                 )
             }
             let unixUser = securityContext?.unixUser ?? Self.owner(of: path)
@@ -79,7 +79,7 @@ package struct UserFiles: Sendable {
                 let place = hidesNames ? "a file in \(path)" : error.path.replacing(held, with: path)
                 throw ContainerError(
                     .pathRefused,
-                    "The account \(unixUser) cannot \(error.operation) \(place): \(error.reason).",
+                    "Unix user \(unixUser) cannot \(error.operation) \(place): \(error.reason).",
                     remedy: "Fix that, or name another folder in `output`."
                 )
             }

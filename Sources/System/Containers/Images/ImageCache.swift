@@ -230,7 +230,7 @@ package actor ImageCache {
             bestEffort("remove a temporary image folder") { try FileSystem.removeAll(temporary) }
             return other
         }
-        try withErrorContext("keeping the image") { () throws(SystemError) in
+        try withErrorContext("storing the image") { () throws(SystemError) in
             try FileSystem.removeAll("\(temporary)/scratch")
             try FileSystem.writeAtomically(Array(document), to: "\(temporary)/image.json")
             try FileSystem.writeAtomically("", to: "\(temporary)/used")

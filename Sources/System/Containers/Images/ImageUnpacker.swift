@@ -85,7 +85,7 @@ struct ImageUnpacker: Sendable {
                 let layout = try await layoutOfDockerArchive(file, named: path, reference: reference, in: temporary)
                 return try await unpack(layout, reference: nil, owner: owner)
             }
-            try withErrorContext("noting the image of \(path)") { () throws(SystemError) in
+            try withErrorContext("recording the image of \(path)") { () throws(SystemError) in
                 try FileSystem.writeAtomically(image.key.rawValue, to: note)
             }
             return image
@@ -108,7 +108,7 @@ struct ImageUnpacker: Sendable {
     ) async throws -> PreparedImage {
         try requireRootFileSystem(unpacked, name: name)
         return try await cache.store(key) { root, _ in
-            try withErrorContext("keeping the image") { () throws(SystemError) in
+            try withErrorContext("storing the image") { () throws(SystemError) in
                 try FileSystem.move(unpacked, to: root)
             }
             return PreparedImage(key: key, rootFolder: root)

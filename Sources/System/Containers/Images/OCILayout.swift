@@ -84,7 +84,7 @@ struct OCILayout {
         ContainerError(
             .imageMissing,
             "\(name) holds several images \"\(reference)\".",
-            remedy: "Say which one as `reference`: \(tags)."
+            remedy: "Select one with `reference`: \(tags)."
         )
     }
 
@@ -131,7 +131,7 @@ struct OCILayout {
             manifests.isEmpty
                 ? "\(name) holds no image." : "\(name) holds \(manifests.count) images and none is tagged \"latest\".",
             remedy: manifests.isEmpty
-                ? "Build or copy an image into it." : "Say which one as `reference`: \(tags.joined(separator: ", "))."
+                ? "Build or copy an image into it." : "Select one with `reference`: \(tags.joined(separator: ", "))."
         )
     }
 

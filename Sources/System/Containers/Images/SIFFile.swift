@@ -65,7 +65,7 @@ struct SIFFile {
         guard let root, Self.number(root, 201, 4) == Self.squashFS else {
             throw invalid(
                 root.map { Self.number($0, 201, 4) } == Self.encrypted
-                    ? "is encrypted" : "has no SquashFS as its root file system, as an OCI-SIF has none",
+                    ? "is encrypted" : "has no SquashFS as its root file system (OCI-SIF is not supported)",
                 "Build it again with `apptainer build`, without encryption."
             )
         }

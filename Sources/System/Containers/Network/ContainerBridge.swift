@@ -35,7 +35,7 @@ package struct ContainerBridge: Sendable, Equatable {
         // Use ip(8), because /sys/class/net shows the network namespace in which sysfs was mounted.
         let arguments = ["-oneline", "-details", "link", "show", "dev", name]
         guard let result = try? await tool.run(arguments, timeout: .seconds(10)), result.isSuccess else {
-            let remedy = "Make it (`ip link add \(name) type bridge`), or correct network.bridge."
+            let remedy = "Create it (`ip link add \(name) type bridge`), or correct network.bridge."
             return absent("no interface \(name)", remedy)
         }
         let words = result.outputText.split { $0 == " " || $0 == "\\" }
@@ -48,14 +48,14 @@ package struct ContainerBridge: Sendable, Equatable {
         guard let state = words.firstIndex(of: "stp_state"), words[words.index(after: state)] == "0" else {
             return absent(
                 "\(name) runs the spanning tree protocol, with which a container is cut off for half a minute",
-                "Switch it off (`ip link set \(name) type bridge stp_state 0`), or take another bridge."
+                "Switch it off (`ip link set \(name) type bridge stp_state 0`), or use another bridge."
             )
         }
         guard
             words.contains(where: {
                 $0.hasPrefix("<") && $0.dropFirst().dropLast().split(separator: ",").contains("UP")
             })
-        else { return absent("\(name) is down", "Set it up: ip link set \(name) up") }
+        else { return absent("\(name) is down", "Bring it up: ip link set \(name) up") }
         guard (try? OwnedDescriptor(opening: "/dev/net/tun", O_RDWR)) != nil else {
             let remedy =
                 "Load it (`modprobe tun`) and run the agent as root; it buffers packets for frozen containers."

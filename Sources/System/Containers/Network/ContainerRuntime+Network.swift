@@ -19,7 +19,7 @@ extension ContainerRuntime {
         let hold = try await NetworkNamespace.run(in: link.bridge.namespace) { () throws(SystemError) in
             try NetworkHold(link, hardwareAddress: network.hardwareAddress, limit: link.bridge.holdLimit)
         }
-        try withErrorContext("holding what arrives for \(id)") { () throws(SystemError) in try hold.begin() }
+        try withErrorContext("buffering incoming frames for \(id)") { () throws(SystemError) in try hold.begin() }
         do { try await link.divert(network) } catch {
             await bestEffort("reconnect a network", of: id) { try await link.attach(network) }
             _ = await hold.end()
