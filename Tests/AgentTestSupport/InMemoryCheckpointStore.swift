@@ -241,18 +241,18 @@ final class InMemoryCheckpointStore: CheckpointStore {
         job: JobID,
         generation: CheckpointGeneration,
         bytesPerSecond: Int64,
-        progress: @escaping @Sendable (ReadingProgress) -> Void
-    ) async throws -> ImageExamination {
-        progress(ReadingProgress(checked: 600_000, total: 600_000))
+        progress: @escaping @Sendable (VerificationProgress) -> Void
+    ) async throws -> ImageVerification {
+        progress(VerificationProgress(checked: 600_000, total: 600_000))
         do {
             try await verify(job: job, generation: generation, bytesPerSecond: bytesPerSecond)
         } catch CopyProblem
             .damaged(let reason)
         {
             let region = DamagedRegion(file: "pages-1.img", region: 3, offset: 786_432, length: 262_144)
-            return ImageExamination(damaged: [region], damagedCount: 1, problem: reason)
+            return ImageVerification(damaged: [region], damagedCount: 1, problem: reason)
         }
-        return ImageExamination()
+        return ImageVerification()
     }
 
     /// The two documents behind their lengths, and nothing of images.

@@ -208,17 +208,17 @@ struct ByteRateTests {
     func unused() {
         var rate = ByteRate(bytesPerSecond: 1_000_000)
         let start = ContinuousClock().systemEpoch
-        #expect(rate.untilUnused(for: .milliseconds(10), now: start) == .zero)
+        #expect(rate.timeUntilIdle(for: .milliseconds(10), now: start) == .zero)
         _ = rate.pause(after: 1_100_000, now: start)
-        let left = rate.untilUnused(for: .milliseconds(10), now: start)
+        let left = rate.timeUntilIdle(for: .milliseconds(10), now: start)
         #expect(left > .milliseconds(1009) && left < .milliseconds(1011))
-        #expect(rate.untilUnused(for: .milliseconds(10), now: start + .seconds(2)) == .zero)
+        #expect(rate.timeUntilIdle(for: .milliseconds(10), now: start + .seconds(2)) == .zero)
     }
 
     @Test("no bound, no pause")
     func unbounded() {
         var rate = ByteRate(bytesPerSecond: 0)
         #expect(rate.pause(after: 1 << 40, now: ContinuousClock().systemEpoch) == .zero)
-        #expect(rate.untilUnused(for: .seconds(1), now: ContinuousClock().systemEpoch) == .zero)
+        #expect(rate.timeUntilIdle(for: .seconds(1), now: ContinuousClock().systemEpoch) == .zero)
     }
 }

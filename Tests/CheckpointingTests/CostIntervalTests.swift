@@ -17,7 +17,7 @@ struct CostIntervalTests {
     func formula() throws {
         let chosen = try #require(Self.choose())
         #expect(chosen.isMeasured && chosen.cost == .milliseconds(400))
-        #expect(chosen.meanTimeBetweenLosses == CostInterval.expectedTimeBetweenLosses)
+        #expect(chosen.estimatedMTBF == CostInterval.priorMTBF)
         // Young: the square root of 2 * 0.4 s * 30 d is 1440 s; Daly's further terms are small when the cost is.
         #expect(abs(chosen.interval.inSeconds - 1440) < 5)
     }
@@ -27,7 +27,7 @@ struct CostIntervalTests {
         let base = try #require(Self.choose())
         let lossy = try #require(Self.choose(running: .seconds(86400), losses: 5))
         #expect(lossy.interval < base.interval)
-        #expect(lossy.meanTimeBetweenLosses == .seconds(31 * 86400) / 6)
+        #expect(lossy.estimatedMTBF == .seconds(31 * 86400) / 6)
         let cheap = try #require(Self.choose(frozen: .milliseconds(20), total: .milliseconds(20)))
         #expect(cheap.interval < base.interval)
         let large = try #require(Self.choose(frozen: nil, total: nil, memory: .gibibytes(64)))

@@ -12,7 +12,7 @@ struct MigrationOperationTests {
     )
 
     /// Delivers events a second apart, and returns all effects.
-    private func tell(
+    private func reportFailure(
         _ operation: inout MigrationSourceOperation,
         _ events: [MigrationSourceEvent]
     ) -> [MigrationSourceEffect] {
@@ -28,7 +28,7 @@ struct MigrationOperationTests {
 
     @Test func theSourceHandsOverAndReleasesItsContainer() {
         var operation = MigrationSourceOperation(Self.request, now: Self.start)
-        let effects = tell(&operation, Self.untilMarked + [.handedOver, .released, .stopped])
+        let effects = reportFailure(&operation, Self.untilMarked + [.handedOver, .released, .stopped])
         #expect(
             effects == [
                 .prepare, .freeze, .liftQuota, .dump, .captureLayer, .mark, .serve,
@@ -42,13 +42,13 @@ struct MigrationOperationTests {
         request.isLazy = true
         var operation = MigrationSourceOperation(request, now: Self.start)
         #expect(
-            tell(&operation, [.prepared, .frozenWithLocks]) == [
+            reportFailure(&operation, [.prepared, .frozenWithLocks]) == [
                 .prepare, .freeze, .cancelDump, .restoreQuota, .thaw, .removeWorkFiles,
             ]
         )
         var cancelled = operation
-        #expect(tell(&cancelled, [.cancelled(reason: "stop"), .thawed]) == [.giveUp(reason: "stop")])
-        #expect(tell(&operation, [.thawed, .prepared, .frozenWithLocks]) == [.prepare, .freeze, .liftQuota, .dump])
+        #expect(reportFailure(&cancelled, [.cancelled(reason: "stop"), .thawed]) == [.giveUp(reason: "stop")])
+        #expect(reportFailure(&operation, [.thawed, .prepared, .frozenWithLocks]) == [.prepare, .freeze, .liftQuota, .dump])
         #expect(!operation.request.isLazy)
     }
 
@@ -56,7 +56,7 @@ struct MigrationOperationTests {
     @Test(arguments: 0..<4, [true, false])
     func beforeTheHandOverAFailureThaws(_ step: Int, isSilent: Bool) {
         var operation = MigrationSourceOperation(Self.request, now: Self.start)
-        _ = tell(&operation, Array(Self.untilMarked.prefix(step)))
+        _ = reportFailure(&operation, Array(Self.untilMarked.prefix(step)))
         if isSilent {
             operation.tick(now: Self.start + .seconds(10_000))
         } else {
@@ -64,7 +64,7 @@ struct MigrationOperationTests {
         }
         let effects = operation.drainEffects()
         #expect(effects.contains(.thaw) == (step > 0))
-        let rest = tell(&operation, step > 0 ? [.thawed] : [])
+        let rest = reportFailure(&operation, step > 0 ? [.thawed] : [])
         #expect((effects + rest).contains { if case .giveUp = $0 { true } else { false } })
         operation.receive(.isOurs(reason: "given up"), now: Self.start)
         #expect(operation.isFinished && !operation.keepsFrozen)
@@ -76,7 +76,7 @@ struct MigrationOperationTests {
                 resumed
                 ? MigrationSourceOperation(resuming: Self.request, now: Self.start)
                 : MigrationSourceOperation(Self.request, now: Self.start)
-            _ = tell(&operation, resumed ? [] : Self.untilMarked)
+            _ = reportFailure(&operation, resumed ? [] : Self.untilMarked)
             #expect(operation.phase == .handingOver)
             operation.receive(.cancelled(reason: "the agent stops"), now: Self.start)
             operation.receive(.failed(during: .handingOver, reason: "no answer"), now: Self.start)
@@ -99,7 +99,7 @@ struct MigrationOperationTests {
 
     @Test func aThawIsTriedAsOftenAsItTakes() {
         var operation = MigrationSourceOperation(Self.request, now: Self.start)
-        _ = tell(&operation, Self.untilMarked + [.isOurs(reason: "aborted")])
+        _ = reportFailure(&operation, Self.untilMarked + [.isOurs(reason: "aborted")])
         var now = Self.start
         for _ in 0..<10 {
             operation.receive(.failed(during: .thawing, reason: "busy"), now: now)
@@ -131,11 +131,11 @@ struct MigrationOperationTests {
         var operation = MigrationDestinationOperation(isHandedOver: true, now: Self.start)
         operation.receive(.fetched(bytes: .mebibytes(64)), now: Self.start)
         operation.receive(.failed(during: .restoring, reason: "CRIU refused", isFinal: true), now: Self.start)
-        #expect(operation.drainEffects() == [.fetch, .restore, .hangUp, .cleanUp])
+        #expect(operation.drainEffects() == [.fetch, .restore, .cancelFetch, .cleanUp])
         operation.tick(now: Self.start + .seconds(60))
         #expect(operation.drainEffects() == [.cleanUp])
         operation.receive(.cleanedUp, now: Self.start)
-        #expect(operation.drainEffects() == [.tell(reason: "CRIU refused")])
+        #expect(operation.drainEffects() == [.reportFailure(reason: "CRIU refused")])
         operation.receive(.accepted, now: Self.start)
         #expect(operation.drainEffects() == [.finished(.failed(reason: "CRIU refused"))])
     }
@@ -149,7 +149,7 @@ struct MigrationOperationTests {
         operation.tick(now: Self.start + .seconds(7))
         #expect(operation.drainEffects() == [.fetch])
         operation.tick(now: Self.start + .seconds(26))
-        #expect(operation.drainEffects() == [.hangUp, .cleanUp])
+        #expect(operation.drainEffects() == [.cancelFetch, .cleanUp])
     }
 
     /// With post-copy, the caller reports completion once all memory has arrived.
@@ -180,16 +180,16 @@ struct MigrationOperationTests {
 
     @Test func theSourceGivesTheNetworkWhenItIsHandedOverAndNotBefore() {
         var operation = MigrationSourceOperation(Self.addressed, now: Self.start)
-        let before = tell(&operation, Self.untilMarked)
+        let before = reportFailure(&operation, Self.untilMarked)
         #expect(!before.contains(.offerNetwork) && !before.contains(.leaveNetwork))
-        #expect(tell(&operation, [.handedOver]) == [.serve, .offerNetwork])
-        #expect(tell(&operation, [.destinationRuns]) == [.leaveNetwork])
-        #expect(tell(&operation, [.released, .stopped]).contains(.finished(.released)))
+        #expect(reportFailure(&operation, [.handedOver]) == [.serve, .offerNetwork])
+        #expect(reportFailure(&operation, [.destinationRuns]) == [.leaveNetwork])
+        #expect(reportFailure(&operation, [.released, .stopped]).contains(.finished(.released)))
 
         // The state was ahead of the answer.
         var late = MigrationSourceOperation(Self.addressed, now: Self.start)
-        #expect(tell(&late, Self.untilMarked + [.destinationRuns]).last == .handOver(downtime: .zero))
-        #expect(tell(&late, [.handedOver]) == [.serve, .offerNetwork, .leaveNetwork])
+        #expect(reportFailure(&late, Self.untilMarked + [.destinationRuns]).last == .handOver(downtime: .zero))
+        #expect(reportFailure(&late, [.handedOver]) == [.serve, .offerNetwork, .leaveNetwork])
     }
 
     @Test(arguments: [false, true])
@@ -200,7 +200,7 @@ struct MigrationOperationTests {
             : MigrationSourceOperation(Self.addressed, now: Self.start)
         let events = (isResumed ? [] : Self.untilMarked + [.handedOver]) + [.isOurs(reason: "failed"), .thawed]
         #expect(
-            tell(&operation, events).suffix(5) == [
+            reportFailure(&operation, events).suffix(5) == [
                 .restoreQuota, .thaw, .takeNetworkBack, .removeWorkFiles, .finished(.keptRunning(reason: "failed")),
             ]
         )
@@ -215,8 +215,8 @@ struct MigrationOperationTests {
 
     @Test func theDestinationConnectsTheContainerBeforeAnnouncingIt() {
         var operation = arrived()
-        #expect(operation.drainEffects() == [.fetch, .restore, .restoreQuota, .takeFrames])
-        operation.receive(.framesTaken, now: Self.start)
+        #expect(operation.drainEffects() == [.fetch, .restore, .restoreQuota, .fetchPackets])
+        operation.receive(.packetsFetched, now: Self.start)
         #expect(operation.drainEffects() == [.connect])
         operation.receive(.connected, now: Self.start)
         #expect(operation.drainEffects() == [.announce])
@@ -233,15 +233,15 @@ struct MigrationOperationTests {
             operation.receive(.failed(during: .connecting, reason: "cut", isFinal: true), now: Self.start)
         }
         let effects = operation.drainEffects()
-        #expect(effects.first == .hangUp && effects.last == .connect)
+        #expect(effects.first == .cancelFetch && effects.last == .connect)
         // What comes too late is not taken for an answer to something else.
-        operation.receive(.framesTaken, now: Self.start)
+        operation.receive(.packetsFetched, now: Self.start)
         #expect(operation.drainEffects().isEmpty && operation.phase == .connecting)
     }
 
     @Test func aFailedConnectIsRetriedAndThenReported() {
         var operation = arrived()
-        operation.receive(.framesTaken, now: Self.start)
+        operation.receive(.packetsFetched, now: Self.start)
         var now = Self.start
         var attempts = 0
         var isWarned = false

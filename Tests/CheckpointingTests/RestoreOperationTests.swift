@@ -33,7 +33,7 @@ struct RestoreOperationTests {
         #expect(restore.candidate?.generation == generation(7))
         restore.receive(.restored, now: origin)
         #expect(
-            restore.drainEffects() == [.restoreQuota, .removeWorkFiles, .finished(.running(stored(7), passedOver: []))]
+            restore.drainEffects() == [.restoreQuota, .removeWorkFiles, .finished(.running(stored(7), skippedCheckpoints: []))]
         )
         #expect(restore.deadline == nil)
     }
@@ -50,8 +50,8 @@ struct RestoreOperationTests {
         restore.receive(.cleanedUp, now: origin)
         #expect(restore.drainEffects() == [.verify(generation(6))])
         for event in [.verified, .extracted, .restored] as [RestoreEvent] { restore.receive(event, now: origin) }
-        let passed = RestoreOutcome.PassedOver(generation: generation(7), reason: "region 3 of pages-1.img")
-        #expect(restore.drainEffects().last == .finished(.running(stored(6), passedOver: [passed])))
+        let passed = RestoreOutcome.SkippedCheckpoint(generation: generation(7), reason: "region 3 of pages-1.img")
+        #expect(restore.drainEffects().last == .finished(.running(stored(6), skippedCheckpoints: [passed])))
     }
 
     @Test("what CRIU refuses is tried once more, then passed over without being marked")
@@ -72,16 +72,16 @@ struct RestoreOperationTests {
             var restore = operation([7], startsOver: startsOver)
             restore.receive(.failed(during: .verifying, .damaged(reason: "no index")), now: origin)
             restore.receive(.cleanedUp, now: origin)
-            let passed = [RestoreOutcome.PassedOver(generation: generation(7), reason: "no index")]
+            let passed = [RestoreOutcome.SkippedCheckpoint(generation: generation(7), reason: "no index")]
             let expected: RestoreOutcome =
                 startsOver
-                ? .startOver(passedOver: passed)
-                : .failed(reason: "none of the 1 checkpoints could be restored", passedOver: passed)
+                ? .startOver(skippedCheckpoints: passed)
+                : .failed(reason: "none of the 1 checkpoints could be restored", skippedCheckpoints: passed)
             #expect(restore.drainEffects().last == .finished(expected))
             #expect(restore.phase == (startsOver ? .startingOver : .failed))
         }
         var none = operation([])
-        #expect(none.drainEffects() == [.finished(.startOver(passedOver: []))])
+        #expect(none.drainEffects() == [.finished(.startOver(skippedCheckpoints: []))])
         #expect(none.deadline == nil)
     }
 
@@ -93,7 +93,7 @@ struct RestoreOperationTests {
         restore.receive(.failed(during: .extracting, .unavailable(reason: "no room in memory")), now: origin)
         #expect(restore.drainEffects() == [.cleanUp])
         restore.receive(.cleanedUp, now: origin)
-        #expect(restore.drainEffects() == [.finished(.failed(reason: "no room in memory", passedOver: []))])
+        #expect(restore.drainEffects() == [.finished(.failed(reason: "no room in memory", skippedCheckpoints: []))])
     }
 
     @Test("a clean-up is repeated until it is done, and answers that come late change nothing")
@@ -115,7 +115,7 @@ struct RestoreOperationTests {
         #expect(cleanUps == 10)
         restore.receive(.cancelled(reason: "the job was cancelled"), now: now)
         restore.receive(.cleanedUp, now: now)
-        #expect(restore.drainEffects() == [.finished(.failed(reason: "the job was cancelled", passedOver: []))])
+        #expect(restore.drainEffects() == [.finished(.failed(reason: "the job was cancelled", skippedCheckpoints: []))])
     }
 
     @Test("random failures: it ends, and never two attempts at once", arguments: 1...200 as ClosedRange<UInt64>)

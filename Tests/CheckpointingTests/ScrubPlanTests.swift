@@ -7,7 +7,7 @@ struct ScrubPlanTests {
         let start = ContinuousClock().systemEpoch
         var plan = ScrubPlan(period: .seconds(1000))
         let names = (0..<100).map { "job/\($0)" }
-        plan.follow(names, now: start)
+        plan.update(names, now: start)
         var seen: [String: Int] = [:]
         var most = 0
         for second in 0..<3000 {
@@ -17,7 +17,7 @@ struct ScrubPlanTests {
                 count += 1
             }
             most = max(most, count)
-            plan.follow(names, now: start + .seconds(second))
+            plan.update(names, now: start + .seconds(second))
         }
         #expect(names.allSatisfy { seen[$0] == 3 })
         #expect(most <= 5)
@@ -27,8 +27,8 @@ struct ScrubPlanTests {
     func gone() {
         let start = ContinuousClock().systemEpoch
         var plan = ScrubPlan(period: .seconds(10))
-        plan.follow(["a/1", "a/2"], now: start)
-        plan.follow(["a/2"], now: start)
+        plan.update(["a/1", "a/2"], now: start)
+        plan.update(["a/2"], now: start)
         #expect(plan.next(now: start + .seconds(20)) == "a/2")
         #expect(plan.next(now: start + .seconds(20)) == nil)
         var never = ScrubPlan(period: nil)

@@ -193,7 +193,7 @@ struct ArchiveTests {
     func examined() async throws {
         let store = try store("a", seed: 1)
         _ = try await store.store(source(1, images: scratch("images")))
-        #expect(try await store.examine(job, generation(1)) == ImageExamination())
+        #expect(try await store.examine(job, generation(1)) == ImageVerification())
         let index = try await store.inspect(job, generation(1))
         let path = scratch("a/\(job)/1/data")
         var bytes = Array(try Data(contentsOf: URL(filePath: path)))

@@ -91,7 +91,7 @@ struct SharedDataTests {
         try await store.remove(job, generation(1))
         #expect(try await store.totalStoredBytes() < both)
         try await expectGood(2, store, after)
-        #expect(try await store.examine(job, generation(2)) == ImageExamination())
+        #expect(try await store.examine(job, generation(2)) == ImageVerification())
         #expect(try await store.generations(of: job).map(\.generation.rawValue) == [2])
         try await store.remove(job, generation(2))
         #expect(try await store.totalStoredBytes() == .zero)
@@ -198,7 +198,7 @@ struct SharedDataTests {
             let images = try Tree(scratch("images"))
             let record = try await take(number, in: home)
             #expect(record.storedBytes.rawValue * 100 <= record.rawBytes.rawValue * 7, "\(record.storedBytes)")
-            #expect(try await home.examine(job, record.generation) == ImageExamination())
+            #expect(try await home.examine(job, record.generation) == ImageVerification())
             try await home.remove(job, generation(number - 1))
             try await expectGood(number, home, images)
             guard !keys.isEmpty else { continue }

@@ -140,7 +140,7 @@ struct AdmissionTests {
         }
         let demands = admitted.compactMap {
             RemainingWork($0, width: $0.parallelism.rawValue, now: now, configuration: controller.configuration)?
-                .demand(0.5)
+                .demand(quantile: 0.5)
         }.sorted { $0.deadline < $1.deadline }
         #expect(FluidSchedule.latest(demands, capacity: 2).isFeasible)
     }

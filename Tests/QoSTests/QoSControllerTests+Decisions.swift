@@ -120,7 +120,7 @@ extension QoSControllerTests {
             view.cpuPressure = 0
             view.consumed += .seconds(0.05)
             if one.decisions.contains(where: { $0.kind == .deadlineAtRisk }) {
-                told = (second, controller.memories[view.id]?.isSurrendered == true)
+                told = (second, controller.jobStates[view.id]?.isDeadlineDropped == true)
             }
         }
         let (second, isGivenUp) = try #require(told)

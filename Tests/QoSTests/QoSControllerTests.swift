@@ -286,6 +286,6 @@ struct QoSControllerTests {
             let one = controller.decide(jobs: [view], capacity: 2, now: start + .seconds(second))[0]
             (view.allocation, view.recentUsage) = (one.allocation, one.allocation)
         }
-        #expect(controller.memories[view.id]?.width == 2)
+        #expect(controller.jobStates[view.id]?.width == 2)
     }
 }

@@ -20,26 +20,26 @@ struct RemainingWorkTests {
     @Test("Declared work may turn out half or one and a half times as large")
     func range() throws {
         let work = try batch(consumed: 0)
-        #expect(work.least == 50)
-        #expect(work.most == 150)
-        #expect(work.work(0.5) == 100)
+        #expect(work.minimumWork == 50)
+        #expect(work.maximumWork == 150)
+        #expect(work.work(quantile: 0.5) == 100)
     }
 
     @Test("The CPU time consumed is a lower bound on the total work")
     func conditional() throws {
         let work = try batch(consumed: 80)
-        #expect(work.least == 0)
-        #expect(work.most == 70)
+        #expect(work.minimumWork == 0)
+        #expect(work.maximumWork == 70)
     }
 
     @Test("A job beyond its declared work is still given what the worst case needs")
     func overrun() throws {
         let work = try batch(consumed: 120)
         #expect(work.overrun == 20)
-        #expect(work.work(1) == 30)
+        #expect(work.work(quantile: 1) == 30)
         let beyond = try batch(consumed: 400)
-        #expect(beyond.work(1) == 10)
-        #expect(beyond.work(0) > 0)
+        #expect(beyond.work(quantile: 1) == 10)
+        #expect(beyond.work(quantile: 0) > 0)
     }
 
     @Test("The target time is before the deadline, but never in the past")
@@ -73,27 +73,27 @@ struct RemainingWorkTests {
     func doubtShrinks() throws {
         let before = try iterative(completed: 0, used: 0, starting: true)
         let after = try iterative(completed: 5, used: 0, starting: true)
-        #expect(before.most / before.work(0.5) > 1.4)
-        #expect(after.most / after.work(0.5) < 1.1)
+        #expect(before.maximumWork / before.work(quantile: 0.5) > 1.4)
+        #expect(after.maximumWork / after.work(quantile: 0.5) < 1.1)
     }
 
     @Test("What the present iteration has used is done; what the first one uses, all of them need")
     func presentIteration() throws {
         let fresh = try iterative(completed: 5, used: 0, starting: false)
         let half = try iterative(completed: 5, used: 50, starting: false)
-        #expect(abs(fresh.work(0.5) - half.work(0.5) - 50) < 1e-9)
+        #expect(abs(fresh.work(quantile: 0.5) - half.work(quantile: 0.5) - 50) < 1e-9)
         let first = try iterative(completed: 0, used: 140, starting: false)
-        #expect(first.least >= 9 * 140)
+        #expect(first.minimumWork >= 9 * 140)
     }
 
     @Test("Starts and what cannot be divided lower the mean rate, and raise the allocation that a rate needs")
     func ratesAndAllocations() throws {
         let work = try iterative(completed: 5, used: 0, starting: true)
-        #expect(work.limit(0.5) < 2)
-        let rate = work.limit(0.5) * 0.8
+        #expect(work.limit(quantile: 0.5) < 2)
+        let rate = work.limit(quantile: 0.5) * 0.8
         #expect(work.allocation(forRate: rate) > rate)
         #expect(work.allocation(forRate: rate) <= 2)
-        #expect(work.allocation(forRate: work.limit(0.5)) == 2)
+        #expect(work.allocation(forRate: work.limit(quantile: 0.5)) == 2)
         #expect(work.allocation(forRate: 0) == 0)
     }
 
@@ -107,7 +107,7 @@ struct RemainingWorkTests {
         )
         var last = 0.0
         for step in 0...10 {
-            let demand = work.demand(Double(step) / 10)
+            let demand = work.demand(quantile: Double(step) / 10)
             #expect(demand.work / demand.limit >= last - 1e-9)
             last = demand.work / demand.limit
         }

@@ -143,7 +143,7 @@ struct RefusalTests {
         let cluster = try TestCluster()
         let greeting = try hello { $0.maximumVersion = 2 }
         let oneWay = frame(.request, stream: 1, [0, 1, 0, 0, 0, 0])
-        let bothWays = frame(.request, flags: FrameHeader.bothWaysFlag, stream: 1, [0, 1, 0, 0, 0, 0])
+        let bothWays = frame(.request, flags: FrameHeader.bidirectionalFlag, stream: 1, [0, 1, 0, 0, 0, 0])
         let (message, end) = (frame(.message, stream: 1), frame(.trailer, stream: 1))
         let frames: [[UInt8]] =
             switch what {

@@ -18,7 +18,7 @@ struct ProtocolVersionTests {
             ProtocolVersion(rawValue: oldest)...ProtocolVersion(rawValue: newest)
         }
         let (ours, theirs) = (range(ourOldest, ourNewest), range(theirOldest, theirNewest))
-        #expect(ProtocolVersion.agreed(ours, theirs)?.rawValue == agreed)
-        #expect(ProtocolVersion.agreed(theirs, ours)?.rawValue == agreed)
+        #expect(ProtocolVersion.negotiate(ours, theirs)?.rawValue == agreed)
+        #expect(ProtocolVersion.negotiate(theirs, ours)?.rawValue == agreed)
     }
 }

@@ -11,7 +11,7 @@ extension JobSpecification {
     package var checkpointFeature: NodeFeature { isPortable ? .portableCheckpoints : .checkpoints }
 
     /// The first of a node's missing features that keeps the job from starting there.
-    package func feature(among missing: [NodeFeature]) -> NodeFeature? { missing.first(where: needs) }
+    package func firstRequiredFeature(among missing: [NodeFeature]) -> NodeFeature? { missing.first(where: needs) }
 
     /// Whether the job can start only on a node that has this feature.
     package func needs(_ feature: NodeFeature) -> Bool {

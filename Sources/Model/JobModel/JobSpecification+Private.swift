@@ -10,27 +10,27 @@ extension JobSpecification {
         get {
             // A fast path, because this getter runs whenever a job record is stored.
             guard hasFiles || notify != nil || givenExtraKeys != nil else { return [] }
-            let ofFiles =
+            let fileParts =
                 (files.inputs ?? []).compactMap(\.privatePart) + (files.stageOut ?? []).compactMap(\.privatePart)
-            return ofFiles
+            return fileParts
                 + [notify?.url.flatMap(Self.webhookParts)?.hidden].compactMap(\.self)
                 + privateExtraPaths.compactMap { extraKeys[$0]?.text } + (files.call?.inputs.map(\.name) ?? [])
         }
         set {
-            var rest = newValue[...]
+            var remainingParts = newValue[...]
             // A copy, since each change through `files` would copy all entries.
-            var changed = files
+            var updatedFiles = files
             for (index, input) in (files.inputs ?? []).enumerated() where input.privatePart != nil {
-                changed.inputs?[index].privatePart = rest.popFirst()
+                updatedFiles.inputs?[index].privatePart = remainingParts.popFirst()
             }
             for (index, output) in (files.stageOut ?? []).enumerated() where output.privatePart != nil {
-                changed.stageOut?[index].privatePart = rest.popFirst()
+                updatedFiles.stageOut?[index].privatePart = remainingParts.popFirst()
             }
-            files = changed
-            if let url = notify?.url.flatMap(Self.webhookParts) { notify?.url = url.visible + (rest.popFirst() ?? "") }
-            for path in privateExtraPaths { extraKeys[path]?.text = rest.popFirst() ?? "" }
+            files = updatedFiles
+            if let url = notify?.url.flatMap(Self.webhookParts) { notify?.url = url.visible + (remainingParts.popFirst() ?? "") }
+            for path in privateExtraPaths { extraKeys[path]?.text = remainingParts.popFirst() ?? "" }
             guard var call = files.call else { return }
-            for index in call.inputs.indices { call.inputs[index].name = rest.popFirst() ?? "" }
+            for index in call.inputs.indices { call.inputs[index].name = remainingParts.popFirst() ?? "" }
             files.call = call
         }
     }
@@ -39,7 +39,7 @@ extension JobSpecification {
 
     /// Splits a webhook's URL after the host, because chat services put their tokens into the path.
     private static func webhookParts(_ url: String) -> (visible: String, hidden: String)? {
-        URLParts(url).flatMap { $0.afterScheme.firstIndex(where: "/?".contains) }.map(url.cut)
+        URLParts(url).flatMap { $0.afterScheme.firstIndex(where: "/?".contains) }.map(url.splitting)
     }
 
     /// Copies the private parts from another specification.
@@ -60,15 +60,16 @@ extension JobSpecification {
         guard files.expandsCommand == true else { return }
         let values = Dictionary(variables.map { ($0.name, $0.value) }) { $1 }
         var byteCount = 0
-        func filled(_ word: String) throws(UnsetVariable) -> String {
+        func expanded(_ word: String) throws(UnsetVariable) -> String {
             let bytes = try InputFile.filled(Array(word.utf8), with: values)
             byteCount += bytes.count
+            // An error without a name means that the expanded command exceeds 16 MiB.
             guard byteCount <= 16 << 20 else { throw UnsetVariable(name: nil) }
             return String(decoding: bytes, as: UTF8.self)
         }
-        let filledCommand = try command.map(filled)
-        arguments = try arguments.map(filled)
-        command = filledCommand
+        let expandedCommand = try command.map(expanded)
+        arguments = try arguments.map(expanded)
+        command = expandedCommand
     }
 }
 
@@ -80,21 +81,21 @@ extension InputFile {
         get {
             switch source {
             case .text(let text): text
-            case .url(let url): url.firstIndex(of: "?").map(url.cut)?.hidden
+            case .url(let url): url.firstIndex(of: "?").map(url.splitting)?.hidden
             case .upload, .storage, .folder, .node, .storageFolder: nil
             }
         }
         set {
             if case .text = source { source = .text(newValue ?? "") }
             if case .url(let url) = source, let mark = url.firstIndex(of: "?") {
-                source = .url(url.cut(after: mark).visible + (newValue ?? ""))
+                source = .url(url.splitting(after: mark).visible + (newValue ?? ""))
             }
         }
     }
 }
 
 extension String {
-    fileprivate func cut(after mark: Index) -> (visible: String, hidden: String) {
+    fileprivate func splitting(after mark: Index) -> (visible: String, hidden: String) {
         (String(self[...mark]), String(self[mark...].dropFirst()))
     }
 }

@@ -48,6 +48,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     /// What happens if a dependency can no longer be met; nil cancels the job.
     package var ifNever: IfNever?
     // In these fields nil stands for the default, so that older specifications are read and written unchanged.
+    // A `given` field stores the value behind the computed property of the same name.
     var partitionRule: PartitionRule?
     @Rare var givenConstraints: Constraints?
     var givenSpread: Spread?

@@ -48,6 +48,7 @@ extension JobSpecification {
         var needed: [(key: MountKey, name: String)] = []
         for path in usedNodePaths {
             let names = path.split(separator: "/")
+            // A path is also unavailable if an ancestor is. Only the top 16 levels are checked.
             needed += names.indices.prefix(16).map { (MountKey(names: names[...$0]), path) } + [(.path(path), path)]
         }
         if let user {

@@ -22,19 +22,19 @@ package struct CgroupCPUStatistics: Sendable, Equatable, Codable {
         var lines = KeyValueLines("cpu.stat")
         while let (key, value) = try lines.next(in: text) {
             if text.equals(key, "usage_usec") {
-                usage = .counted(microseconds: value)
+                usage = .fromCounter(microseconds: value)
             } else if text.equals(key, "user_usec") {
-                userTime = .counted(microseconds: value)
+                userTime = .fromCounter(microseconds: value)
             } else if text.equals(key, "system_usec") {
-                systemTime = .counted(microseconds: value)
+                systemTime = .fromCounter(microseconds: value)
             } else if text.equals(key, "nr_periods") {
                 periods = value
             } else if text.equals(key, "nr_throttled") {
                 throttledPeriods = value
             } else if text.equals(key, "throttled_usec") {
-                throttledTime = .counted(microseconds: value)
+                throttledTime = .fromCounter(microseconds: value)
             } else if text.equals(key, "throttled_time") {
-                throttledTime = .counted(nanoseconds: value)
+                throttledTime = .fromCounter(nanoseconds: value)
             }
         }
     }
@@ -173,9 +173,9 @@ package enum CgroupValue {
             )
         }
         guard let first = words.next(in: text), let period = words.unsigned(in: text) else { throw failure() }
-        if text.equals(first, "max") { return (nil, .counted(microseconds: period)) }
+        if text.equals(first, "max") { return (nil, .fromCounter(microseconds: period)) }
         guard let quota = text.unsigned(first) else { throw failure() }
-        return (.counted(microseconds: quota), .counted(microseconds: period))
+        return (.fromCounter(microseconds: quota), .fromCounter(microseconds: period))
     }
 
     /// Parses `cgroup.procs`, which has one PID per line.

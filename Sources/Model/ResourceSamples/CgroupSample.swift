@@ -54,8 +54,8 @@ package struct CgroupSample: Sendable, Equatable, Codable {
 
     /// The CPU use since an earlier sample, or nil if no time passed or the counters were reset.
     package func usage(since earlier: CgroupSample) -> VCPUCount? {
-        let passed = (time - earlier.time).inSeconds
-        guard passed > 0, cpuTime >= earlier.cpuTime else { return nil }
-        return VCPUCount((cpuTime - earlier.cpuTime).inSeconds / passed)
+        let elapsedSeconds = (time - earlier.time).inSeconds
+        guard elapsedSeconds > 0, cpuTime >= earlier.cpuTime else { return nil }
+        return VCPUCount((cpuTime - earlier.cpuTime).inSeconds / elapsedSeconds)
     }
 }

@@ -36,7 +36,7 @@ package struct PressureSample: Sendable, Equatable, Codable {
                 tenSeconds: tenSeconds,
                 oneMinute: minute,
                 fiveMinutes: five,
-                total: .counted(microseconds: total)
+                total: .fromCounter(microseconds: total)
             )
             if isSome { some = parsed } else { full = parsed }
         }

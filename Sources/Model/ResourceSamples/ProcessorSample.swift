@@ -23,9 +23,9 @@ package struct ProcessorTimes: Sendable, Equatable, Codable {
 
     /// The fraction of time that was busy since an earlier sample, or 0 if no time passed.
     package func utilization(since earlier: ProcessorTimes) -> Double {
-        let passed = (total - earlier.total).inSeconds
-        guard passed > 0 else { return 0 }
-        return min(1, max(0, (busy - earlier.busy).inSeconds / passed))
+        let elapsedSeconds = (total - earlier.total).inSeconds
+        guard elapsedSeconds > 0 else { return 0 }
+        return min(1, max(0, (busy - earlier.busy).inSeconds / elapsedSeconds))
     }
 }
 
@@ -151,9 +151,9 @@ extension Duration {
         .milliseconds(Int64(clamping: min(count, 1 << 53).multipliedClamped(by: 10)))
     }
     /// A kernel counter of nanoseconds.
-    static func counted(nanoseconds: UInt64) -> Duration { .nanoseconds(Int64(clamping: nanoseconds)) }
+    static func fromCounter(nanoseconds: UInt64) -> Duration { .nanoseconds(Int64(clamping: nanoseconds)) }
     /// A kernel counter of microseconds.
-    static func counted(microseconds: UInt64) -> Duration { .microseconds(Int64(clamping: microseconds)) }
+    static func fromCounter(microseconds: UInt64) -> Duration { .microseconds(Int64(clamping: microseconds)) }
 }
 
 extension UInt64 {

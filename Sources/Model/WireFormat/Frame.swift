@@ -38,7 +38,7 @@ package struct FrameHeader: Sendable, Equatable {
     /// Marks a request that opens a bidirectional stream.
     ///
     /// Requires `ProtocolVersion.bothWays`.
-    package static let bothWaysFlag: UInt8 = 2
+    package static let bidirectionalFlag: UInt8 = 2
 
     /// The flow control credit that a caller's message consumes.
     ///
@@ -48,7 +48,7 @@ package struct FrameHeader: Sendable, Equatable {
     /// Bytes that follow the header.
     package var payloadByteCount: Int
     package var kind: FrameKind
-    /// `endFlag`, `bothWaysFlag` or nothing; other bits are refused, so that a later version can give them a meaning.
+    /// `endFlag`, `bidirectionalFlag` or nothing; other bits are refused, so that a later version can give them a meaning.
     package var flags: UInt8
     /// The stream ID, or 0 for connection-level frames.
     ///
@@ -78,7 +78,7 @@ package struct FrameHeader: Sendable, Equatable {
             throw .invalid(field: "frame type", value: UInt64(bytes[4]))
         }
         let flags = bytes[5]
-        guard flags & ~(kind == .message ? endFlag : kind == .request ? bothWaysFlag : 0) == 0 else {
+        guard flags & ~(kind == .message ? endFlag : kind == .request ? bidirectionalFlag : 0) == 0 else {
             throw .invalid(field: "frame flags", value: UInt64(flags))
         }
         guard length <= payloadLimit else {

@@ -14,7 +14,7 @@ package struct ProtocolVersion: RawRepresentable, Hashable, Comparable, Sendable
     package var description: String { String(rawValue) }
 
     /// The newest version in both ranges; nil when there is none.
-    package static func agreed(
+    package static func negotiate(
         _ ours: ClosedRange<ProtocolVersion>,
         _ theirs: ClosedRange<ProtocolVersion>
     ) -> ProtocolVersion? {

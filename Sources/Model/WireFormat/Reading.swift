@@ -29,20 +29,20 @@ extension Span<UInt8> {
 
     /// Reads a 16-bit length and that many bytes, at most `limit`.
     package func readShortBytes(_ field: String, limit: Int, at offset: inout Int) throws(DecodeError) -> [UInt8] {
-        var place = offset
-        let count = Int(try readInteger(UInt16.self, at: &place))
+        var position = offset
+        let count = Int(try readInteger(UInt16.self, at: &position))
         guard count <= limit else { throw .tooLong(field: field, count: count, limit: limit) }
-        let bytes = try readBytes(count, at: &place)
-        offset = place
+        let bytes = try readBytes(count, at: &position)
+        offset = position
         return bytes
     }
 
     /// Reads a 16-bit length and that many bytes of UTF-8, at most `limit`.
     package func readShortText(_ field: String, limit: Int, at offset: inout Int) throws(DecodeError) -> String {
-        var place = offset
-        let bytes = try readShortBytes(field, limit: limit, at: &place)
+        var position = offset
+        let bytes = try readShortBytes(field, limit: limit, at: &position)
         guard let text = String(validating: bytes, as: UTF8.self) else { throw .notText(field: field) }
-        offset = place
+        offset = position
         return text
     }
 

@@ -4,7 +4,7 @@ package struct ByteRate: Sendable, Equatable {
     package let bytesPerSecond: Int64
     /// The size of the bucket, as time at the full rate.
     private let burst: Duration = .milliseconds(100)
-    private var paidUntil: ContinuousClock.Instant?
+    private var nextSendTime: ContinuousClock.Instant?
 
     /// Creates a limiter; a negative rate means no limit.
     package init(bytesPerSecond: Int64) { self.bytesPerSecond = max(0, bytesPerSecond) }
@@ -12,15 +12,15 @@ package struct ByteRate: Sendable, Equatable {
     /// Accounts for bytes that were sent, and returns how long to wait before sending more.
     package mutating func pause(after byteCount: Int, now: ContinuousClock.Instant) -> Duration {
         guard bytesPerSecond > 0 else { return .zero }
-        let from = max(paidUntil ?? now - burst, now - burst)
+        let from = max(nextSendTime ?? now - burst, now - burst)
         let until = from + .seconds(Double(byteCount) / Double(bytesPerSecond))
-        paidUntil = until
+        nextSendTime = until
         return max(.zero, now.duration(to: until))
     }
 
-    /// The time until the limiter will have been idle for `rest`; zero if it has been, or if there is no limit.
-    package func untilUnused(for rest: Duration, now: ContinuousClock.Instant) -> Duration {
-        guard bytesPerSecond > 0, let paidUntil else { return .zero }
-        return max(.zero, now.duration(to: paidUntil + rest))
+    /// The time until the limiter will have been idle for `idleTime`; zero if it has been, or if there is no limit.
+    package func timeUntilIdle(for idleTime: Duration, now: ContinuousClock.Instant) -> Duration {
+        guard bytesPerSecond > 0, let nextSendTime else { return .zero }
+        return max(.zero, now.duration(to: nextSendTime + idleTime))
     }
 }

@@ -46,7 +46,7 @@ struct ByteWriter {
 struct ByteReader {
     private let content: [UInt8]
     private(set) var position = 0
-    private let what: String
+    private let inputName: String
 
     /// Reads from a copy of `bytes`.
     ///
@@ -55,14 +55,14 @@ struct ByteReader {
         content = [UInt8](capacity: bytes.count) { output in
             for index in bytes.indices { output.append(bytes[index]) }
         }
-        self.what = what
+        inputName = what
     }
 
     var remaining: Int { content.count - position }
 
     mutating func integer<Value: FixedWidthInteger & UnsignedInteger>() throws(ImageIndexError) -> Value {
         let width = Value.bitWidth / 8
-        guard remaining >= width else { throw .truncated(what: what) }
+        guard remaining >= width else { throw .truncated(what: inputName) }
         var value: Value = 0
         for offset in 0..<width { value |= Value(content[position + offset]) << (8 * offset) }
         position += width
@@ -70,7 +70,7 @@ struct ByteReader {
     }
 
     mutating func bytes(_ count: Int) throws(ImageIndexError) -> [UInt8] {
-        guard count >= 0, remaining >= count else { throw .truncated(what: what) }
+        guard count >= 0, remaining >= count else { throw .truncated(what: inputName) }
         defer { position += count }
         return Array(content[position..<position + count])
     }
@@ -78,7 +78,7 @@ struct ByteReader {
     mutating func text() throws(ImageIndexError) -> String {
         let length: UInt16 = try integer()
         guard let text = String(validating: try bytes(Int(length)), as: UTF8.self) else {
-            throw .invalid(place: what, problem: "a text that is not UTF-8")
+            throw .invalid(place: inputName, problem: "a text that is not UTF-8")
         }
         return text
     }

@@ -84,11 +84,11 @@ struct CRIUImage: Sendable {
         let end = position + Int(length)
         var entry = Entry()
         while position < end {
-            let key = try number(before: end)
+            let key = try readVarint(before: end)
             switch ProtobufWireType(rawValue: key & 7) {
-            case .varint: entry.fields.append((key >> 3, try number(before: end)))
+            case .varint: entry.fields.append((key >> 3, try readVarint(before: end)))
             case .fixed64: try skip(8, before: end)
-            case .lengthDelimited: try skip(try number(before: end), before: end)
+            case .lengthDelimited: try skip(try readVarint(before: end), before: end)
             case .fixed32: try skip(4, before: end)
             case nil: throw error("a field of the unknown kind \(key & 7)")
             }
@@ -102,7 +102,7 @@ struct CRIUImage: Sendable {
     }
 
     /// Reads a protobuf varint, which has at most 10 bytes.
-    private mutating func number(before end: Int) throws(CRIUImageError) -> UInt64 {
+    private mutating func readVarint(before end: Int) throws(CRIUImageError) -> UInt64 {
         var value: UInt64 = 0
         var shift: UInt64 = 0
         while position < end, shift < 70 {

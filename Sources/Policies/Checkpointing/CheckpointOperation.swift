@@ -26,7 +26,7 @@ package struct CheckpointRequest: Sendable, Codable, Equatable {
 }
 
 /// The timeouts of a checkpoint's phases.
-package struct CheckpointLimits: Sendable, Equatable {
+package struct CheckpointTimeouts: Sendable, Equatable {
     /// For checking that CRIU can dump the container, and creating the image folder.
     package var prepare: Duration = .seconds(10)
     /// For starting CRIU and freezing the container; a working freezer takes milliseconds.
@@ -162,27 +162,27 @@ package struct CheckpointOperation: Sendable {
         case dumping(frozenAt: ContinuousClock.Instant)
         case capturingLayer(frozenAt: ContinuousClock.Instant)
         case thawing(frozenAt: ContinuousClock.Instant, attempts: Int)
-        /// `hold` is the container's state during compression.
-        case compressing(hold: Hold)
+        /// `container` is the container's state during compression.
+        case compressing(container: ContainerState)
         case stopping(CheckpointRecord, attempts: Int)
         case undoing(CheckpointFailure, attempts: Int)
         case recorded
         case failed
     }
 
-    private enum Hold: Sendable { case running, frozen, ended }
+    private enum ContainerState: Sendable { case running, frozen, ended }
 
     package let request: CheckpointRequest
     /// When `tick` must be called next, or nil once the operation has finished.
     package private(set) var deadline: ContinuousClock.Instant?
-    private let limits: CheckpointLimits
+    private let limits: CheckpointTimeouts
     private let requestedAt: ContinuousClock.Instant
     private var state = State.requested
     private var effects: [CheckpointEffect] = [.prepare]
 
     package init(
         _ request: CheckpointRequest,
-        limits: CheckpointLimits = CheckpointLimits(),
+        limits: CheckpointTimeouts = CheckpointTimeouts(),
         now: ContinuousClock.Instant
     ) {
         self.request = request
@@ -220,30 +220,30 @@ package struct CheckpointOperation: Sendable {
     package mutating func receive(_ event: CheckpointEvent, now: ContinuousClock.Instant) {
         switch (state, event) {
         case (.requested, .prepared):
-            enter(.freezing, limit: limits.freeze, now: now, effects: [.freeze])
+            enter(.freezing, timeout: limits.freeze, now: now, effects: [.freeze])
         case (.freezing, .frozen):
-            enter(.dumping(frozenAt: now), limit: dumpLimit, now: now, effects: [.liftQuota, .dump])
+            enter(.dumping(frozenAt: now), timeout: dumpTimeout, now: now, effects: [.liftQuota, .dump])
         case (.dumping(let frozenAt), .dumped):
             let next = State.capturingLayer(frozenAt: frozenAt)
-            enter(next, limit: limits.captureLayer, now: now, effects: [.captureLayer])
+            enter(next, timeout: limits.captureLayer, now: now, effects: [.captureLayer])
         case (.capturingLayer(let frozenAt), .layerCaptured):
             if request.stopsContainer {
-                compress(frozen: frozenAt.duration(to: now), hold: .frozen, now: now)
+                compress(frozen: frozenAt.duration(to: now), container: .frozen, now: now)
             } else {
                 let next = State.thawing(frozenAt: frozenAt, attempts: 1)
-                enter(next, limit: limits.thawAttempt, now: now, effects: [.restoreQuota, .thaw])
+                enter(next, timeout: limits.thawAttempt, now: now, effects: [.restoreQuota, .thaw])
             }
         case (.thawing(let frozenAt, _), .thawed):
-            compress(frozen: frozenAt.duration(to: now), hold: .running, now: now)
+            compress(frozen: frozenAt.duration(to: now), container: .running, now: now)
         case (.thawing(let frozenAt, _), .containerEnded):
             // The images are complete, so the checkpoint is still worth storing.
-            compress(frozen: frozenAt.duration(to: now), hold: .ended, now: now)
+            compress(frozen: frozenAt.duration(to: now), container: .ended, now: now)
         case (.compressing, .containerEnded):
-            state = .compressing(hold: .ended)
-        case (.compressing(let hold), .stored(let record)):
+            state = .compressing(container: .ended)
+        case (.compressing(let container), .stored(let record)):
             effects += [.removeWorkFiles, .record(record)]
-            if hold == .frozen {
-                enter(.stopping(record, attempts: 1), limit: limits.thawAttempt, now: now, effects: [.stop])
+            if container == .frozen {
+                enter(.stopping(record, attempts: 1), timeout: limits.thawAttempt, now: now, effects: [.stop])
             } else {
                 finish(record)
             }
@@ -252,12 +252,12 @@ package struct CheckpointOperation: Sendable {
         case (.undoing(let failure, _), .thawed), (.undoing(let failure, _), .containerEnded):
             finish(failure)
         case (.requested, .failed(.requested, let reason)):
-            giveUp(.refused, reason, now: now)
+            abort(.refused, reason, now: now)
         case (_, .failed(let failed, let reason)) where failed == phase:
             stepFailed(reason, now: now)
         case (.requested, .containerEnded), (.freezing, .containerEnded), (.dumping, .containerEnded),
             (.capturingLayer, .containerEnded):
-            giveUp(.containerEnded, "the container ended", now: now)
+            abort(.containerEnded, "the container ended", now: now)
         case (_, .cancelled(let reason)):
             cancel(reason, now: now)
         default:
@@ -272,7 +272,7 @@ package struct CheckpointOperation: Sendable {
         case .thawing, .undoing, .stopping:
             retry(now: now)
         case .requested, .freezing, .dumping, .capturingLayer, .compressing:
-            giveUp(.timedOut, "it did not end within its limit of \(currentLimit.text)", now: now)
+            abort(.timedOut, "it did not end within its limit of \(currentTimeout.text)", now: now)
         case .recorded, .failed:
             self.deadline = nil
         }
@@ -280,32 +280,32 @@ package struct CheckpointOperation: Sendable {
 
     private mutating func stepFailed(_ reason: String, now: ContinuousClock.Instant) {
         switch state {
-        case .freezing, .dumping, .capturingLayer, .compressing: giveUp(.stepFailed, reason, now: now)
+        case .freezing, .dumping, .capturingLayer, .compressing: abort(.stepFailed, reason, now: now)
         // `tick` retries these indefinitely, since there is no other way to release the container.
         case .thawing(_, let attempts), .undoing(_, let attempts), .stopping(_, let attempts):
-            deadline = now + pause(after: attempts)
+            deadline = now + retryDelay(after: attempts)
         case .requested, .recorded, .failed: break
         }
     }
 
     private mutating func cancel(_ reason: String, now: ContinuousClock.Instant) {
         switch state {
-        case .requested, .freezing, .dumping, .capturingLayer, .compressing: giveUp(.cancelled, reason, now: now)
+        case .requested, .freezing, .dumping, .capturingLayer, .compressing: abort(.cancelled, reason, now: now)
         // Too late to cancel: the container must be thawed anyway, or the checkpoint is already stored.
         case .thawing, .stopping, .undoing, .recorded, .failed: break
         }
     }
 
-    private mutating func giveUp(_ cause: CheckpointFailure.Cause, _ reason: String, now: ContinuousClock.Instant) {
+    private mutating func abort(_ cause: CheckpointFailure.Cause, _ reason: String, now: ContinuousClock.Instant) {
         let failure = CheckpointFailure(cause: cause, phase: phase, generation: request.generation, reason: reason)
         let isGone = cause == .containerEnded
         switch state {
         case .requested:
             effects.append(.removeWorkFiles)
             finish(failure)
-        case .compressing(let hold):
+        case .compressing(let container):
             effects += [.cancelCompression, .removeWorkFiles]
-            if hold == .frozen { undo(failure, now: now) } else { finish(failure) }
+            if container == .frozen { undo(failure, now: now) } else { finish(failure) }
         case .freezing, .dumping, .capturingLayer:
             effects += [.cancelDump, .removeWorkFiles]
             if isGone { finish(failure) } else { undo(failure, now: now) }
@@ -318,27 +318,28 @@ package struct CheckpointOperation: Sendable {
     private mutating func undo(_ failure: CheckpointFailure, now: ContinuousClock.Instant) {
         let cleanup = effects.firstIndex(of: .removeWorkFiles) ?? effects.endIndex
         effects.insert(contentsOf: [.restoreQuota, .thaw], at: cleanup)
-        enter(.undoing(failure, attempts: 1), limit: limits.thawAttempt, now: now, effects: [])
+        enter(.undoing(failure, attempts: 1), timeout: limits.thawAttempt, now: now, effects: [])
     }
 
     private mutating func retry(now: ContinuousClock.Instant) {
         let attempts: Int
         switch state {
-        case .thawing(let frozenAt, let before):
-            attempts = before + 1
+        case .thawing(let frozenAt, let previousAttempts):
+            attempts = previousAttempts + 1
             state = .thawing(frozenAt: frozenAt, attempts: attempts)
             effects += [.restoreQuota, .thaw]
-        case .undoing(let failure, let before):
-            attempts = before + 1
+        case .undoing(let failure, let previousAttempts):
+            attempts = previousAttempts + 1
             state = .undoing(failure, attempts: attempts)
             effects += [.cancelDump, .restoreQuota, .thaw]
-        case .stopping(let record, let before):
-            attempts = before + 1
+        case .stopping(let record, let previousAttempts):
+            attempts = previousAttempts + 1
             state = .stopping(record, attempts: attempts)
             effects.append(.stop)
         default:
             return
         }
+        // Warn early, and then only occasionally.
         if attempts == 3 || attempts % 60 == 0 {
             let verb = if case .stopping = state { "stopped" } else { "thawed" }
             effects.append(
@@ -351,9 +352,9 @@ package struct CheckpointOperation: Sendable {
         deadline = now + limits.thawAttempt
     }
 
-    private mutating func compress(frozen: Duration, hold: Hold, now: ContinuousClock.Instant) {
+    private mutating func compress(frozen: Duration, container: ContainerState, now: ContinuousClock.Instant) {
         let effect = CheckpointEffect.compress(frozen: frozen, elapsed: requestedAt.duration(to: now))
-        enter(.compressing(hold: hold), limit: compressLimit, now: now, effects: [effect])
+        enter(.compressing(container: container), timeout: compressTimeout, now: now, effects: [effect])
     }
 
     private mutating func finish(_ record: CheckpointRecord) {
@@ -370,30 +371,30 @@ package struct CheckpointOperation: Sendable {
 
     private mutating func enter(
         _ next: State,
-        limit: Duration,
+        timeout: Duration,
         now: ContinuousClock.Instant,
         effects more: [CheckpointEffect]
     ) {
         state = next
-        deadline = now + limit
+        deadline = now + timeout
         effects += more
     }
 
-    private func pause(after attempts: Int) -> Duration {
+    private func retryDelay(after attempts: Int) -> Duration {
         Backoff(first: .milliseconds(100), maximum: limits.thawBackoff).delay(attempt: attempts + 1)
     }
 
     private var gibibytes: Int64 { (max(0, request.expectedBytes.rawValue) + (1 << 30) - 1) >> 30 }
-    private var dumpLimit: Duration { limits.dump + limits.dumpPerGibibyte * Int(gibibytes) }
-    private var compressLimit: Duration { limits.compress + limits.compressPerGibibyte * Int(gibibytes) }
+    private var dumpTimeout: Duration { limits.dump + limits.dumpPerGibibyte * Int(gibibytes) }
+    private var compressTimeout: Duration { limits.compress + limits.compressPerGibibyte * Int(gibibytes) }
 
-    private var currentLimit: Duration {
+    private var currentTimeout: Duration {
         switch state {
         case .requested: limits.prepare
         case .freezing: limits.freeze
-        case .dumping: dumpLimit
+        case .dumping: dumpTimeout
         case .capturingLayer: limits.captureLayer
-        case .compressing: compressLimit
+        case .compressing: compressTimeout
         case .thawing, .stopping, .undoing, .recorded, .failed: limits.thawAttempt
         }
     }

@@ -111,12 +111,13 @@ package struct CopyTransfer: Sendable {
     /// The sources that supplied part of the received data.
     private var contributors: [Int] = []
     /// Whether a prefix was streamed while the checkpoint was being written.
-    private var hasEarly = false
+    private var hasStreamedPrefix = false
     /// Whether only one source may contribute from now on.
-    private var isSingle = false
-    private var next = 0
+    private var usesSingleSource = false
+    private var nextSource = 0
+    /// The sequence number of the current request.
     private var number = 0
-    private var damage: String?
+    private var lastCorruption: String?
     private var lastError = "no active node has it"
     private var effects: [CopyTransferEffect] = []
 
@@ -136,8 +137,8 @@ package struct CopyTransfer: Sendable {
         if let early, early.byteCount > 0, let source = sources.firstIndex(of: early.source) {
             offset = early.byteCount
             contributors = [source]
-            next = source
-            hasEarly = true
+            nextSource = source
+            hasStreamedPrefix = true
         }
         request(now: now)
     }
@@ -179,11 +180,11 @@ package struct CopyTransfer: Sendable {
         case (.storing, .stored): finish(.held(from: contributors.map { sources[$0] }))
         case (.storing, .rejected(let reason)): rejected(reason, now: now)
         case (.storing, .reusedDataCorrupt):
-            startAgain()
+            discardReceivedData()
             request(now: now)
         case (.requesting, .prefixUnusable(self.number)):
             effects.append(.cancelRequest)
-            startAgain()
+            discardReceivedData()
             request(now: now)
         default: break
         }
@@ -210,39 +211,39 @@ package struct CopyTransfer: Sendable {
 
     private mutating func rejected(_ reason: String, now: ContinuousClock.Instant) {
         // A streamed prefix may differ from the source's final data, so fetch that before blaming the source.
-        if !hasEarly, contributors.count == 1, let only = contributors.first {
+        if !hasStreamedPrefix, contributors.count == 1, let only = contributors.first {
             return sourceIsCorrupt(only, reason, now: now)
         }
-        if contributors.count > 1 { isSingle = true }
-        startAgain()
+        if contributors.count > 1 { usesSingleSource = true }
+        discardReceivedData()
         request(now: now)
     }
 
     private mutating func sourceFailed(_ source: Int, _ reason: String, now: ContinuousClock.Instant) {
         lastError = reason
         failures[source] += 1
-        next = source + 1
-        if isSingle, offset > 0 { startAgain() }
-        pause(now: now)
+        nextSource = source + 1
+        if usesSingleSource, offset > 0 { discardReceivedData() }
+        retry(now: now)
     }
 
     private mutating func sourceIsCorrupt(_ source: Int, _ reason: String, now: ContinuousClock.Instant) {
         isExcluded[source] = true
-        damage = "the copy on node \(sources[source]): \(reason)"
+        lastCorruption = "the copy on node \(sources[source]): \(reason)"
         effects += [.cancelRequest, .reportCorrupt(sources[source], reason: reason)]
-        startAgain()
-        next = source + 1
+        discardReceivedData()
+        nextSource = source + 1
         request(now: now)
     }
 
-    private mutating func startAgain() {
+    private mutating func discardReceivedData() {
         effects.append(.discard)
         offset = 0
         contributors = []
-        hasEarly = false
+        hasStreamedPrefix = false
     }
 
-    private mutating func pause(now: ContinuousClock.Instant) {
+    private mutating func retry(now: ContinuousClock.Instant) {
         // Try a fresh source at once, and one that has failed only after a delay.
         if let source = candidate(), failures[source] == 0 { return request(now: now) }
         state = .pausing
@@ -251,7 +252,7 @@ package struct CopyTransfer: Sendable {
 
     /// The usable source with the fewest failures, in round-robin order.
     private func candidate() -> Int? {
-        sources.indices.map { (next + $0) % sources.count }.filter { source in
+        sources.indices.map { (nextSource + $0) % sources.count }.filter { source in
             !isExcluded[source] && failures[source] < limits.attemptsPerSource
         }.min { failures[$0] < failures[$1] }
     }
@@ -260,7 +261,7 @@ package struct CopyTransfer: Sendable {
         guard let source = candidate() else {
             let areAllCorrupt = !sources.isEmpty && isExcluded.allSatisfy { $0 }
             return finish(
-                .failed(areAllCorrupt ? .damaged(reason: damage ?? lastError) : .unreachable(reason: lastError))
+                .failed(areAllCorrupt ? .damaged(reason: lastCorruption ?? lastError) : .unreachable(reason: lastError))
             )
         }
         number += 1

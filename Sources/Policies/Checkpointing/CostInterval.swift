@@ -12,16 +12,16 @@ package struct CostInterval: Sendable, Equatable {
     /// Whether `cost` was measured rather than estimated from the memory size.
     package var isMeasured: Bool
     /// The estimated mean time between failures.
-    package var meanTimeBetweenLosses: Duration
+    package var estimatedMTBF: Duration
     /// How often the job has lost its container.
     package var losses: Int
 
     /// The range of automatically chosen intervals.
     package static let bounds: ClosedRange<Duration> = .seconds(60) ... .seconds(6 * 3600)
     /// The prior for the mean time between failures.
-    package static let expectedTimeBetweenLosses: Duration = .seconds(30 * 86400)
+    package static let priorMTBF: Duration = .seconds(30 * 86400)
     /// The fraction of compression and storage time that counts as cost, since both run beside the job at low priority.
-    package static let shareOfStoring = 0.2
+    package static let storageCostFraction = 0.2
     /// The assumed bytes per second of a dump to memory on one core.
     package static let dumpRate: Double = 1.4e9
 
@@ -37,35 +37,35 @@ package struct CostInterval: Sendable, Equatable {
         losses: Int
     ) {
         if let frozen, let total {
-            cost = frozen + max(.zero, total - frozen) * Self.shareOfStoring
+            cost = frozen + max(.zero, total - frozen) * Self.storageCostFraction
             isMeasured = true
         } else if let memory {
             let dump =
                 Duration.milliseconds(100) + .seconds(saturating: Double(max(0, memory.rawValue)) / Self.dumpRate)
-            cost = dump + dump * Self.shareOfStoring
+            cost = dump + dump * Self.storageCostFraction
             isMeasured = false
         } else {
             return nil
         }
         cost = max(cost, .milliseconds(1))
         self.losses = max(0, losses)
-        // A Gamma prior with one event: assume one loss during `expectedTimeBetweenLosses` before the job began.
-        let seen = Self.expectedTimeBetweenLosses + max(.zero, running)
-        meanTimeBetweenLosses = seen / (1 + self.losses)
-        let best = Self.dalyInterval(cost: cost, meanTimeBetweenFailures: meanTimeBetweenLosses)
+        // A Gamma prior with one event: assume one loss during `priorMTBF` before the job began.
+        let observedTime = Self.priorMTBF + max(.zero, running)
+        estimatedMTBF = observedTime / (1 + self.losses)
+        let best = Self.dalyInterval(cost: cost, meanTimeBetweenFailures: estimatedMTBF)
         interval = min(max(best, Self.bounds.lowerBound), Self.bounds.upperBound)
     }
 
     /// A message that explains the interval.
     package var reason: String {
         let measured = isMeasured ? "takes" : "is expected to take"
-        let seen =
+        let history =
             losses == 0
             ? "none was lost or restored so far"
             : "\(losses) \(losses == 1 ? "was" : "were") lost or restored so far"
         return
             "Checkpoints are taken every \(interval.text), since the job gives no interval: one \(measured) \(cost.text) from it, and a "
-            + "container is expected to be lost every \(meanTimeBetweenLosses.text) (\(seen))."
+            + "container is expected to be lost every \(estimatedMTBF.text) (\(history))."
     }
 
     /// The interval that minimises the time lost to checkpoints and repeated work.

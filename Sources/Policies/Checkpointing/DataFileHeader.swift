@@ -56,7 +56,7 @@ package struct DataFileHeader: Sendable, Equatable {
     /// Decodes a header, and rejects anything that `encoded` could not have produced.
     package static func decode(_ bytes: Span<UInt8>) throws(ImageIndexError) -> DataFileHeader {
         var reader = ByteReader(bytes, what: "data file header")
-        guard try reader.bytes(8) == magic else { throw .notOurs(what: "data file") }
+        guard try reader.bytes(8) == magic else { throw .wrongMagicNumber(what: "data file") }
         let version: UInt16 = try reader.integer()
         let identityLength: UInt16 = try reader.integer()
         let incarnation: UInt32 = try reader.integer()

@@ -3,7 +3,7 @@ package import ClusterModel
 /// Why an index or a data file header cannot be decoded.
 package enum ImageIndexError: Error, Sendable, Equatable, CustomStringConvertible {
     /// The magic number is wrong.
-    case notOurs(what: String)
+    case wrongMagicNumber(what: String)
     /// The input is shorter than its length fields say.
     case truncated(what: String)
     /// The input is corrupt.
@@ -15,7 +15,7 @@ package enum ImageIndexError: Error, Sendable, Equatable, CustomStringConvertibl
 
     package var description: String {
         switch self {
-        case .notOurs(let what): "the \(what) does not begin as Godwit's do"
+        case .wrongMagicNumber(let what): "the \(what) does not begin as Godwit's do"
         case .truncated(let what): "the \(what) ends before what it announces"
         case .checksumMismatch(let what): "the \(what) does not have the checksum that was written with it"
         case .futureVersion(let found):
@@ -29,17 +29,18 @@ package enum ImageIndexError: Error, Sendable, Equatable, CustomStringConvertibl
 /// The layout, all integers little-endian:
 ///
 /// ```
-/// magic "GODWITIX" 8 | version u16 | flags u16 (bit 0: content hashes, bit 1: sealed regions, bit 2: sources) | region
-/// bytes u32 | page bytes u32 incarnation u32 | generation u32 | taken i64 ns | ledger i64 ns | frozen i64 ns | total
-/// i64 ns | data length u64 job: length u16, UTF-8 | if flagged, from version 2 on: source count u16, each source as
-/// below | file count u32 each source: generation u32 | incarnation u32 | taken i64 ns | data length u64 | key u64 |
-/// salt 32 each file: kind u8 | mode u16 | size u64 | name: length u16, UTF-8 | region count u32
-///   each region: encoding u8 | raw offset u64 | raw length u64 | stored offset u64 | stored length u32 | pages u64
-///                checksum u64 | content hash 32, if flagged | source u16, if sources are flagged
-///                if it is composed, from version 3 on: part count u8, each part as below
-///     each part: encoding u8 | source u16 | stored offset u64 | stored length u32 | page count u8 | checksum u64 |
-///     taken u64 | pages u64
-/// XXH64 of everything before u64
+/// header:  magic "GODWITIX" 8 | version u16 | flags u16 (bit 0: content hashes, bit 1: encrypted, bit 2: sources)
+///          region bytes u32 | page bytes u32 | incarnation u32 | generation u32
+///          taken i64 ns | CPU time i64 ns | frozen i64 ns | total i64 ns | data length u64 | job: length u16, UTF-8
+///          if flagged (version 2): source count u16, sources | file count u32, files
+/// source:  generation u32 | incarnation u32 | taken i64 ns | data length u64 | key u64 | salt 32
+/// file:    kind u8 | mode u16 | size u64 | name: length u16, UTF-8 | region count u32, regions
+/// region:  encoding u8 | raw offset u64 | raw length u64 | stored offset u64 | stored length u32 | pages u64
+///          checksum u64 | content hash 32, if flagged | source u16, if sources are flagged
+///          if composed (version 3): part count u8, parts
+/// part:    encoding u8 | source u16 | stored offset u64 | stored length u32 | page count u8 | checksum u64
+///          taken u64 | pages u64
+/// trailer: XXH64 of all preceding bytes u64
 /// ```
 ///
 /// The checksum ends the file in every version, so that a later version and a damaged version field are told apart.
@@ -48,7 +49,7 @@ extension ImageIndex {
     private static let hashesFlag: UInt16 = 1
     private static let sealedFlag: UInt16 = 2
     private static let sourcesFlag: UInt16 = 4
-    private static let fileBytesAtLeast = 18
+    private static let minimumFileEntryBytes = 18
     private static let regionBytesEncoded = 45
     private static let contentHashBytes = 32
     private static let partBytesEncoded = 40
@@ -116,9 +117,9 @@ extension ImageIndex {
 
     /// Whether the index needs format version 3, because a region has parts or several regions share an extent.
     private var needsVersion3: Bool {
-        var own: Set<UInt64> = []
+        var ownOffsets: Set<UInt64> = []
         for region in files.lazy.flatMap(\.regions) where region.encoding != .zero {
-            if region.encoding == .composed || region.source == 0 && !own.insert(region.storedOffset).inserted {
+            if region.encoding == .composed || region.source == 0 && !ownOffsets.insert(region.storedOffset).inserted {
                 return true
             }
         }
@@ -129,7 +130,7 @@ extension ImageIndex {
     package static func decode(_ bytes: Span<UInt8>) throws(ImageIndexError) -> ImageIndex {
         guard bytes.count >= 8 else { throw .truncated(what: "index") }
         var reader = ByteReader(bytes.extracting(first: bytes.count - 8), what: "index")
-        guard try reader.bytes(8) == magic else { throw .notOurs(what: "index") }
+        guard try reader.bytes(8) == magic else { throw .wrongMagicNumber(what: "index") }
         var trailer = ByteReader(bytes.extracting(last: 8), what: "index")
         guard try trailer.integer() == XXHash64.hash(bytes.extracting(first: bytes.count - 8)) else {
             throw .checksumMismatch(what: "index")
@@ -187,7 +188,7 @@ extension ImageIndex {
         )
         index.sources = sources
         // Check the count against the remaining input, so that a forged count cannot cause a huge allocation.
-        guard Int(fileCount) <= reader.remaining / fileBytesAtLeast + 1 else { throw .truncated(what: "index") }
+        guard Int(fileCount) <= reader.remaining / minimumFileEntryBytes + 1 else { throw .truncated(what: "index") }
         index.files.reserveCapacity(Int(fileCount))
         for _ in 0..<fileCount {
             index.files.append(try decodeFile(&reader, hasHashes: hasHashes, hasSources: hasSources))
@@ -357,19 +358,19 @@ extension ImageIndex {
     private func extentProblem() -> ImageIndexError? {
         var extents = Array(files.lazy.flatMap(\.regions).flatMap(\.extents).filter { $0.source == 0 })
         extents.sort { $0.offset < $1.offset }
-        var at = UInt64(DataFileHeader.length)
+        var expectedOffset = UInt64(DataFileHeader.length)
         var last: StoredExtent?
         for extent in extents where extent != last {
-            guard extent.offset == at else {
-                return .invalid(place: "index", problem: "data from byte \(at) on is described twice or not at all")
+            guard extent.offset == expectedOffset else {
+                return .invalid(place: "index", problem: "data from byte \(expectedOffset) on is described twice or not at all")
             }
-            let (end, overflow) = at.addingReportingOverflow(UInt64(extent.length))
+            let (end, overflow) = expectedOffset.addingReportingOverflow(UInt64(extent.length))
             guard !overflow else { return .invalid(place: "index", problem: "a stored offset beyond all files") }
-            at = end
+            expectedOffset = end
             last = extent
         }
-        guard at == dataLength else {
-            return .invalid(place: "index", problem: "a data file of \(dataLength) bytes, but its regions end at \(at)")
+        guard expectedOffset == dataLength else {
+            return .invalid(place: "index", problem: "a data file of \(dataLength) bytes, but its regions end at \(expectedOffset)")
         }
         return nil
     }
@@ -392,17 +393,17 @@ extension ImageFile {
             let isEmpty = size == 0 && regions.isEmpty
             return isEmpty ? nil : .invalid(place: name, problem: "a folder with content")
         }
-        var at: UInt64 = 0
+        var expectedOffset: UInt64 = 0
         for (number, region) in regions.enumerated() {
-            guard region.rawOffset == at, region.rawLength > 0, region.rawLength <= size - at else {
+            guard region.rawOffset == expectedOffset, region.rawLength > 0, region.rawLength <= size - expectedOffset else {
                 return .invalid(place: "\(name), region \(number)", problem: "regions leave a gap or overlap")
             }
             if let problem = region.problem(isSealed: isSealed) {
                 return .invalid(place: "\(name), region \(number)", problem: problem)
             }
-            at += region.rawLength
+            expectedOffset += region.rawLength
         }
-        return at == size ? nil : .invalid(place: name, problem: "regions end at \(at) of \(size) bytes")
+        return expectedOffset == size ? nil : .invalid(place: name, problem: "regions end at \(expectedOffset) of \(size) bytes")
     }
 }
 
@@ -410,15 +411,15 @@ extension ImageRegion {
     fileprivate func problem(isSealed: Bool) -> String? {
         guard rawOffset % UInt64(ImageIndex.regionBytes) == 0 else { return "it does not begin where regions begin" }
         guard parts.isEmpty || encoding == .composed else { return "parts where there can be none" }
-        let isBare = storedLength == 0 && storedOffset == 0 && checksum == 0 && source == 0
+        let storesNothing = storedLength == 0 && storedOffset == 0 && checksum == 0 && source == 0
         if encoding == .zero {
-            return isBare && pages == 0 && contentHash == nil ? nil : "zeros with stored bytes"
+            return storesNothing && pages == 0 && contentHash == nil ? nil : "zeros with stored bytes"
         }
         guard rawLength <= UInt64(ImageIndex.regionBytes) else { return "\(rawLength) bytes in one region" }
         let pageCount = (rawLength + UInt64(ImageIndex.pageBytes) - 1) / UInt64(ImageIndex.pageBytes)
         guard pages != 0, pageCount == 64 || pages >> pageCount == 0 else { return "pages beyond its end, or none" }
         guard encoding == .composed else { return extent?.problem(isSealed: isSealed) }
-        guard isBare, rawLength % UInt64(ImageIndex.pageBytes) == 0, (1...RegionPart.limit).contains(parts.count) else {
+        guard storesNothing, rawLength % UInt64(ImageIndex.pageBytes) == 0, (1...RegionPart.limit).contains(parts.count) else {
             return "it is composed of \(parts.count) parts, with bytes of its own or a page that is not whole"
         }
         var covered: UInt64 = 0

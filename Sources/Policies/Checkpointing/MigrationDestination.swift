@@ -1,7 +1,7 @@
 package import ClusterModel
 
 /// The timeouts on the destination of a migration.
-package struct MigrationDestinationLimits: Sendable, Equatable {
+package struct MigrationDestinationTimeouts: Sendable, Equatable {
     /// How long the source may send nothing once the job is handed over.
     package var stall: Duration = .seconds(20)
     /// The delay before an unreachable source is retried.
@@ -11,7 +11,7 @@ package struct MigrationDestinationLimits: Sendable, Equatable {
     /// Added to `restore` for each GiB; default 20 s.
     package var restorePerGibibyte: Duration = .seconds(20)
     /// For fetching the packets that the source buffered; without them, the container's peers retransmit.
-    package var takeFrames: Duration = .seconds(2)
+    package var fetchPackets: Duration = .seconds(2)
     /// For one attempt to connect the container to the network.
     package var connectAttempt: Duration = .seconds(5)
     /// For one attempt to clean up after a failed restore, which is retried indefinitely.
@@ -46,15 +46,15 @@ package enum MigrationDestinationEffect: Sendable, Equatable {
     /// Fetch the files, resuming after the last received byte; answered by `progressed` and `fetched`.
     case fetch
     /// Cancel the request to the source, and wait until it has ended.
-    case hangUp
+    case cancelFetch
     /// Run CRIU without a CPU limit, and buffer the container's incoming packets; answered by `restored`.
     ///
     /// With post-copy, memory is fetched when it is first touched.
     case restore
-    /// Fetch and deliver the packets that the source buffered; answered by `framesTaken`.
+    /// Fetch and deliver the packets that the source buffered; answered by `packetsFetched`.
     ///
     /// The source then stops handling the container's IP address.
-    case takeFrames
+    case fetchPackets
     /// Announce the address, deliver the packets buffered here and stop buffering; answered by `connected`.
     case connect
     /// Apply the job's CPU limit to the new container.
@@ -67,7 +67,7 @@ package enum MigrationDestinationEffect: Sendable, Equatable {
     /// `cleanedUp`.
     case cleanUp
     /// Propose a refusal if the job was not handed over yet, and otherwise a failure; answered by `accepted`.
-    case tell(reason: String)
+    case reportFailure(reason: String)
     /// Disconnect the address and kill the container; answered by `stopped`.
     case stop
     /// Delete the fetched files.
@@ -97,7 +97,7 @@ package enum MigrationDestinationEvent: Sendable, Equatable {
     /// The replicated state shows that this migration has ended or was aborted.
     case withdrawn(reason: String)
     case restored
-    case framesTaken
+    case packetsFetched
     case connected
     /// The proposal was applied.
     case accepted
@@ -125,7 +125,7 @@ package struct MigrationDestinationOperation: Sendable {
     package private(set) var bytes: ByteCount = .zero
     private var isLazy: Bool
     private let hasAddress: Bool
-    private let limits: MigrationDestinationLimits
+    private let limits: MigrationDestinationTimeouts
     private var isHandedOver: Bool
     private var isFetchPaused = false
     /// The number of attempts to connect.
@@ -142,7 +142,7 @@ package struct MigrationDestinationOperation: Sendable {
         isHandedOver: Bool,
         isLazy: Bool = false,
         hasAddress: Bool = false,
-        limits: MigrationDestinationLimits = MigrationDestinationLimits(),
+        limits: MigrationDestinationTimeouts = MigrationDestinationTimeouts(),
         now: ContinuousClock.Instant
     ) {
         self.isHandedOver = isHandedOver
@@ -173,23 +173,23 @@ package struct MigrationDestinationOperation: Sendable {
             bytes = count
             isFetchPaused = false
             if isHandedOver { restore(now: now) } else { enter(.awaiting, until: nil, []) }
-        case (.fetching, .handedOver(let lacksMemory)) where !isHandedOver:
+        case (.fetching, .handedOver(let isPostCopy)) where !isHandedOver:
             isHandedOver = true
-            isLazy = lacksMemory
+            isLazy = isPostCopy
             lastProgress = now
             if !isFetchPaused { deadline = now + limits.stall }
-        case (.awaiting, .handedOver(let lacksMemory)):
+        case (.awaiting, .handedOver(let isPostCopy)):
             isHandedOver = true
-            isLazy = lacksMemory
+            isLazy = isPostCopy
             restore(now: now)
         case (.restoring, .restored):
             effects.append(.restoreQuota)
             if hasAddress {
-                enter(.connecting, until: now + limits.takeFrames, [.takeFrames])
+                enter(.connecting, until: now + limits.fetchPackets, [.fetchPackets])
             } else {
                 enter(.announcing, until: nil, [.announce])
             }
-        case (.connecting, .framesTaken) where attempts == 0: connect(now: now)
+        case (.connecting, .packetsFetched) where attempts == 0: connect(now: now)
         case (.connecting, .connected) where attempts > 0: enter(.announcing, until: nil, [.announce])
         case (.announcing, .accepted):
             effects.append(.removeWorkFiles)
@@ -199,19 +199,19 @@ package struct MigrationDestinationOperation: Sendable {
         case (.concluding, .accepted), (.concluding, .refused):
             finish(.running)
         case (.cleaningUp, .cleanedUp):
-            enter(.failing, until: nil, [.tell(reason: reason)])
+            enter(.failing, until: nil, [.reportFailure(reason: reason)])
         case (.failing, .accepted), (.failing, .refused):
             finish(.failed(reason: reason))
         case (.stopping, .stopped):
             effects.append(.removeWorkFiles)
             finish(.failed(reason: reason.isEmpty ? "the job is not this node's any more" : reason))
-        case (.fetching, .sourceLost): giveUp("the source was lost before all data had arrived", now: now)
-        case (.fetching, .withdrawn(let why)), (.awaiting, .withdrawn(let why)), (.restoring, .withdrawn(let why)):
-            giveUp(why, now: now)
-        case (_, .failed(let failed, let why, let isFinal)) where failed == phase:
-            stepFailed(why, isFinal: isFinal, now: now)
-        case (.fetching, .cancelled(let why)), (.awaiting, .cancelled(let why)), (.restoring, .cancelled(let why)):
-            giveUp(why, now: now)
+        case (.fetching, .sourceLost): abort("the source was lost before all data had arrived", now: now)
+        case (.fetching, .withdrawn(let cause)), (.awaiting, .withdrawn(let cause)), (.restoring, .withdrawn(let cause)):
+            abort(cause, now: now)
+        case (_, .failed(let failed, let cause, let isFinal)) where failed == phase:
+            stepFailed(cause, isFinal: isFinal, now: now)
+        case (.fetching, .cancelled(let cause)), (.awaiting, .cancelled(let cause)), (.restoring, .cancelled(let cause)):
+            abort(cause, now: now)
         default: break
         }
     }
@@ -222,7 +222,7 @@ package struct MigrationDestinationOperation: Sendable {
         switch phase {
         case .fetching:
             if isHandedOver, now >= lastProgress + limits.stall {
-                giveUp("nothing came from the source for \(limits.stall.text)", now: now)
+                abort("nothing came from the source for \(limits.stall.text)", now: now)
             } else if isFetchPaused {
                 isFetchPaused = false
                 self.deadline = isHandedOver ? lastProgress + limits.stall : nil
@@ -230,9 +230,9 @@ package struct MigrationDestinationOperation: Sendable {
             } else {
                 self.deadline = isHandedOver ? lastProgress + limits.stall : nil
             }
-        case .restoring: giveUp("CRIU did not end within its limit", now: now)
+        case .restoring: abort("CRIU did not end within its limit", now: now)
         case .connecting:
-            if attempts == 0 { skipBufferedFrames("the source did not answer within \(limits.takeFrames.text)") }
+            if attempts == 0 { skipBufferedPackets("the source did not answer within \(limits.fetchPackets.text)") }
             connect(now: now)
         case .cleaningUp:
             effects.append(.cleanUp)
@@ -244,14 +244,14 @@ package struct MigrationDestinationOperation: Sendable {
         }
     }
 
-    private mutating func stepFailed(_ why: String, isFinal: Bool, now: ContinuousClock.Instant) {
+    private mutating func stepFailed(_ cause: String, isFinal: Bool, now: ContinuousClock.Instant) {
         switch phase {
         case .fetching where !isFinal && (!isHandedOver || now < lastProgress + limits.stall):
             isFetchPaused = true
             deadline = now + limits.fetchPause
-        case .fetching, .restoring: giveUp(why, now: now)
+        case .fetching, .restoring: abort(cause, now: now)
         case .connecting where attempts == 0:
-            skipBufferedFrames(why)
+            skipBufferedPackets(cause)
             connect(now: now)
         case .connecting: deadline = now + .milliseconds(200)
         case .cleaningUp, .stopping: deadline = now + .milliseconds(500)
@@ -265,10 +265,10 @@ package struct MigrationDestinationOperation: Sendable {
     }
 
     /// Continues without the source's buffered packets, which the peers will retransmit.
-    private mutating func skipBufferedFrames(_ why: String) {
+    private mutating func skipBufferedPackets(_ cause: String) {
         effects += [
-            .hangUp,
-            .warn("Packets that reached the source during the migration are lost, and must be retransmitted: \(why)"),
+            .cancelFetch,
+            .warn("Packets that reached the source during the migration are lost, and must be retransmitted: \(cause)"),
         ]
     }
 
@@ -283,9 +283,9 @@ package struct MigrationDestinationOperation: Sendable {
         effects.append(.connect)
     }
 
-    private mutating func giveUp(_ why: String, now: ContinuousClock.Instant) {
-        reason = why
-        enter(.cleaningUp, until: now + limits.cleanupAttempt, [.hangUp, .cleanUp])
+    private mutating func abort(_ cause: String, now: ContinuousClock.Instant) {
+        reason = cause
+        enter(.cleaningUp, until: now + limits.cleanupAttempt, [.cancelFetch, .cleanUp])
     }
 
     private mutating func enter(

@@ -76,7 +76,7 @@ package enum MigrationSourceEffect: Sendable, Equatable {
     case handOver(downtime: Duration)
     /// Determine the job's owner through the log, not from a possibly stale state; answered by `handedOver` or
     /// `isOurs`.
-    case settle
+    case resolveOwner
     /// Propose to abort the migration; answered by `isOurs`.
     case giveUp(reason: String)
     /// Restore the job's CPU limit.
@@ -146,23 +146,23 @@ package struct MigrationSourceOperation: Sendable {
     package private(set) var phase: MigrationSourcePhase
     /// When `tick` must be called next, or nil if the current phase has no timeout.
     package private(set) var deadline: ContinuousClock.Instant?
-    private let limits: CheckpointLimits
+    private let limits: CheckpointTimeouts
     private var frozenAt: ContinuousClock.Instant?
     /// Whether the container is known to have ended.
-    private var isGone = false
+    private var hasContainerEnded = false
     /// Whether the abort still has to be proposed.
-    private var mustGiveUp = false
+    private var mustProposeAbort = false
     /// Whether the destination's container runs, which may become known before the hand-over is answered.
     private var destinationRuns = false
     /// Whether the thaw is followed by another dump, this time with the memory.
-    private var startsOver = false
+    private var retriesWithFullDump = false
     private var reason = ""
     private var attempts = 0
     private var effects: [MigrationSourceEffect] = []
 
     package init(
         _ request: MigrationSourceRequest,
-        limits: CheckpointLimits = CheckpointLimits(),
+        limits: CheckpointTimeouts = CheckpointTimeouts(),
         now: ContinuousClock.Instant
     ) {
         self.request = request
@@ -175,14 +175,14 @@ package struct MigrationSourceOperation: Sendable {
     /// Recovers a container that was frozen and marked before the agent restarted, by asking who owns the job.
     package init(
         resuming request: MigrationSourceRequest,
-        limits: CheckpointLimits = CheckpointLimits(),
+        limits: CheckpointTimeouts = CheckpointTimeouts(),
         now: ContinuousClock.Instant
     ) {
         self.request = request
         self.limits = limits
         phase = .handingOver
         deadline = now + Self.handOverTimeout
-        effects = [.settle]
+        effects = [.resolveOwner]
     }
 
     /// How long a hand-over may stay unanswered before the operator is warned.
@@ -195,7 +195,7 @@ package struct MigrationSourceOperation: Sendable {
     package var keepsFrozen: Bool {
         switch phase {
         case .preparing, .givingUp, .finished: false
-        case .freezing, .dumping, .capturingLayer, .handingOver, .holding, .thawing, .releasing: !isGone
+        case .freezing, .dumping, .capturingLayer, .handingOver, .holding, .thawing, .releasing: !hasContainerEnded
         }
     }
 
@@ -212,11 +212,11 @@ package struct MigrationSourceOperation: Sendable {
             enter(.freezing, until: now + limits.freeze, [.freeze])
         case (.freezing, .frozenWithLocks) where request.isLazy:
             request.isLazy = false
-            startsOver = true
+            retriesWithFullDump = true
             cancelDump(now: now)
         case (.freezing, .frozen), (.freezing, .frozenWithLocks):
             frozenAt = now
-            enter(.dumping, until: now + dumpLimit, [.liftQuota, .dump])
+            enter(.dumping, until: now + dumpTimeout, [.liftQuota, .dump])
         case (.dumping, .dumped):
             enter(.capturingLayer, until: now + limits.captureLayer, [.captureLayer])
         case (.capturingLayer, .layerCaptured):
@@ -230,26 +230,26 @@ package struct MigrationSourceOperation: Sendable {
             if destinationRuns { leaveNetwork() }
         case (.handingOver, .destinationRuns): destinationRuns = true
         case (.holding, .destinationRuns): leaveNetwork()
-        case (.handingOver, .isOurs(let why)), (.holding, .isOurs(let why)):
-            keep(because: why, now: now)
+        case (.handingOver, .isOurs(let cause)), (.holding, .isOurs(let cause)):
+            resumeLocally(because: cause, now: now)
         case (.handingOver, .released), (.holding, .released):
             release(now: now)
-        case (.thawing, .thawed) where startsOver && !mustGiveUp:
-            startsOver = false
+        case (.thawing, .thawed) where retriesWithFullDump && !mustProposeAbort:
+            retriesWithFullDump = false
             enter(.preparing, until: now + limits.prepare, [.prepare])
         case (.thawing, .thawed):
             thawed()
         case (.givingUp, .isOurs):
-            finish(isGone ? .containerEnded : .keptRunning(reason: reason))
+            finish(hasContainerEnded ? .containerEnded : .keptRunning(reason: reason))
         case (.releasing, .stopped), (.releasing, .containerEnded):
             effects.append(.removeWorkFiles)
             finish(.released)
         case (_, .containerEnded):
             containerEnded()
-        case (_, .failed(let failed, let why)) where failed == phase:
-            stepFailed(why, now: now)
-        case (_, .cancelled(let why)):
-            cancel(why, now: now)
+        case (_, .failed(let failed, let cause)) where failed == phase:
+            stepFailed(cause, now: now)
+        case (_, .cancelled(let cause)):
+            cancel(cause, now: now)
         default: break
         }
     }
@@ -272,29 +272,29 @@ package struct MigrationSourceOperation: Sendable {
         }
     }
 
-    private mutating func stepFailed(_ why: String, now: ContinuousClock.Instant) {
+    private mutating func stepFailed(_ cause: String, now: ContinuousClock.Instant) {
         switch phase {
-        case .preparing, .freezing, .dumping, .capturingLayer: undo(why, now: now)
-        case .thawing, .releasing: deadline = now + pause
+        case .preparing, .freezing, .dumping, .capturingLayer: undo(cause, now: now)
+        case .thawing, .releasing: deadline = now + retryDelay
         case .handingOver, .holding, .givingUp, .finished: break
         }
     }
 
-    private mutating func cancel(_ why: String, now: ContinuousClock.Instant) {
+    private mutating func cancel(_ cause: String, now: ContinuousClock.Instant) {
         switch phase {
-        case .preparing, .freezing, .dumping, .capturingLayer: undo(why, now: now)
-        case .thawing where startsOver:
-            reason = why
-            mustGiveUp = true
+        case .preparing, .freezing, .dumping, .capturingLayer: undo(cause, now: now)
+        case .thawing where retriesWithFullDump:
+            reason = cause
+            mustProposeAbort = true
         // Too late to cancel: the replicated state decides the outcome.
         case .handingOver, .holding, .thawing, .givingUp, .releasing, .finished: break
         }
     }
 
     /// Aborts before the hand-over, thawing the container before the abort is proposed.
-    private mutating func undo(_ why: String, now: ContinuousClock.Instant) {
-        reason = why
-        mustGiveUp = true
+    private mutating func undo(_ cause: String, now: ContinuousClock.Instant) {
+        reason = cause
+        mustProposeAbort = true
         if phase == .preparing {
             effects.append(.removeWorkFiles)
             return giveUp()
@@ -309,10 +309,10 @@ package struct MigrationSourceOperation: Sendable {
     }
 
     /// Resumes the container, after the replicated state has confirmed that this node owns the job.
-    private mutating func keep(because why: String, now: ContinuousClock.Instant) {
-        reason = why
+    private mutating func resumeLocally(because cause: String, now: ContinuousClock.Instant) {
+        reason = cause
         effects.append(.stopServing)
-        guard !isGone else {
+        guard !hasContainerEnded else {
             effects.append(.removeWorkFiles)
             return finish(.containerEnded)
         }
@@ -326,7 +326,7 @@ package struct MigrationSourceOperation: Sendable {
     }
 
     private mutating func thawed() {
-        if mustGiveUp { return giveUp() }
+        if mustProposeAbort { return giveUp() }
         // The destination may have had the address meanwhile.
         if request.hasAddress { effects.append(.takeNetworkBack) }
         effects.append(.removeWorkFiles)
@@ -337,7 +337,7 @@ package struct MigrationSourceOperation: Sendable {
 
     private mutating func release(now: ContinuousClock.Instant) {
         effects.append(.stopServing)
-        guard !isGone else {
+        guard !hasContainerEnded else {
             effects.append(.removeWorkFiles)
             return finish(.released)
         }
@@ -346,7 +346,7 @@ package struct MigrationSourceOperation: Sendable {
     }
 
     private mutating func containerEnded() {
-        isGone = true
+        hasContainerEnded = true
         switch phase {
         case .preparing, .freezing, .dumping, .capturingLayer:
             // The report of the container's exit ends the migration in the replicated state.
@@ -354,7 +354,7 @@ package struct MigrationSourceOperation: Sendable {
             finish(.containerEnded)
         case .thawing:
             effects.append(.removeWorkFiles)
-            if mustGiveUp { giveUp() } else { finish(.containerEnded) }
+            if mustProposeAbort { giveUp() } else { finish(.containerEnded) }
         case .holding where request.isLazy:
             effects.append(.stopServing)
         // A full dump remains usable without the container.
@@ -388,11 +388,11 @@ package struct MigrationSourceOperation: Sendable {
         enter(.finished, until: nil, [.finished(outcome)])
     }
 
-    private var pause: Duration {
+    private var retryDelay: Duration {
         Backoff(first: .milliseconds(100), maximum: limits.thawBackoff).delay(attempt: max(1, attempts))
     }
 
-    private var dumpLimit: Duration {
+    private var dumpTimeout: Duration {
         let gibibytes = (max(0, request.expectedBytes.rawValue) + (1 << 30) - 1) >> 30
         return limits.dump + limits.dumpPerGibibyte * Int(gibibytes)
     }

@@ -74,14 +74,14 @@ package struct OpenFiles: Sendable {
         var position = range.lowerBound
         while position < range.upperBound {
             let start = position
-            let key = try number(&position, before: range.upperBound)
+            let key = try readVarint(&position, before: range.upperBound)
             var field = Field(number: key >> 3, key: start, content: position..<position)
             var length = 0
             switch ProtobufWireType(rawValue: key & 7) {
-            case .varint: field.value = try number(&position, before: range.upperBound)
+            case .varint: field.value = try readVarint(&position, before: range.upperBound)
             case .fixed64: length = 8
             case .lengthDelimited:
-                length = Int(clamping: try number(&position, before: range.upperBound))
+                length = Int(clamping: try readVarint(&position, before: range.upperBound))
                 field.content = position..<position
             case .fixed32: length = 4
             case nil: throw problem("a field of the unknown kind \(key & 7)")
@@ -97,7 +97,7 @@ package struct OpenFiles: Sendable {
     }
 
     /// Reads a protobuf varint, which has at most 10 bytes.
-    private func number(_ position: inout Int, before end: Int) throws(CRIUImageError) -> UInt64 {
+    private func readVarint(_ position: inout Int, before end: Int) throws(CRIUImageError) -> UInt64 {
         var value: UInt64 = 0
         var shift: UInt64 = 0
         while position < end, shift < 70 {

@@ -30,30 +30,30 @@ package struct PageAlignment: Sendable, Equatable {
     /// Aligns the processes that are in both dumps.
     package init(_ memory: DumpedMemory, earlier: DumpedMemory) {
         for (process, map) in memory.processes {
-            guard let before = earlier.processes[process] else { continue }
-            runs[map.pagesFile] = Self.runs(map, before)
+            guard let earlierMap = earlier.processes[process] else { continue }
+            runs[map.pagesFile] = Self.runs(map, earlierMap)
         }
     }
 
-    private static func runs(_ map: PageMap, _ before: PageMap) -> [Run] {
+    private static func runs(_ map: PageMap, _ earlierMap: PageMap) -> [Run] {
         var found: [Run] = []
-        var at = before.runs.startIndex
+        var firstOverlap = earlierMap.runs.startIndex
         for run in map.runs where run.flags.contains(.present) {
             let end = run.address + run.byteCount
-            while at < before.runs.endIndex, before.runs[at].address + before.runs[at].byteCount <= run.address {
-                at += 1
+            while firstOverlap < earlierMap.runs.endIndex, earlierMap.runs[firstOverlap].address + earlierMap.runs[firstOverlap].byteCount <= run.address {
+                firstOverlap += 1
             }
-            var next = at
-            while next < before.runs.endIndex, before.runs[next].address < end {
-                let other = before.runs[next]
+            var next = firstOverlap
+            while next < earlierMap.runs.endIndex, earlierMap.runs[next].address < end {
+                let earlierRun = earlierMap.runs[next]
                 next += 1
-                guard other.flags.contains(.present) else { continue }
-                let first = max(run.address, other.address)
+                guard earlierRun.flags.contains(.present) else { continue }
+                let first = max(run.address, earlierRun.address)
                 let new = Run(
                     offset: run.offset + (first - run.address),
-                    earlierFile: before.pagesFile,
-                    earlierOffset: other.offset + (first - other.address),
-                    byteCount: min(end, other.address + other.byteCount) - first
+                    earlierFile: earlierMap.pagesFile,
+                    earlierOffset: earlierRun.offset + (first - earlierRun.address),
+                    byteCount: min(end, earlierRun.address + earlierRun.byteCount) - first
                 )
                 if let last = found.last, last.offset + last.byteCount == new.offset,
                     last.earlierOffset + last.byteCount == new.earlierOffset

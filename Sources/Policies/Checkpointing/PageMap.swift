@@ -54,12 +54,12 @@ package struct PageMap: Sendable, Equatable {
         let after = runs.firstSortedIndex { $0.address > address }
         guard after > 0 else { return nil }
         let run = runs[after - 1]
-        let within = address - run.address
-        guard run.flags.contains(.present), within < run.byteCount, within % run.pageBytes == 0 else {
+        let offsetInRun = address - run.address
+        guard run.flags.contains(.present), offsetInRun < run.byteCount, offsetInRun % run.pageBytes == 0 else {
             return nil
         }
-        let left = (run.byteCount - within) / run.pageBytes
-        return (run.offset + within, min(left, pageCount))
+        let remainingPages = (run.byteCount - offsetInRun) / run.pageBytes
+        return (run.offset + offsetInRun, min(remainingPages, pageCount))
     }
 
     /// The ranges of the file that may arrive after the restore, with adjacent ones merged.
@@ -103,7 +103,7 @@ package struct PageMap: Sendable, Equatable {
         var map = PageMap(pagesFile: "pages-\(pages).img", runs: [])
         var offset: UInt64 = 0
         var end: UInt64 = 0
-        var sum: UInt64 = 0
+        var total: UInt64 = 0
         while let entry = try image.next() {
             // Older formats are read as in CRIU's init_compat_pagemap_entry.
             var flags = PageFlags(
@@ -115,12 +115,12 @@ package struct PageMap: Sendable, Equatable {
                 throw image.error("no address, or no number of pages")
             }
             guard !flags.contains(.parent) else { throw image.error("pages that are in an earlier dump") }
-            guard count > 0, count <= pageLimit - sum else { throw image.error("\(count) pages") }
+            guard count > 0, count <= pageLimit - total else { throw image.error("\(count) pages") }
             guard address % page == 0, address >= end, address <= UInt64.max - count * page else {
                 throw image.error("pages at \(address), which no page or an earlier entry has")
             }
             map.runs.append(Run(address: address, pageCount: count, flags: flags, offset: offset, pageBytes: page))
-            sum += count
+            total += count
             end = address + count * page
             if flags.contains(.present) { offset += count * page }
         }
@@ -154,11 +154,11 @@ package struct DumpedMemory: Sendable, Equatable {
         guard let version = try image.next()?[1], Self.knownVersions.contains(version) else {
             throw image.error("a version of CRIU's images that this release does not know")
         }
-        var users: [String: String] = [:]
+        var mapsByPagesFile: [String: String] = [:]
         for name in files.keys.sorted() where name != "inventory.img" {
             guard let bytes = files[name] else { continue }
             let map = try PageMap.decode(name: name, bytes, pageBytes: UInt64(pageBytes))
-            if let other = users.updateValue(name, forKey: map.pagesFile) {
+            if let other = mapsByPagesFile.updateValue(name, forKey: map.pagesFile) {
                 throw CRIUImageError(place: name, problem: "it has its pages in \(map.pagesFile), as \(other) has")
             }
             guard sizes[map.pagesFile] == map.fileLength else {
@@ -190,8 +190,8 @@ package struct DumpedMemory: Sendable, Equatable {
 
     /// Bytes that a lazy dump has left in the processes.
     package var remainingBytes: UInt64 {
-        processes.values.reduce(0) { sum, map in
-            map.runs.reduce(sum) { $0 + ($1.flags.contains(.present) ? 0 : $1.byteCount) }
+        processes.values.reduce(0) { total, map in
+            map.runs.reduce(total) { $0 + ($1.flags.contains(.present) ? 0 : $1.byteCount) }
         }
     }
 

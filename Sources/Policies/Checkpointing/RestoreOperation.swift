@@ -94,14 +94,14 @@ package enum RestoreEffect: Sendable, Equatable {
 /// How a restore ended.
 package enum RestoreOutcome: Sendable, Equatable {
     /// The container runs from this checkpoint, and the job's CPU time must be rolled back to its `ledger`.
-    case running(CheckpointRecord, passedOver: [PassedOver])
+    case running(CheckpointRecord, skippedCheckpoints: [SkippedCheckpoint])
     /// No generation could be restored; the job starts from the beginning.
-    case startOver(passedOver: [PassedOver])
+    case startOver(skippedCheckpoints: [SkippedCheckpoint])
     /// The job is unchanged, and the reason names the remedy.
-    case failed(reason: String, passedOver: [PassedOver])
+    case failed(reason: String, skippedCheckpoints: [SkippedCheckpoint])
 
     /// A generation that was not restored, and why.
-    package struct PassedOver: Sendable, Codable, Equatable {
+    package struct SkippedCheckpoint: Sendable, Codable, Equatable {
         package var generation: CheckpointGeneration
         /// The error of the generation's last attempt.
         package var reason: String
@@ -140,7 +140,7 @@ package struct RestoreOperation: Sendable {
     }
 
     private enum Next: Sendable {
-        case again(at: Int, attempt: Int)
+        case retry(at: Int, attempt: Int)
         case candidate(at: Int)
         case fail(reason: String)
     }
@@ -151,7 +151,7 @@ package struct RestoreOperation: Sendable {
     private let limits: RestoreLimits
     private var state: State
     private var attempt = 1
-    private var passedOver: [RestoreOutcome.PassedOver] = []
+    private var skippedCheckpoints: [RestoreOutcome.SkippedCheckpoint] = []
     private var effects: [RestoreEffect] = []
 
     package init(_ request: RestoreRequest, limits: RestoreLimits = RestoreLimits(), now: ContinuousClock.Instant) {
@@ -207,7 +207,7 @@ package struct RestoreOperation: Sendable {
             deadline = nil
             effects += [
                 .restoreQuota, .removeWorkFiles,
-                .finished(.running(request.candidates[at], passedOver: passedOver)),
+                .finished(.running(request.candidates[at], skippedCheckpoints: skippedCheckpoints)),
             ]
         case (.cleaningUp(let next, _), .cleanedUp):
             proceed(next, now: now)
@@ -259,13 +259,13 @@ package struct RestoreOperation: Sendable {
         switch problem {
         case .damaged(let reason):
             effects.append(.markDamaged(generation, reason: reason))
-            passedOver.append(RestoreOutcome.PassedOver(generation: generation, reason: reason))
+            skippedCheckpoints.append(RestoreOutcome.SkippedCheckpoint(generation: generation, reason: reason))
             cleanUp(then: .candidate(at: at + 1), now: now)
         case .refused(let reason):
             if attempt < limits.attemptsPerGeneration {
-                cleanUp(then: .again(at: at, attempt: attempt + 1), now: now)
+                cleanUp(then: .retry(at: at, attempt: attempt + 1), now: now)
             } else {
-                passedOver.append(RestoreOutcome.PassedOver(generation: generation, reason: reason))
+                skippedCheckpoints.append(RestoreOutcome.SkippedCheckpoint(generation: generation, reason: reason))
                 cleanUp(then: .candidate(at: at + 1), now: now)
             }
         case .unavailable(let reason):
@@ -286,7 +286,7 @@ package struct RestoreOperation: Sendable {
 
     private mutating func proceed(_ next: Next, now: ContinuousClock.Instant) {
         switch next {
-        case .again(let at, let attempt): begin(at: at, attempt: attempt, now: now)
+        case .retry(let at, let attempt): begin(at: at, attempt: attempt, now: now)
         case .candidate(let at): begin(at: at, attempt: 1, now: now)
         case .fail(let reason): fail(reason)
         }
@@ -297,7 +297,7 @@ package struct RestoreOperation: Sendable {
             if request.startsOver {
                 state = .startingOver
                 deadline = nil
-                effects.append(.finished(.startOver(passedOver: passedOver)))
+                effects.append(.finished(.startOver(skippedCheckpoints: skippedCheckpoints)))
             } else {
                 fail(
                     request.candidates.isEmpty
@@ -316,7 +316,7 @@ package struct RestoreOperation: Sendable {
     private mutating func fail(_ reason: String) {
         state = .failed
         deadline = nil
-        effects.append(.finished(.failed(reason: reason, passedOver: passedOver)))
+        effects.append(.finished(.failed(reason: reason, skippedCheckpoints: skippedCheckpoints)))
     }
 
     private func gibibytes(_ index: Int) -> Int {

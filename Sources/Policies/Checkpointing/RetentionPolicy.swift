@@ -39,22 +39,22 @@ package struct RetentionPolicy: Sendable, Equatable {
         arriving: ByteCount = .zero
     ) -> [CheckpointRecord] {
         let byJob = Dictionary(grouping: records, by: \.job)
-        var gone: [CheckpointRecord] = []
-        var spare: [CheckpointRecord] = []
-        for (_, own) in byJob.sorted(by: { $0.key < $1.key }) {
-            let retired = retired(among: own)
-            gone += own.filter { retired.contains($0.generation) }.sorted { $0.generation < $1.generation }
-            let newest = own.filter { $0.state == .complete }.map(\.generation).max()
-            spare += own.filter { !retired.contains($0.generation) && $0.generation != newest }
+        var deletions: [CheckpointRecord] = []
+        var evictable: [CheckpointRecord] = []
+        for (_, jobRecords) in byJob.sorted(by: { $0.key < $1.key }) {
+            let retired = retired(among: jobRecords)
+            deletions += jobRecords.filter { retired.contains($0.generation) }.sorted { $0.generation < $1.generation }
+            let newest = jobRecords.filter { $0.state == .complete }.map(\.generation).max()
+            evictable += jobRecords.filter { !retired.contains($0.generation) && $0.generation != newest }
         }
-        guard let totalLimit else { return gone }
-        func occupied(_ records: [CheckpointRecord]) -> Int64 { records.reduce(0) { $0 + $1.storedBytes.rawValue } }
-        var rest = occupied(records) - occupied(gone) + arriving.rawValue
-        spare.sort { ($0.taken, $0.job, $0.generation) < ($1.taken, $1.job, $1.generation) }
-        for record in spare where rest > totalLimit.rawValue {
-            gone.append(record)
-            rest -= record.storedBytes.rawValue
+        guard let totalLimit else { return deletions }
+        func totalBytes(_ records: [CheckpointRecord]) -> Int64 { records.reduce(0) { $0 + $1.storedBytes.rawValue } }
+        var projectedBytes = totalBytes(records) - totalBytes(deletions) + arriving.rawValue
+        evictable.sort { ($0.taken, $0.job, $0.generation) < ($1.taken, $1.job, $1.generation) }
+        for record in evictable where projectedBytes > totalLimit.rawValue {
+            deletions.append(record)
+            projectedBytes -= record.storedBytes.rawValue
         }
-        return gone
+        return deletions
     }
 }

@@ -1,5 +1,5 @@
 /// An error in the format of a tar archive.
-package struct TarProblem: Error, Sendable, Equatable, CustomStringConvertible {
+package struct TarError: Error, Sendable, Equatable, CustomStringConvertible {
     /// The defect, as a clause for a message.
     package var description: String
     package init(_ description: String) { self.description = description }
@@ -33,6 +33,9 @@ package struct TarHeader: Sendable, Equatable {
     }
 
     /// Encodes the header, with a mode that lets only the owner read the file.
+    ///
+    /// The field offsets are: name 0, mode 100, uid 108, gid 116, size 124, mtime 136, checksum 148, type 156,
+    /// magic 257, user name 265, group name 297 and path prefix 345.
     package func encoded() -> [UInt8] {
         precondition((1...100).contains(name.utf8.count))
         var block = [UInt8](repeating: 0, count: Self.blockBytes)
@@ -58,24 +61,24 @@ package struct TarHeader: Sendable, Equatable {
         put("ustar\u{0}00".utf8, at: 257)
         put("root".utf8, at: 265)
         put("root".utf8, at: 297)
-        put(octal(Self.sum(block), digits: 6) + [0, 0x20], at: 148)
+        put(octal(Self.checksum(block), digits: 6) + [0, 0x20], at: 148)
         return block
     }
 
     /// Reads a header; nil for a block of zeros, which ends a tar.
-    package static func decode(_ block: [UInt8]) throws(TarProblem) -> TarHeader? {
+    package static func decode(_ block: [UInt8]) throws(TarError) -> TarHeader? {
         precondition(block.count == blockBytes)
         if block.allSatisfy({ $0 == 0 }) { return nil }
-        guard block[257..<262].elementsEqual("ustar".utf8) else { throw TarProblem("it is not a tar") }
-        guard let expected = octal(block[148..<156]), expected == sum(block) else {
-            throw TarProblem("a header in it is damaged")
+        guard block[257..<262].elementsEqual("ustar".utf8) else { throw TarError("it is not a tar") }
+        guard let expected = octal(block[148..<156]), expected == checksum(block) else {
+            throw TarError("a header in it is damaged")
         }
         guard block[156] == UInt8(ascii: "0") || block[156] == 0 else {
-            throw TarProblem("there is something in it that is not a file")
+            throw TarError("there is something in it that is not a file")
         }
         let name = block[..<100].prefix { $0 != 0 }
         guard !name.isEmpty, block[345] == 0, let text = String(validating: name, as: UTF8.self) else {
-            throw TarProblem("a name in it cannot be read")
+            throw TarError("a name in it cannot be read")
         }
         let size: UInt64?
         if block[124] == 0x80 {
@@ -85,12 +88,12 @@ package struct TarHeader: Sendable, Equatable {
         } else {
             size = octal(block[124..<136])
         }
-        guard let size, let modified = octal(block[136..<148]) else { throw TarProblem("a size in it cannot be read") }
+        guard let size, let modified = octal(block[136..<148]) else { throw TarError("a size in it cannot be read") }
         return TarHeader(name: text, size: size, modified: modified)
     }
 
     /// The header checksum: the sum of all bytes, with the checksum field counted as spaces.
-    private static func sum(_ block: [UInt8]) -> UInt64 {
+    private static func checksum(_ block: [UInt8]) -> UInt64 {
         block.indices.reduce(0) { $0 + UInt64((148..<156).contains($1) ? 0x20 : block[$1]) }
     }
 

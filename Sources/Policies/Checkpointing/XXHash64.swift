@@ -18,7 +18,7 @@ package enum XXHash64 {
     package static func hash(_ bytes: UnsafeRawBufferPointer, seed: UInt64 = 0) -> UInt64 {
         guard let base = bytes.baseAddress, bytes.count > 0 else { return avalanche(seed &+ prime5) }
         let count = bytes.count
-        var at = 0
+        var position = 0
         var state: UInt64
         if count >= 32 {
             var lane1 = seed &+ prime1 &+ prime2
@@ -26,12 +26,12 @@ package enum XXHash64 {
             var lane3 = seed
             var lane4 = seed &- prime1
             let lastStripe = count - 32
-            while at <= lastStripe {
-                lane1 = unsafe round(lane1, word(base, at))
-                lane2 = unsafe round(lane2, word(base, at &+ 8))
-                lane3 = unsafe round(lane3, word(base, at &+ 16))
-                lane4 = unsafe round(lane4, word(base, at &+ 24))
-                at &+= 32
+            while position <= lastStripe {
+                lane1 = unsafe round(lane1, word(base, position))
+                lane2 = unsafe round(lane2, word(base, position &+ 8))
+                lane3 = unsafe round(lane3, word(base, position &+ 16))
+                lane4 = unsafe round(lane4, word(base, position &+ 24))
+                position &+= 32
             }
             state = rotate(lane1, 1) &+ rotate(lane2, 7) &+ rotate(lane3, 12) &+ rotate(lane4, 18)
             state = merge(state, lane1)
@@ -42,19 +42,19 @@ package enum XXHash64 {
             state = seed &+ prime5
         }
         state = state &+ UInt64(count)
-        while at &+ 8 <= count {
-            state = unsafe rotate(state ^ round(0, word(base, at)), 27) &* prime1 &+ prime4
-            at &+= 8
+        while position &+ 8 <= count {
+            state = unsafe rotate(state ^ round(0, word(base, position)), 27) &* prime1 &+ prime4
+            position &+= 8
         }
-        if at &+ 4 <= count {
-            let half = unsafe UInt64(UInt32(littleEndian: base.loadUnaligned(fromByteOffset: at, as: UInt32.self)))
+        if position &+ 4 <= count {
+            let half = unsafe UInt64(UInt32(littleEndian: base.loadUnaligned(fromByteOffset: position, as: UInt32.self)))
             state = rotate(state ^ (half &* prime1), 23) &* prime2 &+ prime3
-            at &+= 4
+            position &+= 4
         }
-        while at < count {
-            let byte = unsafe UInt64(base.load(fromByteOffset: at, as: UInt8.self))
+        while position < count {
+            let byte = unsafe UInt64(base.load(fromByteOffset: position, as: UInt8.self))
             state = rotate(state ^ (byte &* prime5), 11) &* prime1
-            at &+= 1
+            position &+= 1
         }
         return avalanche(state)
     }

@@ -27,11 +27,12 @@ struct ClassRecord: Sendable {
     var wake: Double
     /// The CPU allocated to jobs on the class's machines.
     var heldMilliCPUs: Int64 = 0
+    /// The number of machines that are neither off nor suspended.
     private(set) var paidCount = 0
     /// The number of machines that are on.
     private(set) var onCount = 0
     /// The number of machines that are booting or stopping.
-    private(set) var changingCount = 0
+    private(set) var transitioningCount = 0
     /// The number of pilots (nodes that run as batch jobs) that still wait in their batch queue.
     private var queuedCount = 0
     private let hasPilots: Bool
@@ -44,7 +45,7 @@ struct ClassRecord: Sendable {
     var flapCount = 0
     private var lastFailure = -Double.infinity
     private var chargedUntil: Double
-    private var isTimed = (boot: false, wake: false)
+    private var isMeasured = (boot: false, wake: false)
 
     init(_ settings: MachineClass, machines: Range<Int>, now: Double) {
         self.machines = machines
@@ -76,8 +77,8 @@ struct ClassRecord: Sendable {
 
     /// Saves the fields that `restore` loads.
     func write(into history: inout ClassHistory) {
-        if isTimed.boot { history.boot = boot }
-        if isTimed.wake { history.wake = wake }
+        if isMeasured.boot { history.boot = boot }
+        if isMeasured.wake { history.wake = wake }
         history.pausedUntil = max(0, backoffUntil)
         history.lastFailure = max(0, lastFailure)
         history.failureCount = failureCount
@@ -91,7 +92,7 @@ struct ClassRecord: Sendable {
         switch power {
         case .off, .suspended: return
         case .on: onCount += times
-        case .booting, .stopping: changingCount += times
+        case .booting, .stopping: transitioningCount += times
         case .draining: break
         }
         paidCount += times
@@ -129,7 +130,7 @@ struct ClassRecord: Sendable {
     /// Updates the moving average of the boot or wake time, in which the new sample has a weight of one third.
     mutating func recordBootTime(_ seconds: Double, wasSuspended: Bool) {
         if wasSuspended { wake += (seconds - wake) / 3 } else { boot += (seconds - boot) / 3 }
-        if wasSuspended { isTimed.wake = true } else { isTimed.boot = true }
+        if wasSuspended { isMeasured.wake = true } else { isMeasured.boot = true }
         failureCount = 0
     }
 }

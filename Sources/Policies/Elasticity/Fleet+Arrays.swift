@@ -21,29 +21,29 @@ extension Fleet {
     ///
     /// `array` may also name a single job. Returns nil if that takes more than ``projectionLimit`` starts, even with
     /// the tasks of large arrays bundled.
-    package func projection(of array: JobID, tasks: Int, _ whole: Demand, now: Double) -> Projection? {
-        let demand = whole.bundled(into: Self.projectionLimit * 3 / 4)
-        let saved = zip(whole.backlogs, demand.backlogs).first { $0.0.entry.array == array }.map { $0.count - $1.count }
+    package func projection(of array: JobID, tasks: Int, _ fullDemand: Demand, now: Double) -> Projection? {
+        let demand = fullDemand.bundled(into: Self.projectionLimit * 3 / 4)
+        let tasksMerged = zip(fullDemand.backlogs, demand.backlogs).first { $0.0.entry.array == array }.map { $0.count - $1.count }
         let queueNodes = machines.indices.map { demand.queueNode(of: $0, classIndex: machines[$0].classIndex) }
         var booting = machines.indices.filter { machines[$0].power == .booting }.map {
             (queueNode: queueNodes[$0], time: max(readyTime(of: $0, now: now), now + passInterval))
         }.sorted { $0.time > $1.time }
         var simulator = makeSimulator(of: demand, now: now)
-        var left = tasks - (saved ?? 0)
+        var remainingTasks = tasks - (tasksMerged ?? 0)
         var count = 0
-        var last = now
+        var lastStart = now
         var end = now
         var ends = [Int: Double]()
         for arrival in booting { simulator.schedulePass(at: arrival.time) }
-        while left > 0, let starts = simulator.step() {
+        while remainingTasks > 0, let starts = simulator.step() {
             count += starts.count
             guard count <= Self.projectionLimit else { return nil }
             for start in starts where start.entry.array ?? start.entry.id == array {
-                let done = start.time + simulator.queue.expectedDuration(of: start.entry)
-                if start.member == 0 { left -= 1 }
-                last = start.time
-                end = max(end, done)
-                ends[start.node] = done
+                let endTime = start.time + simulator.queue.expectedDuration(of: start.entry)
+                if start.member == 0 { remainingTasks -= 1 }
+                lastStart = start.time
+                end = max(end, endTime)
+                ends[start.node] = endTime
             }
             while let (queueNode, time) = booting.last, time <= simulator.now {
                 booting.removeLast()
@@ -51,7 +51,7 @@ extension Fleet {
                 simulator.schedulePass(at: time)
             }
         }
-        var projection = left > 0 ? Projection(end: .infinity) : Projection(end: end, start: last)
+        var projection = remainingTasks > 0 ? Projection(end: .infinity) : Projection(end: end, start: lastStart)
         for (number, queueNode) in queueNodes.enumerated() { projection.lastUse[number] = ends[queueNode.node] }
         return projection
     }
@@ -66,8 +66,8 @@ extension Demand {
         guard total > limit else { return self }
         var demand = self
         for (index, backlog) in backlogs.enumerated() {
-            let share = max(100, limit * backlog.count / total)
-            let size = (backlog.count + share - 1) / share
+            let bundleCount = max(100, limit * backlog.count / total)
+            let size = (backlog.count + bundleCount - 1) / bundleCount
             guard size > 1 else { continue }
             var entry = backlog.entry
             entry.expectedDuration = queue.expectedDuration(of: entry) * Double(size)

@@ -10,7 +10,7 @@ extension Fleet {
     /// The longest time between passes while jobs wait, in seconds, because running jobs may outlast their estimates.
     static var recheckInterval: Double { 60 }
     /// The fraction of a budget at which administrators are warned.
-    static var warningShare: Double { 0.8 }
+    static var warningFraction: Double { 0.8 }
 
     /// Decides which machines to start and stop.
     ///
@@ -20,10 +20,10 @@ extension Fleet {
         var plan = Plan()
         enforceLimits(&plan, now: now)
         charge(until: now)
-        let allowances = classes.indices.map { enforceBudget(of: $0, &plan, now: now) }
-        let (chosen, forecast) = forecast(demand, allowances: allowances, now: now)
+        let startableCounts = classes.indices.map { enforceBudget(of: $0, &plan, now: now) }
+        let (chosen, forecast) = forecast(demand, startableCounts: startableCounts, now: now)
         for arrival in chosen {
-            let starts = forecast.served[arrival.machine] ?? []
+            let starts = forecast.startsByMachine[arrival.machine] ?? []
             let reason = Order.Reason.jobs(
                 first: starts[0].entry.id.rawValue,
                 count: starts.count,
@@ -38,8 +38,8 @@ extension Fleet {
                     markNeeded(number, now: now)
                 }
             }
-            let allowance = allowances[classIndex] - chosen.count { $0.classIndex == classIndex }
-            if !isFixed(classIndex) { adjustSize(classIndex, allowance: allowance, forecast, &plan, now: now) }
+            let startableCount = startableCounts[classIndex] - chosen.count { $0.classIndex == classIndex }
+            if !isFixed(classIndex) { adjustSize(classIndex, startableCount: startableCount, forecast, &plan, now: now) }
             if isBackingOff(classIndex, now: now) {
                 plan.deadline = min(plan.deadline, records[classIndex].backoffUntil)
             }
@@ -75,7 +75,7 @@ extension Fleet {
 
     private func forecast(
         _ demand: Demand,
-        allowances: [Int],
+        startableCounts: [Int],
         now: Double
     ) -> (chosen: [ScaleUpPlanner.Arrival], forecast: ScaleUpPlanner.Forecast) {
         var sources = [ScaleUpPlanner.Source]()
@@ -94,7 +94,7 @@ extension Fleet {
                     booting.append(
                         .init(machine: queueNode.node, classIndex: classIndex, group: queueNode.group, time: due)
                     )
-                } else if !machine.power.isPaid, !machine.isScaleUpDisabled, allowances[classIndex] > 0 {
+                } else if !machine.power.isPaid, !machine.isScaleUpDisabled, startableCounts[classIndex] > 0 {
                     let ready = readyTime(of: number, now: now)
                     let index = sources[first...].firstIndex { $0.group == queueNode.group && $0.ready == ready }
                     if index == nil {
@@ -103,7 +103,7 @@ extension Fleet {
                         )
                     }
                     sources[index ?? sources.count - 1].machines.append(queueNode.node)
-                } else if idleEnd(of: number) <= now {
+                } else if idleDeadline(of: number) <= now {
                     horizon = max(horizon, now + restartTime(of: classIndex))
                 }
             }
@@ -114,7 +114,7 @@ extension Fleet {
         horizon = (sources.map(\.ready) + booting.map(\.time)).reduce(horizon, max)
         for index in sources.indices where demand.queueNodes != nil { sources[index].machines.sort() }
         let found = ScaleUpPlanner(classes: classes, pools: demand.pools, simulator: simulator, horizon: horizon)
-            .choose(from: sources, allowances: allowances, beside: booting)
+            .choose(from: sources, startableCounts: startableCounts, beside: booting)
         return demand.queueNodes.map { renumbered(found, by: $0) } ?? found
     }
 
@@ -140,7 +140,7 @@ extension Fleet {
         var chosen = found.chosen
         var forecast = ScaleUpPlanner.Forecast()
         for (number, queueNode) in queueNodes.enumerated() {
-            forecast.served[number] = found.forecast.served[queueNode.node]
+            forecast.startsByMachine[number] = found.forecast.startsByMachine[queueNode.node]
             forecast.firstUse[number] = found.forecast.firstUse[queueNode.node]
         }
         for index in chosen.indices {
@@ -169,7 +169,7 @@ extension Fleet {
     ///
     /// The default timeout equals the restart time, which costs at most twice the optimum (the ski rental rule of
     /// Karlin, Manasse, Rudolph and Sleator).
-    package func idleEnd(of number: Int) -> Double {
+    package func idleDeadline(of number: Int) -> Double {
         guard machines[number].jobCount == 0, !machines[number].isScaleDownDisabled, case .on = machines[number].power
         else {
             return .infinity
@@ -189,7 +189,7 @@ extension Fleet {
 
     private mutating func adjustSize(
         _ classIndex: Int,
-        allowance: Int,
+        startableCount: Int,
         _ forecast: ScaleUpPlanner.Forecast,
         _ plan: inout Plan,
         now: Double
@@ -200,19 +200,19 @@ extension Fleet {
             classes[classIndex].minimum
             - numbers.prefix(classes[classIndex].maximum).count { machines[$0].isScaleUpDisabled }
         var count = numbers.count { machines[$0].power == .on || machines[$0].power == .booting }
-        let wanted = max(minimum, sizeWithSpare(of: classIndex, forecast))
-        if count < wanted, !isBackingOff(classIndex, now: now), classes[classIndex].isAvailable {
+        let targetCount = max(minimum, sizeWithSpare(of: classIndex, forecast))
+        if count < targetCount, !isBackingOff(classIndex, now: now), classes[classIndex].isAvailable {
             let free =
                 numbers.filter { machines[$0].power == .suspended } + numbers.filter { machines[$0].power == .off }
             let headroom = max(0, classes[classIndex].maximum - records[classIndex].paidCount)
-            let more = min(headroom, max(minimum - count, min(allowance, wanted - count)))
-            for number in free.filter({ !machines[$0].isScaleUpDisabled }).prefix(more) {
+            let startCount = min(headroom, max(minimum - count, min(startableCount, targetCount - count)))
+            for number in free.filter({ !machines[$0].isScaleUpDisabled }).prefix(startCount) {
                 plan.orders.append(start(number, because: count < minimum ? .minimum : .spare, now: now))
                 count += 1
             }
         }
         // Cancel queued pilots that no job needs: they could start days after their jobs have ended elsewhere.
-        for number in numbers.reversed() where count > wanted && classes[classIndex].hasPilots {
+        for number in numbers.reversed() where count > targetCount && classes[classIndex].hasPilots {
             let machine = machines[number]
             guard machine.power == .booting, !machine.isScaleDownDisabled, machine.jobCount == 0 else { continue }
             let end = machine.lastUsed + max(passInterval, idleTime(of: classIndex))
@@ -222,8 +222,8 @@ extension Fleet {
             count -= 1
         }
         // Stop idle machines from the highest index down, because first fit fills the lowest.
-        for number in numbers.reversed() where count > wanted {
-            let end = idleEnd(of: number)
+        for number in numbers.reversed() where count > targetCount {
+            let end = idleDeadline(of: number)
             if end > now {
                 plan.deadline = min(plan.deadline, end)
             } else if forecast.firstUse[number, default: .infinity] <= now + restartTime(of: classIndex) {
@@ -239,15 +239,15 @@ extension Fleet {
     private func sizeWithSpare(of classIndex: Int, _ forecast: ScaleUpPlanner.Forecast) -> Int {
         let settings = classes[classIndex]
         guard settings.spare > 0 || settings.spareMilliCPUs > 0 else { return 0 }
-        var busy = 0
+        var busyCount = 0
         var milliCPUs = records[classIndex].heldMilliCPUs + settings.spareMilliCPUs
         for number in machines(of: classIndex) {
-            let starts = forecast.served[number] ?? []
-            if machines[number].jobCount > 0 || !starts.isEmpty { busy += 1 }
+            let starts = forecast.startsByMachine[number] ?? []
+            if machines[number].jobCount > 0 || !starts.isEmpty { busyCount += 1 }
             milliCPUs += min(settings.capacity.milliCPUs, starts.reduce(0) { $0 + $1.entry.size.milliCPUs })
         }
         return max(
-            busy + settings.spare,
+            busyCount + settings.spare,
             Int((milliCPUs + settings.capacity.milliCPUs - 1) / settings.capacity.milliCPUs)
         )
     }
@@ -255,15 +255,15 @@ extension Fleet {
     // MARK: Budgets
 
     /// How many more machines a class may start, given its maximum and its budgets as last charged.
-    package func allowance(of classIndex: Int) -> Int {
+    package func startableCount(of classIndex: Int) -> Int {
         let settings = classes[classIndex]
         guard settings.isAvailable, !settings.isFrozen else { return 0 }
-        var most = settings.maximum
+        var machineLimit = settings.maximum
         if settings.price > 0, let left = records[classIndex].spendings.map(\.left).min() {
-            let payable = left / startCost(of: classIndex)
-            most = min(most, Int(max(0, min(payable, 1e9))))
+            let affordableCount = left / startCost(of: classIndex)
+            machineLimit = min(machineLimit, Int(max(0, min(affordableCount, 1e9))))
         }
-        return max(0, most - records[classIndex].paidCount)
+        return max(0, machineLimit - records[classIndex].paidCount)
     }
 
     /// The budget needed to start one machine: the cost of its boot and of an equal time of work.
@@ -286,7 +286,7 @@ extension Fleet {
     }
 
     /// Whether any budget of a class is exhausted.
-    package func isSpent(_ classIndex: Int) -> Bool { records[classIndex].spendings.contains { $0.left <= 0 } }
+    package func isBudgetExhausted(_ classIndex: Int) -> Bool { records[classIndex].spendings.contains { $0.left <= 0 } }
 
     /// Charges the cost of all machines up to `now` to their budgets.
     package mutating func charge(until now: Double) {
@@ -296,16 +296,16 @@ extension Fleet {
     /// Drains the machines that a class cannot pay for, and returns how many it may start for jobs.
     private mutating func enforceBudget(of classIndex: Int, _ plan: inout Plan, now: Double) -> Int {
         let settings = classes[classIndex]
-        let allowance = isBackingOff(classIndex, now: now) ? 0 : allowance(of: classIndex)
+        let startableCount = isBackingOff(classIndex, now: now) ? 0 : startableCount(of: classIndex)
         guard settings.price > 0, !settings.isFrozen, let left = records[classIndex].spendings.map(\.left).min() else {
-            return allowance
+            return startableCount
         }
-        var kept = 0
+        var runningCount = 0
         for number in machines(of: classIndex)
         where machines[number].power == .on || machines[number].power == .draining {
             guard !machines[number].isScaleDownDisabled, !machines[number].isScaleUpDisabled else { continue }
-            kept += 1
-            if left > 0 || kept <= settings.minimum {
+            runningCount += 1
+            if left > 0 || runningCount <= settings.minimum {
                 guard machines[number].power == .draining else { continue }
                 change(number, to: .on, now: now)
                 plan.orders.append(Order(machine: number, action: .undrain, reason: .budgetRenewed))
@@ -316,15 +316,15 @@ extension Fleet {
                 plan.orders.append(Order(machine: number, action: .drain, reason: .budgetSpent))
             }
         }
-        return allowance
+        return startableCount
     }
 
     /// Warns of nearly spent budgets, and schedules a pass for the next warning, exhaustion or renewal.
     private mutating func planBudget(of classIndex: Int, _ plan: inout Plan, now: Double) {
         let rate = Double(records[classIndex].billedCount) * classes[classIndex].price / 3600
         for (index, spending) in records[classIndex].spendings.enumerated() where spending.amount > 0 || rate > 0 {
-            let toWarning = Self.warningShare * spending.budget.amount - spending.amount
-            if toWarning <= 0, !spending.hasWarned {
+            let amountUntilWarning = Self.warningFraction * spending.budget.amount - spending.amount
+            if amountUntilWarning <= 0, !spending.hasWarned {
                 records[classIndex].spendings[index].hasWarned = true
                 let message =
                     "\(classes[classIndex].name) has spent \(spending.amount.text(decimals: 2)) of its budget of "
@@ -332,7 +332,7 @@ extension Fleet {
                     + "\(text(spending.end - now)) more."
                 plan.warnings.append(BudgetWarning(className: classes[classIndex].name, message: message))
             }
-            let next = toWarning > 0 ? toWarning : spending.left
+            let next = amountUntilWarning > 0 ? amountUntilWarning : spending.left
             plan.deadline = min(plan.deadline, spending.end, rate > 0 && next > 0 ? now + next / rate : .infinity)
         }
     }

@@ -137,7 +137,7 @@ package struct Fleet: Sendable {
 
     /// Destroys machines that have not joined in time, and repeats stop orders that have timed out.
     package mutating func enforceLimits(_ plan: inout Plan, now: Double) {
-        guard records.contains(where: { $0.changingCount > 0 }) else { return }
+        guard records.contains(where: { $0.transitioningCount > 0 }) else { return }
         for number in machines.indices where machines[number].power == .booting || machines[number].power == .stopping {
             let machine = machines[number]
             let settings = classes[machines[number].classIndex]

@@ -28,7 +28,7 @@ struct ScaleUpPlanner {
     /// The result of one simulation.
     struct Forecast {
         /// For each machine, the jobs that start as soon as it is ready, and the gangs that start on it later.
-        var served: [Int: [QueueSimulator.Start]] = [:]
+        var startsByMachine: [Int: [QueueSimulator.Start]] = [:]
         /// When each machine gets its first job.
         var firstUse: [Int: Double] = [:]
         /// For each source, the simulator at the time when its machines would be ready, if any job waits then.
@@ -43,21 +43,21 @@ struct ScaleUpPlanner {
     /// The time at which simulations stop.
     let horizon: Double
 
-    /// Chooses machines to start in addition to the booting ones, up to each class's allowance.
+    /// Chooses machines to start in addition to the booting ones, up to each class's `startableCounts` entry.
     func choose(
         from sources: [Source],
-        allowances: [Int],
+        startableCounts: [Int],
         beside booting: [Arrival]
     ) -> (chosen: [Arrival], forecast: Forecast) {
         var sources = sources
-        var allowances = allowances
+        var startableCounts = startableCounts
         var chosen = [Arrival]()
         var forecast = simulate(booting, sources)
         // A source typically needs two rounds: one for the machines that it fills, and one for a partly used machine.
         // Demand that remains after the last round waits for the next pass.
         for _ in 0..<4 * sources.count {
             let costs = sources.indices.map {
-                costsPerVCPU(of: sources[$0], forecast.snapshots[$0], forecast, allowances)
+                costsPerVCPU(of: sources[$0], forecast.snapshots[$0], forecast, startableCounts)
             }
             func rank(_ source: Int) -> (Double, Double) { (costs[source][0], sources[source].ready) }
             let ranking = sources.indices.filter { !costs[$0].isEmpty }.sorted { rank($0) < rank($1) }
@@ -69,38 +69,38 @@ struct ScaleUpPlanner {
                 Arrival(machine: $0, classIndex: source.classIndex, group: source.group, time: source.ready)
             }
             sources[best].machines.removeFirst(count)
-            allowances[source.classIndex] -= count
+            startableCounts[source.classIndex] -= count
             forecast = simulate(booting + chosen, sources)
         }
-        let more = machinesForGangs(from: sources, allowances, beside: booting + chosen, forecast)
-        if !more.isEmpty {
-            chosen += more
+        let gangMachines = machinesForGangs(from: sources, startableCounts, beside: booting + chosen, forecast)
+        if !gangMachines.isEmpty {
+            chosen += gangMachines
             forecast = simulate(booting + chosen, sources)
         }
         // Drop slow machines whose jobs were taken by faster machines from a later round.
-        return (chosen.filter { forecast.served[$0.machine] != nil }, forecast)
+        return (chosen.filter { forecast.startsByMachine[$0.machine] != nil }, forecast)
     }
 
     /// The machines for gangs that are too large for any one source.
     private func machinesForGangs(
         from sources: [Source],
-        _ allowances: [Int],
+        _ startableCounts: [Int],
         beside others: [Arrival],
         _ forecast: Forecast
     ) -> [Arrival] {
         guard sources.count > 1, forecast.snapshots.values.contains(where: \.queue.hasWaitingGang) else { return [] }
         var all = [Arrival]()
-        var allowances = allowances
+        var startableCounts = startableCounts
         for source in sources {
-            let machines = source.machines.prefix(allowances[source.classIndex])
+            let machines = source.machines.prefix(startableCounts[source.classIndex])
             all += machines.map {
                 Arrival(machine: $0, classIndex: source.classIndex, group: source.group, time: source.ready)
             }
-            allowances[source.classIndex] -= machines.count
+            startableCounts[source.classIndex] -= machines.count
         }
-        let served = simulate(others + all, []).served
+        let startsByMachine = simulate(others + all, []).startsByMachine
         return all.filter { arrival in
-            served[arrival.machine]?.contains { $0.entry.gang != nil && !forecast.gangs.contains($0.entry.id) }
+            startsByMachine[arrival.machine]?.contains { $0.entry.gang != nil && !forecast.gangs.contains($0.entry.id) }
                 == true
         }
     }
@@ -110,15 +110,15 @@ struct ScaleUpPlanner {
         of source: Source,
         _ moment: QueueSimulator?,
         _ forecast: Forecast,
-        _ allowances: [Int]
+        _ startableCounts: [Int]
     ) -> [Double] {
-        guard var trial = moment, allowances[source.classIndex] > 0 else { return [] }
+        guard var trial = moment, startableCounts[source.classIndex] > 0 else { return [] }
         // Leave out jobs that already have a machine coming, unless only this earlier source meets their deadline.
-        for start in forecast.served.values.joined() where start.time > source.ready {
+        for start in forecast.startsByMachine.values.joined() where start.time > source.ready {
             let latest = start.entry.deadline - trial.queue.expectedDuration(of: start.entry)
             if start.time <= latest || source.ready > latest { trial.queue.remove(start.entry.id) }
         }
-        let machines = source.machines.prefix(allowances[source.classIndex])
+        let machines = source.machines.prefix(startableCounts[source.classIndex])
         for machine in machines { trial.queue.open(machine, to: pools[source.group]) }
         trial.schedulePass(at: source.ready)
         var used: [Int: Int64] = [:]
@@ -144,7 +144,7 @@ struct ScaleUpPlanner {
             for start in all where start.entry.gang != nil {
                 forecast.gangs.insert(start.entry.id)
                 // The gang needs this machine, although it idles until the other members' machines are ready.
-                if arrived.contains(start.node) { forecast.served[start.node, default: []].append(start) }
+                if arrived.contains(start.node) { forecast.startsByMachine[start.node, default: []].append(start) }
             }
             return all
         }
@@ -154,7 +154,7 @@ struct ScaleUpPlanner {
                 for arrival in joined { simulator.queue.open(arrival.machine, to: pools[arrival.group]) }
                 let numbers = Set(joined.map(\.machine))
                 for start in advance(to: moment) where numbers.contains(start.node) {
-                    forecast.served[start.node, default: []].append(start)
+                    forecast.startsByMachine[start.node, default: []].append(start)
                 }
                 arrived.formUnion(numbers)
             }

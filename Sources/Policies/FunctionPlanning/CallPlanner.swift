@@ -40,8 +40,8 @@ package struct CallPlanner: Sendable {
 
     /// Whether to list the source now, because waiting for the trigger's interval would delay calls.
     package func wantsListing(for settings: FunctionSettings, hasEvent: Bool) -> Bool {
-        let isLow = backlog.count < min(2 * settings.atOnce * settings.batchFiles, Listing.limit / 2)
-        return isLow && hasEvent || overflow > 0 && backlog.count < settings.batchFiles
+        let isBacklogLow = backlog.count < min(2 * settings.atOnce * settings.batchFiles, Listing.limit / 2)
+        return isBacklogLow && hasEvent || overflow > 0 && backlog.count < settings.batchFiles
     }
 
     /// The calls to create now, within the function's concurrency limit.
@@ -53,22 +53,22 @@ package struct CallPlanner: Sendable {
         else {
             return []
         }
-        let live = state.jobs(in: .children(of: function.id)).filter { $0.caller == nil }
-        var busy = Set(live.flatMap { $0.call?.names ?? [] })
-        let freeSlots = min(2 * settings.atOnce - live.count, Self.stepLimit)
+        let unfinishedCalls = state.jobs(in: .children(of: function.id)).filter { $0.caller == nil }
+        var namesInProgress = Set(unfinishedCalls.flatMap { $0.call?.names ?? [] })
+        let freeSlots = min(2 * settings.atOnce - unfinishedCalls.count, Self.stepLimit)
         var steps: [Step] = []
         for failed in state.jobs(in: .dueCalls(of: function.id)) {
             guard steps.count < freeSlots else { break }
-            guard busy.isDisjoint(with: failed.call?.names ?? []) else { continue }
-            busy.formUnion(failed.call?.names ?? [])
+            guard namesInProgress.isDisjoint(with: failed.call?.names ?? []) else { continue }
+            namesInProgress.formUnion(failed.call?.names ?? [])
             steps.append(.retry(failed))
         }
         guard !state.isStalled(function) else { return steps }
-        var rest = backlog
+        var remainingItems = backlog
         while steps.count < freeSlots {
             var batch: [Listing.Item] = []
-            while batch.count < settings.batchFiles, let item = rest.popFirst() {
-                if !handled.contains(item.key), busy.insert(item.nameHash).inserted { batch.append(item) }
+            while batch.count < settings.batchFiles, let item = remainingItems.popFirst() {
+                if !handled.contains(item.key), namesInProgress.insert(item.nameHash).inserted { batch.append(item) }
             }
             guard let first = batch.first else { break }
             let arrived = min(max(first.object.arrived, status.triggerSince), now)
@@ -83,7 +83,7 @@ package struct CallPlanner: Sendable {
                 }
             }
             batchBegan = nil
-            steps.append(.call(batch, arrived: arrived, backlog: (rest.count + overflow) / settings.batchFiles))
+            steps.append(.call(batch, arrived: arrived, backlog: (remainingItems.count + overflow) / settings.batchFiles))
         }
         return steps
     }

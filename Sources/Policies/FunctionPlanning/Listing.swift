@@ -22,10 +22,10 @@ package struct Listing: Sendable {
     private let since: Timestamp
     private let limit: Int
     private var items: [Item] = []
-    private var pending = 0
+    private var pendingCount = 0
 
     /// The number of objects that need a call but exceed the limit.
-    var overflow: Int { max(0, pending - limit) }
+    var overflow: Int { max(0, pendingCount - limit) }
 
     /// Creates an empty listing.
     ///
@@ -40,7 +40,7 @@ package struct Listing: Sendable {
     /// Adds one page of the listing.
     package mutating func add(_ objects: [SourceObject]) {
         for object in objects {
-            if let cause = objection(to: object.name) {
+            if let cause = skipReason(for: object.name) {
                 skipped.add(object.name, because: cause)
                 continue
             }
@@ -51,14 +51,14 @@ package struct Listing: Sendable {
                 let isExisting = trigger.existing == .skip && object.arrived <= since
                 skipped.add(object.name, because: isExisting ? .existing : .forgotten)
             case .new(let key):
-                pending += 1
+                pendingCount += 1
                 items.append(Item(object: object, key: key))
                 if items.count >= 2 * limit { items = oldest }
             }
         }
     }
 
-    private func objection(to name: String) -> SkippedFiles.Cause? {
+    private func skipReason(for name: String) -> SkippedFiles.Cause? {
         guard !trigger.selects(name) else { return FunctionCall.Input.isName(name) ? nil : .name }
         let lowercased = name.lowercased()
         return trigger.suffixes.contains { lowercased.hasSuffix($0.lowercased()) } ? .suffixCase : .suffix

@@ -7,7 +7,7 @@ package import ClusterState
 /// The plan depends only on the replicated state, so a new leader continues where the old one stopped.
 package struct CopyPlan: Sendable {
     /// The most copies that one node fetches at a time.
-    package var limitForNode: Int
+    package var perNodeLimit: Int
     /// How long a lost node's copies still count, so that a reboot causes no traffic.
     package var repairDelay: Duration
     /// The initial backoff before a node that declined a generation is asked again; it doubles with each refusal.
@@ -17,8 +17,8 @@ package struct CopyPlan: Sendable {
     /// The label of a node that has no space for copies from other nodes.
     package static let fullLabel = Label(key: "godwit-checkpoints", value: "full")
 
-    package init(limitForNode: Int = 2, repairDelay: Duration = .seconds(600)) {
-        self.limitForNode = limitForNode
+    package init(perNodeLimit: Int = 2, repairDelay: Duration = .seconds(600)) {
+        self.perNodeLimit = perNodeLimit
         self.repairDelay = repairDelay
     }
 
@@ -50,12 +50,12 @@ package struct CopyPlan: Sendable {
         in state: ClusterState,
         now: Timestamp
     ) -> [NodeID] {
-        guard let home = job.node else { return [] }
+        guard let origin = job.node else { return [] }
         var view = View(state, suspects: [], now: now, plan: self)
         let entry = CatalogEntry(
             generation: generation,
             taken: now,
-            node: home,
+            node: origin,
             incarnation: job.incarnation,
             frozen: .zero,
             total: .zero,
@@ -64,36 +64,36 @@ package struct CopyPlan: Sendable {
             consumed: .zero,
             completedIterations: 0
         )
-        return view.choose(job.specification.checkpoint.replicas, for: entry, of: job, beside: [home])
+        return view.choose(job.specification.checkpoint.replicas, for: entry, of: job, beside: [origin])
     }
 
     private func commands(for job: JobRecord, _ view: inout View) -> [Command] {
         let count = job.specification.checkpoint.replicas + 1
         var commands: [Command] = []
-        var isBusy = job.catalog.contains { entry in
+        var isCopying = job.catalog.contains { entry in
             entry.state == .complete && !entry.wantedCopies.filter(view.canFetch).isEmpty
         }
         for entry in job.catalog.reversed() where entry.state == .complete && entry.seal != nil {
             let live = entry.holders.filter(view.isLive)
             guard !live.isEmpty else { continue }
-            let kept = entry.holders.filter(view.countsAsReplica)
+            let replicaHolders = entry.holders.filter(view.countsAsReplica)
             let pending = entry.wantedCopies.filter(view.canFetch)
-            let missing = count - kept.count - pending.count
-            if missing <= 0 || isBusy {
+            let missing = count - replicaHolders.count - pending.count
+            if missing <= 0 || isCopying {
                 if pending.count < entry.wantedCopies.count {
                     commands.append(view.place(pending, of: entry, of: job))
                 }
-                if pending.isEmpty, kept.count >= count {
+                if pending.isEmpty, replicaHolders.count >= count {
                     commands += surplus(entry, of: job, count: count, view)
                 }
                 continue
             }
-            let chosen = view.choose(missing, for: entry, of: job, beside: kept + pending)
+            let chosen = view.choose(missing, for: entry, of: job, beside: replicaHolders + pending)
             if Set(pending + chosen) != Set(entry.wantedCopies) {
                 commands.append(view.place(pending + chosen, of: entry, of: job))
             }
             // Older generations wait for this one, unless no node can take it.
-            if !(pending + chosen).isEmpty { isBusy = true }
+            if !(pending + chosen).isEmpty { isCopying = true }
         }
         return commands
     }
@@ -102,11 +102,11 @@ package struct CopyPlan: Sendable {
     private func surplus(_ entry: CatalogEntry, of job: JobRecord, count: Int, _ view: View) -> [Command] {
         let live = entry.holders.filter(view.isLive)
         guard live.count >= count else { return [] }
-        var gone = entry.holders.filter { !view.countsAsReplica($0) && !view.isLive($0) }
+        var dropped = entry.holders.filter { !view.countsAsReplica($0) && !view.isLive($0) }
         let spare = live.filter { $0 != job.node && $0 != job.assignedNode }
             .sorted { view.rank(toDrop: $0) > view.rank(toDrop: $1) }
-        gone += spare.prefix(live.count - count)
-        return gone.map { .copy(.copyGone(job: job.id, generation: entry.generation, node: $0, time: view.now)) }
+        dropped += spare.prefix(live.count - count)
+        return dropped.map { .copy(.copyGone(job: job.id, generation: entry.generation, node: $0, time: view.now)) }
     }
 
     /// The nodes and their checkpoint load, including the copies planned in this call.
@@ -115,7 +115,7 @@ package struct CopyPlan: Sendable {
         let suspects: Set<NodeID>
         let now: Timestamp
         let plan: CopyPlan
-        let spreadsSince: Timestamp?
+        let multiSiteSince: Timestamp?
         /// The bytes of checkpoints that each node holds or has been assigned.
         var stored: [NodeID: Int64] = [:]
         /// The number of copies that each node is fetching.
@@ -125,7 +125,7 @@ package struct CopyPlan: Sendable {
             self.suspects = suspects
             self.now = now
             self.plan = plan
-            spreadsSince = state.sites.firstJoined
+            multiSiteSince = state.sites.firstJoined
             nodes = Dictionary(state.nodes.filter { $0.state != .left }.map { ($0.node, $0) }) { first, _ in first }
             for job in state.jobs(in: .checkpointed) {
                 for entry in job.catalog {
@@ -174,7 +174,7 @@ package struct CopyPlan: Sendable {
             let constraints = job.specification.constraints
             return constraints.sites.isEmpty && constraints.nodes.isEmpty && job.specification.volumes.isEmpty
                 && job.specification.allowedSites == nil
-                && spreadsSince.map { $0 <= job.submitted } == true
+                && multiSiteSince.map { $0 <= job.submitted } == true
         }
 
         /// Chooses nodes for `count` more copies.
@@ -190,37 +190,37 @@ package struct CopyPlan: Sendable {
             _ count: Int,
             for entry: CatalogEntry,
             of job: JobRecord,
-            beside present: [NodeID]
+            beside existingHolders: [NodeID]
         ) -> [NodeID] {
-            let home = nodes[entry.node]?.site ?? present.compactMap { nodes[$0]?.site }.first
-            let earlier = job.catalog.last { $0.state == .complete && $0.generation < entry.generation }?.holders ?? []
+            let origin = nodes[entry.node]?.site ?? existingHolders.compactMap { nodes[$0]?.site }.first
+            let previousHolders = job.catalog.last { $0.state == .complete && $0.generation < entry.generation }?.holders ?? []
             var chosen: [NodeID] = []
             let platform = entry.platform ?? nodes[entry.node]?.platform
             let hash = stableHash(job.id.rawValue)
-            var sites = Set(present.compactMap { nodes[$0]?.site })
-            func rank(_ record: NodeRecord, wantsOther: Bool) -> (Int, Int, Int, Int64, UInt64, String) {
-                let isFit = PlatformObstacle.first(from: platform, to: record.platform, isStrict: false) == nil
+            var sites = Set(existingHolders.compactMap { nodes[$0]?.site })
+            func rank(_ record: NodeRecord, needsOtherSite: Bool) -> (Int, Int, Int, Int64, UInt64, String) {
+                let isCompatible = PlatformMismatch.first(from: platform, to: record.platform, isStrict: false) == nil
                 let hasDeclined = entry.copies?.declined.contains(record.node) == true
                 return (
-                    ((record.site == home) == wantsOther ? 2 : 0) + (hasDeclined ? 1 : 0),
+                    ((record.site == origin) == needsOtherSite ? 2 : 0) + (hasDeclined ? 1 : 0),
                     // Avoid pilots (nodes that run as batch jobs), because several are often preempted at once.
-                    (record.allocationEnd == nil ? 0 : 2) + (isFit ? 0 : 1),
-                    earlier.contains(record.node) ? 0 : 1,
+                    (record.allocationEnd == nil ? 0 : 2) + (isCompatible ? 0 : 1),
+                    previousHolders.contains(record.node) ? 0 : 1,
                     stored[record.node] ?? 0, TieBreak.mix(hash, stableHash(record.node.rawValue)),
                     record.node.rawValue
                 )
             }
             let leavesSite = prefersOtherSite(job)
             while chosen.count < count {
-                let wantsOther = leavesSite && sites.count < 2
+                let needsOtherSite = leavesSite && sites.count < 2
                 let best = nodes.values.filter { record in
                     canFetch(record.node) && record.admitsMemory(of: job)
                         && record.label(CopyPlan.fullLabel.key) != CopyPlan.fullLabel.value
-                        && !entry.holders.contains(record.node) && !present.contains(record.node)
+                        && !entry.holders.contains(record.node) && !existingHolders.contains(record.node)
                         && !chosen.contains(record.node) && mayAsk(record.node, for: entry)
-                        && fetching[record.node, default: 0] < plan.limitForNode
-                        && (leavesSite || record.site == home)
-                }.min { rank($0, wantsOther: wantsOther) < rank($1, wantsOther: wantsOther) }
+                        && fetching[record.node, default: 0] < plan.perNodeLimit
+                        && (leavesSite || record.site == origin)
+                }.min { rank($0, needsOtherSite: needsOtherSite) < rank($1, needsOtherSite: needsOtherSite) }
                 guard let best else { break }
                 chosen.append(best.node)
                 sites.insert(best.site)

@@ -7,11 +7,11 @@ package import ClusterState
 /// service instances are replaced by their services.
 package struct DrainPlan: Sendable {
     /// The most concurrent evictions from one node.
-    package var limitForNode: Int
+    package var perNodeLimit: Int
 
     private let migration = MigrationPlan()
 
-    package init(limitForNode: Int = 2) { self.limitForNode = limitForNode }
+    package init(perNodeLimit: Int = 2) { self.perNodeLimit = perNodeLimit }
 
     /// Returns the `moveAway` commands for the leader to propose, oldest job first.
     ///
@@ -25,7 +25,7 @@ package struct DrainPlan: Sendable {
         var commands: [Command] = []
         for record in draining {
             let jobs = state.activeJobs(on: record.node).filter { $0.state.mayHaveContainer && $0.node == record.node }
-            var freeSlots = limitForNode - jobs.count { $0.request?.isEviction == true }
+            var freeSlots = perNodeLimit - jobs.count { $0.request?.isEviction == true }
             for job in jobs where freeSlots > 0 && job.canEvictWithCheckpoint(at: now) {
                 let views = nodes ?? NodeView.all(of: state, suspects: suspects, now: now)
                 nodes = views

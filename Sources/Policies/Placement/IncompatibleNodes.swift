@@ -7,7 +7,7 @@ import ClusterState
 package struct IncompatibleNodes: Sendable {
     let generation: CheckpointGeneration
     private let jobName: String
-    private var nodes: [(node: NodeID, obstacle: PlatformObstacle)] = []
+    private var nodes: [(node: NodeID, obstacle: PlatformMismatch)] = []
     /// The first compatible node that is lost.
     private var lost: NodeID?
 
@@ -19,7 +19,7 @@ package struct IncompatibleNodes: Sendable {
         for view in views where view.record.state != .left {
             if case .platform(let obstacle) = UnschedulableReason.first(to: job, on: view) {
                 nodes.append((view.record.node, obstacle))
-            } else if job.platformObstacle(on: view.record) == nil {
+            } else if job.platformMismatch(on: view.record) == nil {
                 guard view.record.state == .lost else { return nil }
                 lost = lost ?? view.record.node
             }

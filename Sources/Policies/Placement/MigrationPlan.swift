@@ -4,12 +4,12 @@ package import ClusterState
 /// Chooses destinations for live migrations, and starts the migrations that drain a node.
 ///
 /// Destinations pass the same filters as for a new job, and must also be able to restore the job's memory image. A
-/// drain skips a migration if its source or destination already takes part in `limitForNode` migrations.
+/// drain skips a migration if its source or destination already takes part in `perNodeLimit` migrations.
 package struct MigrationPlan: Sendable {
     /// The most concurrent migrations from or to one node.
-    package var limitForNode: Int
+    package var perNodeLimit: Int
 
-    package init(limitForNode: Int = 2) { self.limitForNode = limitForNode }
+    package init(perNodeLimit: Int = 2) { self.perNodeLimit = perNodeLimit }
 
     /// The result of choosing a destination.
     package struct Choice: Sendable, Equatable {
@@ -100,18 +100,18 @@ package struct MigrationPlan: Sendable {
         let candidates = requested.isEmpty ? views : views.filter { $0.record.site.rawValue == requested }
         // Nodes that recently declined the job are tried last.
         let declined = Set(job.failedMigrations?.nodes ?? [])
-        let fresh = candidates.filter { !declined.contains($0.record.node) }
+        let untriedNodes = candidates.filter { !declined.contains($0.record.node) }
         // Members of one gang share a node only if no other node can take them.
-        let apart = job.gangID.map { gang in fresh.filter { !$0.gangs.contains(gang) } } ?? []
-        if let choice = Self.best(for: candidate, among: [apart, fresh, candidates]) { return choice }
-        let others = candidates.compactMap { view in
+        let nodesWithoutMembers = job.gangID.map { gang in untriedNodes.filter { !$0.gangs.contains(gang) } } ?? []
+        if let choice = Self.best(for: candidate, among: [nodesWithoutMembers, untriedNodes, candidates]) { return choice }
+        let rejections = candidates.compactMap { view in
             UnschedulableReason.first(to: candidate, on: view).map { "\(view.record.node) \($0.text)" }
         }
-        let place =
+        let scope =
             requested.isEmpty ? "other node" + (site.map { " of site \($0)" } ?? "") : "node of site \(requested)"
         return Choice(
             reason:
-                "No \(place) can take it\(others.isEmpty ? ": there is none" : ": " + others.joined(separator: "; "))."
+                "No \(scope) can take it\(rejections.isEmpty ? ": there is none" : ": " + rejections.joined(separator: "; "))."
         )
     }
 
@@ -140,7 +140,7 @@ package struct MigrationPlan: Sendable {
 
     /// Whether a node has reached its limit of concurrent migrations.
     package func isBusy(_ node: NodeID, _ state: ClusterState) -> Bool {
-        Self.migrationCount(of: node, in: state.activeJobs) >= limitForNode
+        Self.migrationCount(of: node, in: state.activeJobs) >= perNodeLimit
     }
 
     private static func migrationCount(of node: NodeID, in jobs: [JobRecord]) -> Int {
@@ -171,12 +171,12 @@ package struct MigrationPlan: Sendable {
         for record in state.nodes
         where record.state == .active && record.isDraining && !suspects.contains(record.node) {
             for index in jobs.indices where jobs[index].node == record.node && jobs[index].mayMigrate(at: now) {
-                guard Self.migrationCount(of: record.node, in: jobs) < limitForNode else { break }
+                guard Self.migrationCount(of: record.node, in: jobs) < perNodeLimit else { break }
                 var nodes = views ?? NodeView.all(of: state, suspects: suspects, now: now)
                 defer { views = nodes }
                 let sites = SiteRanking(for: jobs[index], in: state, now: now)
                 let choice = choose(jobs[index], among: nodes, sites: sites, now: now)
-                guard let to = choice.to, Self.migrationCount(of: to, in: jobs) < limitForNode else { continue }
+                guard let to = choice.to, Self.migrationCount(of: to, in: jobs) < perNodeLimit else { continue }
                 let reason = "Node \(record.node) is being drained. \(choice.reason)"
                 let order = MigrationOrder(job: jobs[index].id, to: to, by: nil, reason: reason, time: now)
                 commands.append(.migration(.beginMigration(order)))
@@ -202,14 +202,14 @@ package struct MigrationPlan: Sendable {
         now: Timestamp
     ) -> (to: NodeID?, message: String, isBlocked: Bool) {
         if let migration = job.migration {
-            let what =
+            let progress =
                 switch migration.phase {
                 case .preparing: "node \(migration.destination) prepares for it"
                 case .prepared: "is being dumped for node \(migration.destination)"
                 case .handedOver: "is frozen until node \(migration.destination) has restored it"
                 case .running: "runs on node \(migration.destination), which fetches the rest of its memory"
                 }
-            return (migration.destination, what, false)
+            return (migration.destination, progress, false)
         }
         if job.request?.isEviction == true, job.state == .running || job.state == .checkpointing {
             return (nil, "stops with a final checkpoint and resumes on another node", false)

@@ -5,7 +5,7 @@ import ClusterState
 ///
 /// If only capacity is missing, it names the node that comes closest. Otherwise it counts the nodes by obstacle.
 package struct NodeObstacles: Sendable {
-    private var found: [(node: NodeID, obstacle: UnschedulableReason)]
+    private var rejections: [(node: NodeID, obstacle: UnschedulableReason)]
     private let hasNodes: Bool
     /// The first unknown node name in the job's constraints, and the closest existing name.
     private var unknown: (node: NodeID, closest: String?)?
@@ -14,9 +14,9 @@ package struct NodeObstacles: Sendable {
 
     init(to job: PlacementCandidate, among nodes: [NodeView]) {
         hasNodes = !nodes.isEmpty
-        found = nodes.compactMap { node in UnschedulableReason.first(to: job, on: node).map { (node.record.node, $0) } }
+        rejections = nodes.compactMap { node in UnschedulableReason.first(to: job, on: node).map { (node.record.node, $0) } }
         // If one of the nodes that the job names exists, leave all other nodes out of the explanation.
-        if found.contains(where: { $0.obstacle != .name }) { found.removeAll { $0.obstacle == .name } }
+        if rejections.contains(where: { $0.obstacle != .name }) { rejections.removeAll { $0.obstacle == .name } }
         let known = nodes.map(\.record.node.rawValue)
         unknown = job.specification.constraints.nodes.first { !known.contains($0.rawValue) }
             .map { ($0, closestText(to: $0.rawValue, among: known)) }
@@ -28,18 +28,18 @@ package struct NodeObstacles: Sendable {
             ?? all.min { (-$0.total, $0.node) < (-$1.total, $1.node) }
     }
 
-    private var shortages: [Shortage] { found.compactMap { Shortage($0.obstacle, on: $0.node) } }
+    private var shortages: [Shortage] { rejections.compactMap { Shortage($0.obstacle, on: $0.node) } }
 
     /// The obstacles that ``shortage`` does not cover.
     private var others: [UnschedulableReason] {
-        found.filter { shortage == nil || Shortage($0.obstacle, on: $0.node) == nil }.map(\.obstacle)
+        rejections.filter { shortage == nil || Shortage($0.obstacle, on: $0.node) == nil }.map(\.obstacle)
     }
 
     var reason: Reason {
         var lists = ["obstacles": Set(others.map(\.code)).sorted()]
         guard let shortage else {
             lists["unknownNode"] = unknown.map { [$0.node.rawValue] }
-            return Reason(.noEligibleNode, node: found.count == 1 ? found[0].node : nil, lists: lists)
+            return Reason(.noEligibleNode, node: rejections.count == 1 ? rejections[0].node : nil, lists: lists)
         }
         let unit = shortage.resource.unit
         return Reason(
@@ -56,7 +56,7 @@ package struct NodeObstacles: Sendable {
         let hint = unknown.map { node, closest in
             " There is no node '\(node)'" + (closest.map { "; did you mean '\($0)'?" } ?? ".")
         }
-        if let only = found.first, found.count == 1 { return "\(only.node) \(only.obstacle.text).\(hint ?? "")" }
+        if let only = rejections.first, rejections.count == 1 { return "\(only.node) \(only.obstacle.text).\(hint ?? "")" }
         let obstacles = others
         let remedy =
             obstacles.contains(where: \.isTransient)
@@ -66,37 +66,37 @@ package struct NodeObstacles: Sendable {
                 : obstacles.contains(.allocationEnds)
                     ? " Set `checkpoint.portable: true`, or a `timeLimit` that fits into an allocation."
                     : " Waiting will not help: change the job's constraints, undrain a node or add one."
-        let common = obstacles.first.flatMap { first in obstacles.allSatisfy { $0.isLike(first) } ? first : nil }
-        let which = common.map { "all \(found.count) are \($0.summary)" } ?? "of \(found.count), \(count(obstacles))"
-        return "\(which).\(remedy)\(hint ?? "")"
+        let common = obstacles.first.flatMap { first in obstacles.allSatisfy { $0.hasSameSummary(first) } ? first : nil }
+        let breakdown = common.map { "all \(rejections.count) are \($0.summary)" } ?? "of \(rejections.count), \(count(obstacles))"
+        return "\(breakdown).\(remedy)\(hint ?? "")"
     }
 
     private func explanation(of best: Shortage) -> String {
         let others = others
         let text = best.resource.text
-        let head = "it needs \(text(best.needed)); "
-        var rest = others.isEmpty ? "" : " Other nodes: \(count(others))."
-        if found.contains(where: { if case .gpu(.memory(_, _, _, true)) = $0.obstacle { true } else { false } }) {
-            rest = " It may not share the GPUs that other accounts use." + rest
+        let requirement = "it needs \(text(best.needed)); "
+        var suffix = others.isEmpty ? "" : " Other nodes: \(count(others))."
+        if rejections.contains(where: { if case .gpu(.memory(_, _, _, true)) = $0.obstacle { true } else { false } }) {
+            suffix = " It may not share the GPUs that other accounts use." + suffix
         }
         if best.isTransient {
-            let has = "\(text(best.free)) of \(text(best.total))"
+            let amounts = "\(text(best.free)) of \(text(best.total))"
             let isOnly = shortages.count(where: \.isTransient) == 1
-            return head + (isOnly ? "\(best.node) has \(has) free." : "\(best.node) has the most free, \(has).") + rest
+            return requirement + (isOnly ? "\(best.node) has \(amounts) free." : "\(best.node) has the most free, \(amounts).") + suffix
         }
         let largest =
             !others.isEmpty
             ? "the largest node that may run it, \(best.node),"
-            : found.count == 1 ? "\(best.node)" : "the largest node, \(best.node),"
+            : rejections.count == 1 ? "\(best.node)" : "the largest node, \(best.node),"
         let advice = others.contains(where: \.isTransient) ? "" : " Ask for less, or add a node that has more."
-        return head + (best.total > 0 ? "\(largest) has \(text(best.total))." : "no node has any.") + rest + advice
+        return requirement + (best.total > 0 ? "\(largest) has \(text(best.total))." : "no node has any.") + suffix + advice
     }
 
     /// The nodes counted by obstacle.
     private func count(_ obstacles: [UnschedulableReason]) -> String {
         var counts: [(obstacle: UnschedulableReason, count: Int)] = []
         for obstacle in obstacles {
-            if let index = counts.firstIndex(where: { $0.obstacle.isLike(obstacle) }) {
+            if let index = counts.firstIndex(where: { $0.obstacle.hasSameSummary(obstacle) }) {
                 counts[index].count += 1
             } else {
                 counts.append((obstacle, 1))

@@ -56,7 +56,7 @@ package struct NodeView: Sendable {
             deviceLimit: record.deviceCount,
             isSchedulable: record.acceptsAssignments && !isSuspect && record.vcpus > .zero,
             takesJobs: record.takesJobs,
-            hasAllFeatures: record.missingFeatures.isEmpty && record.owner == nil
+            isUnrestricted: record.missingFeatures.isEmpty && record.owner == nil
                 && MountKey.unavailable(by: record.labels).isEmpty,
             machineRank: record.machineRank,
             seed: stableHash(record.node.rawValue)
@@ -105,8 +105,8 @@ package struct NodeView: Sendable {
         if job.devices > 0, record.gpuDevices != nil { gpuClaims += claims(of: job) }
         if let wanted = job.specification.container.disk { disk = min(disk + wanted, .bytes(1 << 61)) }
         if let demand = job.demand {
-            let place = demands.firstIndex { $0.deadline > demand.deadline } ?? demands.endIndex
-            demands.insert(demand, at: place)
+            let insertionIndex = demands.firstIndex { $0.deadline > demand.deadline } ?? demands.endIndex
+            demands.insert(demand, at: insertionIndex)
             if job.hasAdmittedDeadline { admittedDemands.append(demand) }
         } else if let vcpus = job.pinned {
             pinned += vcpus.rawValue
@@ -175,7 +175,7 @@ struct NodeCapacity: Sendable {
     let isSchedulable: Bool
     let takesJobs: Bool
     /// Whether the node lacks no feature, has no owner and has no unavailable mount.
-    let hasAllFeatures: Bool
+    let isUnrestricted: Bool
     let machineRank: Int?
     let seed: UInt64
     /// Whether the node ends with a batch allocation.
@@ -195,7 +195,7 @@ struct NodeCapacity: Sendable {
         deviceLimit: Int,
         isSchedulable: Bool,
         takesJobs: Bool,
-        hasAllFeatures: Bool = true,
+        isUnrestricted: Bool = true,
         machineRank: Int?,
         seed: UInt64
     ) {
@@ -204,7 +204,7 @@ struct NodeCapacity: Sendable {
         self.deviceLimit = deviceLimit
         self.isSchedulable = isSchedulable
         self.takesJobs = takesJobs
-        self.hasAllFeatures = hasAllFeatures
+        self.isUnrestricted = isUnrestricted
         self.machineRank = machineRank
         self.seed = seed
     }

@@ -15,11 +15,11 @@ struct PauseForecast: Sendable {
     }
 
     /// The default model of a full copy: fixed seconds plus seconds per byte.
-    private let assumed: (base: Double, perByte: Double)
+    private let defaultModel: (base: Double, perByte: Double)
     /// The size of each measured full copy, and the ratio of its downtime to the default model's.
     private let samples: [(bytes: Double, ratio: Double)]
     /// The median post-copy downtime, or nil unless the latest migration was post-copy.
-    private let lazy: Duration?
+    private let postCopyDowntime: Duration?
     /// The number of migrations used, at most one per job.
     private let count: Int
 
@@ -27,17 +27,17 @@ struct PauseForecast: Sendable {
     ///
     /// `base` and `bytesPerSecond` define the default model; the rate covers dump, transfer and restore together.
     init(_ jobs: [JobRecord], base: Duration, bytesPerSecond: Int64) {
-        let assumed = (base: base.inSeconds, perByte: 1 / Double(max(1, bytesPerSecond)))
-        let known = jobs.compactMap(\.lastMove).sorted { ($0.at, $0.bytes) < ($1.at, $1.bytes) }.suffix(Self.limit)
-        let isLazy = known.last?.isLazy ?? false
-        let alike = known.filter { $0.isLazy == isLazy }
-        count = alike.count
-        lazy = isLazy ? alike.map(\.downtime).sorted()[alike.count / 2] : nil
-        samples = (isLazy ? [] : alike).map { move in
-            let bytes = Double(move.bytes.rawValue)
-            return (bytes, move.downtime.inSeconds / max(0.001, assumed.base + bytes * assumed.perByte))
+        let defaultModel = (base: base.inSeconds, perByte: 1 / Double(max(1, bytesPerSecond)))
+        let recentMigrations = jobs.compactMap(\.lastMove).sorted { ($0.at, $0.bytes) < ($1.at, $1.bytes) }.suffix(Self.limit)
+        let isLazy = recentMigrations.last?.isLazy ?? false
+        let sameMode = recentMigrations.filter { $0.isLazy == isLazy }
+        count = sameMode.count
+        postCopyDowntime = isLazy ? sameMode.map(\.downtime).sorted()[sameMode.count / 2] : nil
+        samples = (isLazy ? [] : sameMode).map { sample in
+            let bytes = Double(sample.bytes.rawValue)
+            return (bytes, sample.downtime.inSeconds / max(0.001, defaultModel.base + bytes * defaultModel.perByte))
         }
-        self.assumed = assumed
+        self.defaultModel = defaultModel
     }
 
     /// The number of recent migrations to consider.
@@ -46,23 +46,23 @@ struct PauseForecast: Sendable {
     /// The predicted downtime of a job with `size` bytes of memory.
     func pause(of job: JobRecord, size: ByteCount) -> Pause {
         let bytes = Double(size.rawValue)
-        if let own = job.lastMove, own.isLazy == (lazy != nil) {
+        if let lastMigration = job.lastMove, lastMigration.isLazy == (postCopyDowntime != nil) {
             // Memory that the job has gained since then lengthens only a full copy.
-            let more = own.isLazy ? 0 : max(0, fullCopySeconds(bytes) - fullCopySeconds(Double(own.bytes.rawValue)))
+            let extraSeconds = lastMigration.isLazy ? 0 : max(0, fullCopySeconds(bytes) - fullCopySeconds(Double(lastMigration.bytes.rawValue)))
             return Pause(
-                duration: own.downtime + .seconds(saturating: more),
+                duration: lastMigration.downtime + .seconds(saturating: extraSeconds),
                 source: ", judging by its last migration,"
             )
         }
-        let by = count == 1 ? ", judging by the only migration so far," : ", judging by the last \(count) migrations,"
-        if let lazy { return Pause(duration: lazy, source: by) }
+        let basis = count == 1 ? ", judging by the only migration so far," : ", judging by the last \(count) migrations,"
+        if let postCopyDowntime { return Pause(duration: postCopyDowntime, source: basis) }
         guard count > 0 else {
             return Pause(
                 duration: .seconds(saturating: fullCopySeconds(bytes)) + (job.newestGoodCheckpoint?.frozen ?? .zero),
                 source: ""
             )
         }
-        return Pause(duration: .seconds(saturating: fullCopySeconds(bytes)), source: by)
+        return Pause(duration: .seconds(saturating: fullCopySeconds(bytes)), source: basis)
     }
 
     /// The default model's downtime, scaled by the mean measured ratio, with more weight on samples of similar size.
@@ -70,11 +70,11 @@ struct PauseForecast: Sendable {
         // The default model counts as half a sample, so that one outlier does not decide.
         var sum = 0.5
         var weights = 0.5
-        for move in samples {
-            let weight = min(max(1, bytes), max(1, move.bytes)) / max(1, bytes, move.bytes)
-            sum += weight * move.ratio
+        for sample in samples {
+            let weight = min(max(1, bytes), max(1, sample.bytes)) / max(1, bytes, sample.bytes)
+            sum += weight * sample.ratio
             weights += weight
         }
-        return sum / weights * (assumed.base + bytes * assumed.perByte)
+        return sum / weights * (defaultModel.base + bytes * defaultModel.perByte)
     }
 }

@@ -115,27 +115,27 @@ extension Placement {
             }
         }
         // The job is late everywhere, and least so on the least loaded node.
-        let least = ranked.min { ($0.load, $0.tie) < ($1.load, $1.tie) } ?? ranked[0]
-        return Selection(index: least.index, meetsDeadline: false, feasibleCount: feasible.count, onTimeCount: 0)
+        let leastLoaded = ranked.min { ($0.load, $0.tieBreaker) < ($1.load, $1.tieBreaker) } ?? ranked[0]
+        return Selection(index: leastLoaded.index, meetsDeadline: false, feasibleCount: feasible.count, onTimeCount: 0)
     }
 
     /// The node size to prefer: the job's vCPU request, capped at the largest node; nil if no node is smaller.
     private static func preferredSize(for job: PlacementCandidate, among nodes: some Sequence<NodeCapacity>) -> Double?
     {
-        var least = job.parallelism
-        var most = 0.0
+        var smallest = job.parallelism
+        var largest = 0.0
         for node in nodes where node.isSchedulable && node.takesJobs {
-            least = min(least, node.vcpus)
-            most = max(most, node.vcpus)
+            smallest = min(smallest, node.vcpus)
+            largest = max(largest, node.vcpus)
         }
-        return least < min(job.parallelism, most) ? min(job.parallelism, most) : nil
+        return smallest < min(job.parallelism, largest) ? min(job.parallelism, largest) : nil
     }
 
     /// Whether a node passes all filters, with fast paths for full nodes and unconstrained jobs.
     private static func canTake(_ job: PlacementCandidate, _ index: Int, of nodes: [NodeView]) -> Bool {
         let capacity = nodes[index].capacity
         guard capacity.hasCapacity(for: job) else { return false }
-        return job.isUnconstrained && !capacity.isPilot && nodes[index].reservations.isEmpty && capacity.hasAllFeatures
+        return job.isUnconstrained && !capacity.isPilot && nodes[index].reservations.isEmpty && capacity.isUnrestricted
             ? capacity.takesJobs : UnschedulableReason.first(to: job, on: nodes[index]) == nil
     }
 
@@ -155,7 +155,7 @@ extension Placement {
 private struct NodeScore {
     let index: Int
     let load: Double
-    let tie: UInt64
+    let tieBreaker: UInt64
     /// The cost of restoring the job's checkpoint here; see `CheckpointLocation.distance(to:)`.
     private let distance: Double
     /// The site's score, if the job ranks sites: the number of similar jobs there, and then the site's rank.
@@ -181,9 +181,9 @@ private struct NodeScore {
         let capacity = nodes[index].capacity
         load = capacity.load(for: job)
         // A job with dedicated vCPUs takes the first of equal nodes, as in the queue's simulation.
-        tie = job.holdsCPU ? 0 : TieBreak.mix(job.seed, capacity.seed)
+        tieBreaker = job.holdsCPU ? 0 : TieBreak.mix(job.seed, capacity.seed)
         distance = job.checkpoint?.distance(to: nodes[index].record) ?? 0
-        let alike = job.spreadKey.isEmpty ? 0 : Double(nodes[index].spreadCounts[job.spreadKey] ?? 0)
+        let similarJobCount = job.spreadKey.isEmpty ? 0 : Double(nodes[index].spreadCounts[job.spreadKey] ?? 0)
         let wanted = job.isBestEffort ? job.parallelism : job.rate
         let vcpus = max(0.01, capacity.vcpus)
         let hasCapacity = load + min(wanted, vcpus) / vcpus <= 1 + 1e-9
@@ -196,13 +196,13 @@ private struct NodeScore {
             site = (sites[name] ?? 0, hasCapacity || job.holdsCPU ? ranking.rank(of: name) : .max)
         }
         // Prefer a GPU that is already in use for a fractional request, so that whole GPUs stay free.
-        let split: Double = job.devices > 0 && nodes[index].splitsGPU(for: job) ? 1e6 : 0
+        let gpuSplitPenalty: Double = job.devices > 0 && nodes[index].splitsGPU(for: job) ? 1e6 : 0
         switch job.spread {
-        case .nodes: keys = (alike, load + split, 0)
-        case .sites: keys = (sites.isEmpty ? 0 : Double(sites[nodes[index].record.site] ?? 0), alike, load + split)
+        case .nodes: keys = (similarJobCount, load + gpuSplitPenalty, 0)
+        case .sites: keys = (sites.isEmpty ? 0 : Double(sites[nodes[index].record.site] ?? 0), similarJobCount, load + gpuSplitPenalty)
         case .pack:
             // Prefer the fullest node that has capacity, and otherwise the emptiest.
-            keys = hasCapacity ? (0, split - load, 0) : (1, load + split, 0)
+            keys = hasCapacity ? (0, gpuSplitPenalty - load, 0) : (1, load + gpuSplitPenalty, 0)
         }
     }
 
@@ -212,7 +212,7 @@ private struct NodeScore {
         if packingRank != other.packingRank { return packingRank < other.packingRank }
         if isLargeEnough != other.isLargeEnough { return isLargeEnough }
         if keys != other.keys { return keys < other.keys }
-        return (tie, UInt64(index)) < (other.tie, UInt64(other.index))
+        return (tieBreaker, UInt64(index)) < (other.tieBreaker, UInt64(other.index))
     }
 }
 
@@ -248,11 +248,11 @@ extension Placement {
         } else if let size = preferredSize(for: job, among: nodes.lazy.map(\.capacity)), node.capacity.vcpus >= size {
             why = "which has more of the vCPUs that it asks for than some other nodes"
         } else {
-            let what = job.deadline == nil || job.pinned != nil ? "can run it" : "can meet its deadline"
+            let criterion = job.deadline == nil || job.pinned != nil ? "can run it" : "can meet its deadline"
             switch job.spread {
-            case .nodes: why = "the least busy of \(onTime) nodes that \(what)"
-            case .sites: why = "the least busy of \(onTime) nodes that \(what), at the site with the fewest such jobs"
-            case .pack: why = "the fullest of \(onTime) nodes that \(what)"
+            case .nodes: why = "the least busy of \(onTime) nodes that \(criterion)"
+            case .sites: why = "the least busy of \(onTime) nodes that \(criterion), at the site with the fewest such jobs"
+            case .pack: why = "the fullest of \(onTime) nodes that \(criterion)"
             }
         }
         let late = count == 1 && !selection.meetsDeadline ? " It will probably miss its deadline." : ""

@@ -31,7 +31,7 @@ package struct PlacementCandidate: Sendable {
     /// The platform of the memory image, if the job is restored or migrated.
     private(set) var platform: NodePlatform?
     /// Whether the job is running, and so moves only to a node that is certainly compatible.
-    private var isLeaving = false
+    private var isMigrating = false
     /// The IP address that the job already has.
     package let address: IPv4Prefix?
     /// A key shared by jobs that should be spread apart: jobs with equal labels, or instances of one service.
@@ -131,8 +131,8 @@ package struct PlacementCandidate: Sendable {
         self.memory = memory ?? .zero
         pinned = view.pinnedAllocation
         deadline = view.deadline
-        let largest = VCPUCount(65_536)
-        work = QoSController().demand(of: view, capacity: largest, now: now)
+        let unlimitedCapacity = VCPUCount(65_536)
+        work = QoSController().demand(of: view, capacity: unlimitedCapacity, now: now)
         demand = pinned == nil ? work : nil
         self.checkpoint = checkpoint
         platform = checkpoint?.platform
@@ -187,14 +187,14 @@ package struct PlacementCandidate: Sendable {
     func leaving(_ node: NodeRecord?) -> PlacementCandidate {
         var copy = self
         copy.platform = node?.platform
-        copy.isLeaving = true
+        copy.isMigrating = true
         if copy.platform != nil { copy.isUnconstrained = false }
         return copy
     }
 
     /// Why a node cannot restore the job's memory image, or nil if it can.
-    func platformObstacle(on node: NodeRecord) -> PlatformObstacle? {
-        PlatformObstacle.first(from: platform, to: node.platform, isStrict: isLeaving)
+    func platformMismatch(on node: NodeRecord) -> PlatformMismatch? {
+        PlatformMismatch.first(from: platform, to: node.platform, isStrict: isMigrating)
     }
 
     /// Whether the job has no claim to CPU, and uses what other jobs leave.
@@ -223,9 +223,9 @@ package struct CheckpointLocation: Sendable, Equatable {
     ///
     /// An older kernel adds 4, because it may lack features that the job uses.
     func distance(to node: NodeRecord) -> Double {
-        let isOlder = PlatformObstacle.first(from: platform, to: node.platform, isStrict: true) != nil
-        guard holders.contains(node.node) else { return isOlder ? 6 : 2 }
-        return (isOlder ? 4 : 0) + (node.node == lastNode ? 0 : 1)
+        let hasOlderKernel = PlatformMismatch.first(from: platform, to: node.platform, isStrict: true) != nil
+        guard holders.contains(node.node) else { return hasOlderKernel ? 6 : 2 }
+        return (hasOlderKernel ? 4 : 0) + (node.node == lastNode ? 0 : 1)
     }
 }
 

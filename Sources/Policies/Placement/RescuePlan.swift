@@ -130,7 +130,7 @@ package struct RescuePlan: Sendable {
                 ?? context.hosts[index].jobs.lazy.compactMap { [context] in
                     Self.preemption(for: $0.record, on: index, context)
                 }.first
-            if let option { take(option, &steps, &context.hosts) }
+            if let option { apply(option, &steps, &context.hosts) }
         }
         let waiting = (state.activeJobs + state.jobs(in: .waitingDeadline).prefix(1000)).filter { record in
             record.state == .queued && record.assignment == nil && record.deadline.map { $0 > now } == true
@@ -146,7 +146,7 @@ package struct RescuePlan: Sendable {
             problems.insert(problem)
             guard isDue(problem, at: now) else { continue }
             loadForecast(from: state)
-            if let option = freeCapacity(for: record, job, context) { take(option, &steps, &context.hosts) }
+            if let option = freeCapacity(for: record, job, context) { apply(option, &steps, &context.hosts) }
         }
         problemSince = problemSince.filter { problems.contains($0.key) }
         return steps
@@ -154,10 +154,10 @@ package struct RescuePlan: Sendable {
 
     /// Whether free capacity would let a job start, which is the precondition for preempting or scaling up for it.
     static func lacksOnlyCapacity(_ job: JobRecord, _ state: ClusterState, now: Timestamp) -> Bool {
-        let terms = job.specification.scheduling
+        let scheduling = job.specification.scheduling
         let account = job.shareAccount
-        return !job.isOnHold && !job.isGated && terms.queue.flatMap(state.shares.queue)?.isStopped != true
-            && terms.reservation.flatMap(state.shares.reservation)?.end ?? now <= now
+        return !job.isOnHold && !job.isGated && scheduling.queue.flatMap(state.shares.queue)?.isStopped != true
+            && scheduling.reservation.flatMap(state.shares.reservation)?.end ?? now <= now
             && state.shares.rules(of: account).quota.exceeded(
                 by: state.usage.held(by: account) + job.demand.ofMembers(job.specification.memberCount)
             ) == nil
@@ -165,9 +165,9 @@ package struct RescuePlan: Sendable {
 
     private static func hosts(of state: ClusterState, suspects: Set<NodeID>, now: Timestamp) -> [NodeJobs] {
         var hosts = NodeView.all(of: state, suspects: suspects, now: now).map { NodeJobs(view: $0) }
-        let places = Dictionary(hosts.enumerated().map { ($1.view.record.node, $0) }) { first, _ in first }
+        let hostIndices = Dictionary(hosts.enumerated().map { ($1.view.record.node, $0) }) { first, _ in first }
         for record in state.activeJobs {
-            guard let node = record.state.mayHaveContainer ? record.node : record.assignedNode, let index = places[node]
+            guard let node = record.state.mayHaveContainer ? record.node : record.assignedNode, let index = hostIndices[node]
             else { continue }
             let candidate = PlacementCandidate(record, now: now)
             let origin = hosts[index].view.record
@@ -186,7 +186,7 @@ package struct RescuePlan: Sendable {
         return now - since >= gracePeriod
     }
 
-    private func take(_ option: Option, _ steps: inout [Step], _ hosts: inout [NodeJobs]) {
+    private func apply(_ option: Option, _ steps: inout [Step], _ hosts: inout [NodeJobs]) {
         steps += option.steps
         for step in option.steps {
             for index in hosts.indices
@@ -214,10 +214,10 @@ package struct RescuePlan: Sendable {
     private func bestMigration(of index: Int, excess: Double, _ context: Context) -> Option? {
         let host = context.hosts[index]
         var best: Option?
-        for (place, job) in host.jobs.enumerated()
+        for (jobIndex, job) in host.jobs.enumerated()
         where job.candidate.demand != nil && mayMigrate(job.record, context.now) {
             var others = host.jobs.map(\.candidate)
-            others.remove(at: place)
+            others.remove(at: jobIndex)
             let left = Self.excess(others, on: host.view)
             guard left < excess, let (target, pause) = move(of: job.record, job.candidate, from: index, context)
             else { continue }
@@ -253,13 +253,13 @@ package struct RescuePlan: Sendable {
         _ context: Context
     ) -> (to: NodeID, pause: PauseForecast.Pause)? {
         var views = context.hosts.map(\.view)
-        let home = views.remove(at: index).record.site
+        let currentSite = views.remove(at: index).record.site
         if let declined = record.failedMigrations?.nodes { views.removeAll { declined.contains($0.record.node) } }
-        let away = Dictionary(grouping: views.filter { $0.record.site != home }) {
-            context.state.sites.linkLimit(between: home, and: $0.record.site)
+        let remoteNodes = Dictionary(grouping: views.filter { $0.record.site != currentSite }) {
+            context.state.sites.linkLimit(between: currentSite, and: $0.record.site)
         }
-        var groups = away.sorted { $0.key ?? .max > $1.key ?? .max }
-        groups.insert((nil, views.filter { $0.record.site == home }), at: 0)
+        var groups = remoteNodes.sorted { $0.key ?? .max > $1.key ?? .max }
+        groups.insert((nil, views.filter { $0.record.site == currentSite }), at: 0)
         var budget = Placement.exactLimit
         for (limit, views) in groups where !views.isEmpty {
             let pause = pause(of: record, megabits: limit)
@@ -300,9 +300,9 @@ package struct RescuePlan: Sendable {
         suspects: Set<NodeID>
     ) -> (node: NodeID, wait: Duration)? {
         let now = record.submitted
-        let usual = RescuePlan()
+        let baseline = RescuePlan()
         // Allow for a victim that has just started, and cannot be preempted before its minimum run time.
-        let delay = usual.minimumRunTime + usual.gracePeriod * 2
+        let delay = baseline.minimumRunTime + baseline.gracePeriod * 2
         let context = Context(state: state, now: now, hosts: hosts(of: state, suspects: suspects, now: now))
         guard let job = PlacementCandidate(record, now: now).withRunTimeAsDemand.paused(for: delay),
             let option = RescuePlan(minimumRunTime: .zero).freeCapacity(for: record, job, context),
@@ -317,14 +317,14 @@ package struct RescuePlan: Sendable {
     /// The job's work is padded by 50 %.
     private func freesInTime(_ host: NodeJobs, for job: PlacementCandidate, now: Timestamp) -> Bool {
         guard let demand = job.demand else { return false }
-        let width = min(demand.limit, host.view.record.vcpus.rawValue - host.view.committedVCPUs.rawValue)
-        let latest = now.seconds + demand.deadline - 1.5 * demand.work / max(width, 1e-6)
-        var then = NodeView(host.view.record)
+        let usableVCPUs = min(demand.limit, host.view.record.vcpus.rawValue - host.view.committedVCPUs.rawValue)
+        let latest = now.seconds + demand.deadline - 1.5 * demand.work / max(usableVCPUs, 1e-6)
+        var futureView = NodeView(host.view.record)
         for other in host.jobs where other.record.latestEnd?.seconds ?? .infinity > latest {
-            then.add(other.candidate)
+            futureView.add(other.candidate)
         }
-        return then.capacity.hasCapacity(for: job) && then.gpuShortage(for: job) == nil
-            && (!job.specification.isExclusive || then.jobCount == 0)
+        return futureView.capacity.hasCapacity(for: job) && futureView.gpuShortage(for: job) == nil
+            && (!job.specification.isExclusive || futureView.jobCount == 0)
     }
 
     private func freeCapacity(
@@ -340,9 +340,9 @@ package struct RescuePlan: Sendable {
         // A victim that ranks ahead of the job in the queue would just take its capacity back.
         func ranksLower(_ other: JobRecord) -> Bool {
             let shares = context.state.shares
-            let lead = shares.priority(of: record.specification) - shares.priority(of: other.specification)
-            return record.hasAdmittedDeadline || lead > 0
-                || lead == 0 && other.shareAccount == record.shareAccount
+            let priorityDifference = shares.priority(of: record.specification) - shares.priority(of: other.specification)
+            return record.hasAdmittedDeadline || priorityDifference > 0
+                || priorityDifference == 0 && other.shareAccount == record.shareAccount
         }
         // Victims are ordered by lowest weight, then by most memory, so that few jobs are disturbed.
         let candidates = host.jobs.filter {
@@ -412,7 +412,7 @@ package struct RescuePlan: Sendable {
                 for: PlacementCandidate(record, now: context.now),
                 on: view,
                 in: state,
-                isUnderWay: true
+                isAlreadyAdmitted: true
             )
         else { return nil }
         let steps = found.steps(for: record, on: view.record.node, in: state)
@@ -462,11 +462,11 @@ package struct RescuePlan: Sendable {
     /// The predicted downtime of a migration; `megabits` is the limit of the link between the sites, in Mbit/s.
     private func pause(of record: JobRecord, megabits: Int? = nil) -> PauseForecast.Pause {
         let forecast = forecast ?? PauseForecast([], base: pause, bytesPerSecond: bytesPerSecond)
-        let usual = forecast.pause(of: record, size: size(of: record))
-        guard let megabits else { return usual }
+        let baseline = forecast.pause(of: record, size: size(of: record))
+        guard let megabits else { return baseline }
         // Post-copy memory counts too, because the job waits for each page that it touches.
         let limited = pause + .seconds(saturating: Double(size(of: record).rawValue) * 8 / 1e6 / Double(megabits))
-        guard limited > usual.duration else { return usual }
+        guard limited > baseline.duration else { return baseline }
         return PauseForecast.Pause(duration: limited, source: ", at the \(megabits) Mbit/s between the sites,")
     }
 }

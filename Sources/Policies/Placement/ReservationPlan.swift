@@ -39,15 +39,15 @@ package enum ReservationPlan {
                 }
                 let left = (reservation.start - now).inSeconds
                 guard left <= 30 + bytes / Double(50 << 20) else { continue }
-                let why =
+                let cause =
                     "Reservation '\(reservation.name)' needs its capacity on node \(node.node) from \(reservation.start.secondsText) on."
                 for job in jobs where handled.insert(job.id).inserted {
-                    if job.state == .queued { commands.append(.job(.unassign(job: job.id, reason: why, time: now))) }
+                    if job.state == .queued { commands.append(.job(.unassign(job: job.id, reason: cause, time: now))) }
                     guard job.state == .running, job.request == nil, job.migration == nil,
                         job.instance?.retirement == nil
                     else { continue }
                     var others = views ?? NodeView.all(of: state, suspects: suspects, now: now)
-                    if let command = migrationOrEviction(of: job, why: why, isDue: left <= 0, &others, state, now: now)
+                    if let command = migrationOrEviction(of: job, cause: cause, isDue: left <= 0, &others, state, now: now)
                     {
                         commands.append(command)
                     } else if job.role.isReplacedByParent {
@@ -62,7 +62,7 @@ package enum ReservationPlan {
 
     private static func migrationOrEviction(
         of job: JobRecord,
-        why: String,
+        cause: String,
         isDue: Bool,
         _ views: inout [NodeView],
         _ state: ClusterState,
@@ -77,24 +77,24 @@ package enum ReservationPlan {
             !plan.isBusy(to, state), let target = views.firstIndex(where: { $0.record.node == to })
         {
             views[target].add(PlacementCandidate(job, now: now))
-            let reason = "\(why) The job migrates to node \(to) and keeps running."
+            let reason = "\(cause) The job migrates to node \(to) and keeps running."
             return .migration(.beginMigration(MigrationOrder(job: job.id, to: to, by: nil, reason: reason, time: now)))
         }
         // If a gang member cannot migrate, its whole gang is evicted.
-        return eviction(of: state.gang(of: job) ?? job, why: why, isDue: isDue, now: now)
+        return eviction(of: state.gang(of: job) ?? job, cause: cause, isDue: isDue, now: now)
     }
 
-    private static func eviction(of job: JobRecord, why: String, isDue: Bool, now: Timestamp) -> Command? {
+    private static func eviction(of job: JobRecord, cause: String, isDue: Bool, now: Timestamp) -> Command? {
         guard job.state == .running, job.request == nil else { return nil }
         if job.canEvictWithCheckpoint(at: now), !job.specification.resources.hasUnsavableGPUs,
             !isDue || job.failedCheckpoints ?? 0 == 0
         {
-            let reason = "\(why) It is preempted with a checkpoint and resumes when capacity is free."
+            let reason = "\(cause) It is preempted with a checkpoint and resumes when capacity is free."
             return .migration(.preemptForReservation(job: job.id, checkpoints: true, reason: reason, time: now))
         }
         guard isDue, job.role.isReplacedByParent || job.specification.checkpoint.recovery != .fail else { return nil }
         let reason =
-            "\(why) The job cannot be \(job.role.isReplacedByParent ? "migrated" : "checkpointed"), so it is stopped."
+            "\(cause) The job cannot be \(job.role.isReplacedByParent ? "migrated" : "checkpointed"), so it is stopped."
         return .migration(.preemptForReservation(job: job.id, checkpoints: false, reason: reason, time: now))
     }
 
@@ -109,7 +109,7 @@ package enum ReservationPlan {
         now: Timestamp
     ) -> [JobRecord] {
         let moment = max(now, reservation.start)
-        let together = state.shares.reservations.filter {
+        let concurrentReservations = state.shares.reservations.filter {
             $0.nodes.contains(node.node) && ($0.start..<$0.end).contains(moment)
         }
         func rank(_ job: JobRecord) -> (Int, JobSortKey) {
@@ -119,14 +119,14 @@ package enum ReservationPlan {
             // The end gets a second of tolerance, because a job's clock starts shortly after its placement.
             let left = state.gang(of: job)?.declaredRunTimeLeft(at: now) ?? job.runTimeLeft(at: now)
             let end = job.isPaused ? nil : left.map { now + $0 - .seconds(1) }
-            let isDone =
+            let endsInTime =
                 end.map { $0 <= reservation.start } == true
                 || job.deadline.map { $0 > now && $0 <= reservation.start } == true
-            return (job.state.mayHaveContainer ? job.node : job.assignedNode) == node.node && !isDone
-                && !together.contains { $0.name == job.specification.scheduling.reservation }
+            return (job.state.mayHaveContainer ? job.node : job.assignedNode) == node.node && !endsInTime
+                && !concurrentReservations.contains { $0.name == job.specification.scheduling.reservation }
         }.sorted { rank($0) < rank($1) }
         guard reservation.each != nil else { return jobs }
-        var left = ResourceVector(together.reduce(node.amounts) { $0 - ($1.each ?? node.amounts) })
+        var left = ResourceVector(concurrentReservations.reduce(node.amounts) { $0 - ($1.each ?? node.amounts) })
         var devices: Set<String> = []
         return jobs.filter { job in
             var need = ResourceVector(job.demand)

@@ -22,7 +22,7 @@ package struct SitePlan: Sendable {
     }
 
     /// The nodes that have yet to confirm a site's new `partitionTimeout`.
-    package static func awaited(by site: SiteID, _ state: ClusterState, _ liveness: NodeLiveness) -> [NodeID] {
+    package static func unconfirmedNodes(for site: SiteID, _ state: ClusterState, _ liveness: NodeLiveness) -> [NodeID] {
         let time = state.sites[site].partitionTimeout
         guard !time.isSettled else { return [] }
         // A longer timeout must also be confirmed by nodes at other sites, because the cluster could be recovered from
@@ -42,45 +42,45 @@ package struct SitePlan: Sendable {
         now: Timestamp
     ) -> [Command] {
         guard state.has(.sites), !state.isSettling else { return [] }
-        var commands = Self.settlements(state, liveness, voters).map(Command.site)
+        var commands = Self.timeoutConfirmations(state, liveness, voters).map(Command.site)
         let members = state.members
         let first = members.first?.site
         guard !state.sites.records.isEmpty || members.contains(where: { $0.site != first }) else { return commands }
         let limit = Self.silenceLimit(liveness.configuration)
         let sites = Dictionary(grouping: members.filter { $0.state != .left }, by: \.site)
         for (site, nodes) in sites.sorted(by: { $0.key < $1.key }) {
-            let silence = nodes.map { moment - liveness.lastContact(with: $0.node) }.min() ?? .zero
+            let timeSinceContact = nodes.map { moment - liveness.lastContact(with: $0.node) }.min() ?? .zero
             if let since = state.sites[site].cutOffSince {
-                guard silence < limit, nodes.contains(where: { liveness.hasHeard($0.node) }) else { continue }
+                guard timeSinceContact < limit, nodes.contains(where: { liveness.hasHeard($0.node) }) else { continue }
                 let jobs = Set(Self.jobs(at: site, state).map(\.id)).union(notifiedJobs.removeValue(forKey: site) ?? [])
                 let event = JobEvent.siteBack(site, after: max(.zero, now - since))
                 commands.append(.site(.setCutOff(site: site, since: nil, time: now)))
                 commands += Self.notes(jobs.sorted().compactMap(state.job), now) { _ in event }
-            } else if silence >= limit, nodes.contains(where: { $0.state != .joining }) {
+            } else if timeSinceContact >= limit, nodes.contains(where: { $0.state != .joining }) {
                 let jobs = Self.jobs(at: site, state)
-                let cut = CutOff(site, since: now - silence, state, liveness.configuration)
+                let partition = CutOff(site, since: now - timeSinceContact, state, liveness.configuration)
                 notifiedJobs[site] = Set(jobs.map(\.id))
-                commands.append(.site(.setCutOff(site: site, since: now - silence, time: now)))
-                commands += Self.notes(jobs, now) { .siteCutOff(cut, for: $0) }
+                commands.append(.site(.setCutOff(site: site, since: now - timeSinceContact, time: now)))
+                commands += Self.notes(jobs, now) { .siteCutOff(partition, for: $0) }
             }
         }
         return commands
     }
 
-    private static func settlements(
+    private static func timeoutConfirmations(
         _ state: ClusterState,
         _ liveness: NodeLiveness,
         _ voters: [UInt64]
     ) -> [SiteCommand] {
         let settled: [SiteCommand] = state.sites.records
-            .filter { !$0.partitionTimeout.isSettled && awaited(by: $0.site, state, liveness).isEmpty }
+            .filter { !$0.partitionTimeout.isSettled && unconfirmedNodes(for: $0.site, state, liveness).isEmpty }
             .map { .settlePartitionTimeout(site: $0.site, revision: $0.partitionTimeout.revision) }
         let election = state.sites.electionTimeout
         guard !election.isSettled else { return settled }
-        let isKnown = voters.compactMap(state.node(withMember:)).allSatisfy {
+        let isConfirmed = voters.compactMap(state.node(withMember:)).allSatisfy {
             !$0.state.isLive || liveness.revision(of: $0.node) >= election.revision
         }
-        return isKnown ? settled + [.settleElectionTimeout(revision: election.revision)] : settled
+        return isConfirmed ? settled + [.settleElectionTimeout(revision: election.revision)] : settled
     }
 
     private static func jobs(at site: SiteID, _ state: ClusterState) -> [JobRecord] {
@@ -114,11 +114,11 @@ package struct CutOff: Sendable {
     }
 
     private func consequence(of job: JobRecord) -> String {
-        let there =
+        let localEffect =
             job.specification.onPartition == .continue
             ? "The job keeps running there, because it has `onPartition: continue`."
             : "The job keeps running there for \(fencing.partitionTimeout.text) from then, and is frozen unless contact returns."
         let consequence = job.specification.checkpoint.recovery == .fail ? "fails" : "may start elsewhere"
-        return "\(there) After \(fencing.lossDelay.text) without contact it \(consequence)."
+        return "\(localEffect) After \(fencing.lossDelay.text) without contact it \(consequence)."
     }
 }

@@ -97,8 +97,8 @@ package struct SiteRanking: Sendable {
         let parts = shown.map { entry -> String in
             let data = entry.missingBytes == 0 ? "has the data" : "lacks \(ByteCount(rawValue: entry.missingBytes))"
             let percent = (entry.availability * 100).text(decimals: 2)
-            let terms = "available \(percent) %, preference \(entry.preference), price \(entry.price)"
-            return "\(entry.site) \(hasData ? data + " and " : "")scores \(entry.score) (\(terms))"
+            let factors = "available \(percent) %, preference \(entry.preference), price \(entry.price)"
+            return "\(entry.site) \(hasData ? data + " and " : "")scores \(entry.score) (\(factors))"
         }
         let rest = entries.count > shown.count ? "; \(entries.count - shown.count) more" : ""
         return " Sites, best first: \(parts.joined(separator: "; "))\(rest)."

@@ -33,11 +33,11 @@ package struct SpacePlan: Sendable {
                 .filter { state.gang(of: job)?.needsCheckpoint($0.generation) != true }
                 .map { (job: job.id, entry: $0) }
         }.sorted { ($0.entry.taken, $0.job, $0.entry.generation) < ($1.entry.taken, $1.job, $1.entry.generation) }
-        var rest = used.rawValue
+        var remainingBytes = used.rawValue
         var commands: [Command] = []
         for (job, entry) in surplus where commands.count < limit {
-            guard Double(rest) > lowWatermark * Double(bound.rawValue) else { break }
-            rest -= entry.stored.rawValue
+            guard Double(remainingBytes) > lowWatermark * Double(bound.rawValue) else { break }
+            remainingBytes -= entry.stored.rawValue
             let release = CheckpointRelease(
                 job: job,
                 generation: entry.generation,

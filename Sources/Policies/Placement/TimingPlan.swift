@@ -15,9 +15,9 @@ package struct TimingPlan: Sendable {
 
     /// The members outside the leader's site that are voters, or will be after `step`.
     package static func distant(_ members: [VoterMember], from leader: UInt64, after step: VoterStep?) -> [UInt64] {
-        let home = members.first { $0.member == leader }?.site
+        let leaderSite = members.first { $0.member == leader }?.site
         let promoted: [UInt64] = if case .promote(let numbers) = step { numbers } else { [] }
-        return members.filter { $0.site != home && ($0.isVoter || promoted.contains($0.member)) }.map(\.member)
+        return members.filter { $0.site != leaderSite && ($0.isVoter || promoted.contains($0.member)) }.map(\.member)
     }
 
     /// The command that adjusts the timeout before a membership change, or nil if the timeout fits.
@@ -30,14 +30,15 @@ package struct TimingPlan: Sendable {
         now: Timestamp
     ) -> Command? {
         guard state.has(.adaptiveElectionTimeout) else { return nil }
-        let longest = roundTrips.compactMap(\.self).max() ?? .zero
-        let present = max(builtIn, state.sites.electionTimeout.wanted)
-        let steps = Int((longest * 5 / .milliseconds(50)).rounded(.up))
-        let fitting = max(builtIn, min(.milliseconds(50) * steps, SiteTable.electionTimeoutLimit))
-        let isTooLong = fitting < present && longest * 8 < present && !roundTrips.contains(nil)
+        let maxRoundTrip = roundTrips.compactMap(\.self).max() ?? .zero
+        let currentTimeout = max(builtIn, state.sites.electionTimeout.wanted)
+        let steps = Int((maxRoundTrip * 5 / .milliseconds(50)).rounded(.up))
+        let targetTimeout = max(builtIn, min(.milliseconds(50) * steps, SiteTable.electionTimeoutLimit))
+        // Hysteresis: a timeout of four to eight round trips is left unchanged.
+        let isTooLong = targetTimeout < currentTimeout && maxRoundTrip * 8 < currentTimeout && !roundTrips.contains(nil)
         tooLongSince = isTooLong ? tooLongSince ?? moment : nil
-        let isTooShort = fitting > present && longest * 4 > present
+        let isTooShort = targetTimeout > currentTimeout && maxRoundTrip * 4 > currentTimeout
         guard isTooShort || moment - (tooLongSince ?? moment) >= .seconds(60) else { return nil }
-        return .site(.setElectionTimeout(timeout: fitting > builtIn ? fitting : .zero, roundTrip: longest, time: now))
+        return .site(.setElectionTimeout(timeout: targetTimeout > builtIn ? targetTimeout : .zero, roundTrip: maxRoundTrip, time: now))
     }
 }

@@ -40,7 +40,7 @@ package enum UnschedulableReason: Sendable, Equatable {
     /// The job's checkpoint is on these other nodes, and cannot be copied.
     case checkpoint([NodeID])
     /// The node cannot restore the job's memory image.
-    case platform(PlatformObstacle)
+    case platform(PlatformMismatch)
     /// The node runs in a batch allocation that may end before the job does, and it cannot checkpoint the job.
     case allocationEnds
     case vcpus
@@ -200,12 +200,12 @@ package enum UnschedulableReason: Sendable, Equatable {
     }
 
     /// Whether two obstacles to one job have the same summary.
-    func isLike(_ other: UnschedulableReason) -> Bool {
+    func hasSameSummary(_ other: UnschedulableReason) -> Bool {
         switch (self, other) {
         case (.absent, .absent), (.memory, .memory), (.disk, .disk), (.devices, .devices), (.pinned, .pinned),
             (.checkpoint, .checkpoint), (.subnet, .subnet), (.addresses, .addresses), (.tooSmall, .tooSmall):
             true
-        case (.platform(let one), .platform(let other)): one.isLike(other)
+        case (.platform(let one), .platform(let other)): one.hasSameSummary(other)
         case (.label(let key, _, _), .label(let otherKey, _, _)): key == otherKey
         case (.gpu(.memory), .gpu(.memory)): true
         default: self == other
@@ -257,7 +257,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         if specification.needsHostAccess, let denied = HostAccess(record.labels).denial(of: specification) {
             return .hostAccess(denied)
         }
-        if let feature = specification.feature(among: record.missingFeatures) { return .lacks(feature) }
+        if let feature = specification.firstRequiredFeature(among: record.missingFeatures) { return .lacks(feature) }
         if let wanted = specification.container.disk, let total = record.disk, wanted > total {
             return .disk(free: total, total: total, wanted: wanted)
         }
@@ -313,7 +313,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         if job.checkpoint != nil || job.platform != nil, !record.hasCheckpointFeature(for: job.specification) {
             return .lacks(job.specification.checkpointFeature)
         }
-        if let obstacle = job.platformObstacle(on: record) { return .platform(obstacle) }
+        if let obstacle = job.platformMismatch(on: record) { return .platform(obstacle) }
         if let request = job.gpuRequest, request.count <= record.deviceCount,
             let obstacle = GPUObstacle(to: request, among: record.gpuDevices)
         {
@@ -325,8 +325,8 @@ package enum UnschedulableReason: Sendable, Equatable {
         if record.isCordoned { return .cordoned }
         if record.vcpus <= .zero { return .vcpus }
         if let pinned = job.pinned, pinned > record.vcpus { return .pinned(total: record.vcpus, wanted: pinned) }
-        let others = node.reservations.filter { $0.name != job.specification.scheduling.reservation }
-        if others.contains(where: { $0.each == nil }) { return .reserved }
+        let otherReservations = node.reservations.filter { $0.name != job.specification.scheduling.reservation }
+        if otherReservations.contains(where: { $0.each == nil }) { return .reserved }
         let free = record.memory - node.memory
         if job.memory > free, job.memory > .zero {
             return .memory(free: max(.zero, free), total: record.memory, wanted: job.memory)
@@ -335,9 +335,9 @@ package enum UnschedulableReason: Sendable, Equatable {
             return .disk(free: max(.zero, total - node.disk), total: total, wanted: wanted)
         }
         if let shortage = node.gpuShortage(for: job) { return shortage }
-        let kept = others.reduce(Amounts.zero) { $0 + ($1.each ?? .zero) }
-        if job.memory > .zero, Double((free - job.memory).rawValue) < kept.memory { return .reserved }
-        if job.devices > 0, kept.gpus > 0, Double(record.deviceCount - node.deviceCount - job.devices) < kept.gpus {
+        let reservedAmounts = otherReservations.reduce(Amounts.zero) { $0 + ($1.each ?? .zero) }
+        if job.memory > .zero, Double((free - job.memory).rawValue) < reservedAmounts.memory { return .reserved }
+        if job.devices > 0, reservedAmounts.gpus > 0, Double(record.deviceCount - node.deviceCount - job.devices) < reservedAmounts.gpus {
             return .reserved
         }
         if node.capacity.isExclusive || job.specification.isExclusive && node.jobCount > 0 { return .exclusive }

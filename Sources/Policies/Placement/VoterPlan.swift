@@ -65,7 +65,7 @@ package enum VoterStep: Sendable, Equatable {
 }
 
 /// The next membership change, with its reason.
-package struct VoterAdvice: Sendable, Equatable {
+package struct VoterRecommendation: Sendable, Equatable {
     /// The next change, or nil if none is due.
     package var step: VoterStep?
     /// A one-sentence explanation for the audit log and for `cluster voters`.
@@ -98,8 +98,9 @@ package struct VoterPlan: Sendable, Equatable {
     /// five.
     package static func wantedCount(at sites: [SiteID]) -> Int {
         guard sites.count >= 5 else { return sites.count >= 3 ? 3 : 1 }
-        let places = Dictionary(sites.lazy.map { ($0, 1) }) { _, _ in 2 }
-        return places.count >= 3 && places.values.reduce(0, +) < 5 ? 3 : 5
+        // A site may have at most two of five voters.
+        let votersPerSite = Dictionary(sites.lazy.map { ($0, 1) }) { _, _ in 2 }
+        return votersPerSite.count >= 3 && votersPerSite.values.reduce(0, +) < 5 ? 3 : 5
     }
 
     /// The size of a majority.
@@ -109,26 +110,26 @@ package struct VoterPlan: Sendable, Equatable {
     ///
     /// `members` are all voters and learners. `leader` always counts as live and keeps its vote, so leadership must be
     /// transferred before it can be demoted.
-    package func next(_ members: [VoterMember], leader: UInt64) -> VoterAdvice {
+    package func next(_ members: [VoterMember], leader: UInt64) -> VoterRecommendation {
         let members = members.sorted { $0.member < $1.member }
         let voters = members.filter(\.isVoter)
         let live = voters.count { isLive($0, leader) }
         guard live >= Self.quorum(of: voters.count) else {
-            return VoterAdvice(reason: "Only \(live) of \(voters.count) voters answer; nothing can be changed safely.")
+            return VoterRecommendation(reason: "Only \(live) of \(voters.count) voters answer; nothing can be changed safely.")
         }
         let target = target(members, leader: leader)
         return removal(members, leader) ?? replacement(voters, leader) ?? promotion(members, target, leader)
             ?? demotion(members, target, leader)
-            ?? VoterAdvice(reason: reasonForNoChange(members, voters, target, leader))
+            ?? VoterRecommendation(reason: reasonForNoChange(members, voters, target, leader))
     }
 
     /// The member that should take over from a leader that may not vote, or nil if none can.
     ///
     /// A voter is preferred, since a learner must be promoted first.
     package func successor(among members: [VoterMember], leader: UInt64) -> VoterMember? {
-        let able = members.filter { $0.member != leader && $0.mayVote && $0.health.isLive && $0.isCaughtUp }
+        let eligibleMembers = members.filter { $0.member != leader && $0.mayVote && $0.health.isLive && $0.isCaughtUp }
             .sorted { $0.member < $1.member }
-        return able.first(where: \.isVoter) ?? able.first { isStable($0, leader) }
+        return eligibleMembers.first(where: \.isVoter) ?? eligibleMembers.first { isStable($0, leader) }
     }
 
     // MARK: The desired voters
@@ -154,23 +155,23 @@ package struct VoterPlan: Sendable, Equatable {
     ///
     /// Ties go to gateways, then to current voters.
     private func target(_ members: [VoterMember], leader: UInt64) -> Set<UInt64> {
-        var open = members.filter { isStable($0, leader) && ($0.mayVote || $0.member == leader) }
+        var candidates = members.filter { isStable($0, leader) && ($0.mayVote || $0.member == leader) }
         var chosen: Set<UInt64> = []
         var sites: [SiteID: Int] = [:]
-        let count = Self.wantedCount(at: open.map(\.site))
+        let count = Self.wantedCount(at: candidates.map(\.site))
         while chosen.count < count {
-            let best = open.indices.min { left, right in
-                key(open[left], sites, leader) < key(open[right], sites, leader)
+            let best = candidates.indices.min { left, right in
+                sortKey(candidates[left], sites, leader) < sortKey(candidates[right], sites, leader)
             }
             guard let best else { break }
-            let member = open.remove(at: best)
+            let member = candidates.remove(at: best)
             chosen.insert(member.member)
             sites[member.site, default: 0] += 1
         }
         return chosen
     }
 
-    private func key(_ member: VoterMember, _ sites: [SiteID: Int], _ leader: UInt64) -> (Int, Int, Int, Int, UInt64) {
+    private func sortKey(_ member: VoterMember, _ sites: [SiteID: Int], _ leader: UInt64) -> (Int, Int, Int, Int, UInt64) {
         (
             member.member == leader ? 0 : 1,
             sites[member.site] ?? 0,
@@ -183,18 +184,18 @@ package struct VoterPlan: Sendable, Equatable {
     // MARK: Steps, in order of precedence
 
     /// Removes a member that has left, after demoting it if it is a voter.
-    private func removal(_ members: [VoterMember], _ leader: UInt64) -> VoterAdvice? {
-        let gone = members.filter { $0.health == .left && $0.member != leader }
-        if let learner = gone.first(where: { !$0.isVoter }) {
-            return VoterAdvice(step: .remove(learner.member), reason: "Node \(learner.node) left the cluster.")
+    private func removal(_ members: [VoterMember], _ leader: UInt64) -> VoterRecommendation? {
+        let departedMembers = members.filter { $0.health == .left && $0.member != leader }
+        if let learner = departedMembers.first(where: { !$0.isVoter }) {
+            return VoterRecommendation(step: .remove(learner.member), reason: "Node \(learner.node) left the cluster.")
         }
-        return gone.first.flatMap {
+        return departedMembers.first.flatMap {
             demotion(of: $0, members.filter(\.isVoter), leader, because: "it left the cluster")
         }
     }
 
     /// Demotes a failed voter before its replacement is promoted, because it raises the quorum and adds no vote.
-    private func replacement(_ voters: [VoterMember], _ leader: UInt64) -> VoterAdvice? {
+    private func replacement(_ voters: [VoterMember], _ leader: UInt64) -> VoterRecommendation? {
         let dead = voters.first {
             !isStable($0, leader) && (!isLive($0, leader) || $0.health == .revoked) && $0.member != leader
         }
@@ -207,7 +208,7 @@ package struct VoterPlan: Sendable, Equatable {
         }
     }
 
-    private func promotion(_ members: [VoterMember], _ target: Set<UInt64>, _ leader: UInt64) -> VoterAdvice? {
+    private func promotion(_ members: [VoterMember], _ target: Set<UInt64>, _ leader: UInt64) -> VoterRecommendation? {
         let voters = members.filter(\.isVoter)
         // The count may exceed the target by one, while a better placed member replaces a voter.
         guard voters.count <= target.count else { return nil }
@@ -223,17 +224,17 @@ package struct VoterPlan: Sendable, Equatable {
         guard live >= Self.quorum(of: voters.count + count) else { return nil }
         // Exchange only while all voters respond, since a silent one may return.
         guard isGrowing || live == voters.count + 1 else { return nil }
-        let who = Self.names(Array(chosen))
+        let subject = Self.names(Array(chosen))
         let verb = count == 1 ? "becomes a voter" : "become voters"
         let why =
             isGrowing
             ? "the cluster can use \(target.count) voters and has \(voters.count)"
             : "it spreads the voters better over sites, or is a gateway"
-        return VoterAdvice(step: .promote(chosen.map(\.member)), reason: "\(who) \(verb): \(why).")
+        return VoterRecommendation(step: .promote(chosen.map(\.member)), reason: "\(subject) \(verb): \(why).")
     }
 
     /// Demotes surplus voters once their replacements have been promoted.
-    private func demotion(_ members: [VoterMember], _ target: Set<UInt64>, _ leader: UInt64) -> VoterAdvice? {
+    private func demotion(_ members: [VoterMember], _ target: Set<UInt64>, _ leader: UInt64) -> VoterRecommendation? {
         let voters = members.filter(\.isVoter)
         // Also count live members that are not stable yet. A new leader has not watched any learner for long enough,
         // and would otherwise reduce the number of voters.
@@ -244,10 +245,10 @@ package struct VoterPlan: Sendable, Equatable {
         let surplus = voters.filter { !target.contains($0.member) && $0.member != leader }
         guard let chosen = surplus.first(where: { !isLive($0, leader) }) ?? surplus.last else { return nil }
         // Never go below the target, and never demote a live voter while another is silent.
-        let allAnswer = voters.allSatisfy { isLive($0, leader) }
-        guard voters.count > target.count, !isLive(chosen, leader) || allAnswer else { return nil }
+        let areAllLive = voters.allSatisfy { isLive($0, leader) }
+        guard voters.count > target.count, !isLive(chosen, leader) || areAllLive else { return nil }
         let why = "the cluster can use \(target.count) voters"
-        if allAnswer, voters.count.isMultiple(of: 2) == false, surplus.count >= 2, voters.count - 2 >= target.count {
+        if areAllLive, voters.count.isMultiple(of: 2) == false, surplus.count >= 2, voters.count - 2 >= target.count {
             return demotion(of: Array(surplus.suffix(2)), voters, leader, because: why)
         }
         return demotion(of: chosen, voters, leader, because: why)
@@ -258,19 +259,19 @@ package struct VoterPlan: Sendable, Equatable {
         _ voters: [VoterMember],
         _ leader: UInt64,
         because why: String
-    ) -> VoterAdvice? { demotion(of: [member], voters, leader, because: why) }
+    ) -> VoterRecommendation? { demotion(of: [member], voters, leader, because: why) }
 
     private func demotion(
         of members: [VoterMember],
         _ voters: [VoterMember],
         _ leader: UInt64,
         because why: String
-    ) -> VoterAdvice? {
+    ) -> VoterRecommendation? {
         let left = voters.filter { !members.map(\.member).contains($0.member) }
         let live = left.count { isLive($0, leader) }
         guard !left.isEmpty, live >= Self.quorum(of: left.count) else { return nil }
         let verb = members.count == 1 ? "does not vote" : "do not vote"
-        return VoterAdvice(
+        return VoterRecommendation(
             step: .demote(members.map(\.member)),
             reason: "\(Self.names(members)) \(verb) any more: \(why)."
         )
@@ -296,10 +297,10 @@ package struct VoterPlan: Sendable, Equatable {
         if let behind = members.first(where: { target.contains($0.member) && !$0.isVoter && !$0.isCaughtUp }) {
             return "Node \(behind.node) becomes a voter as soon as its log has caught up."
         }
-        let settling = members.count { !$0.isVoter && $0.health.isLive && !isStable($0, leader) }
-        if settling > 0 {
-            let who = settling == 1 ? "One node has" : "\(settling) nodes have"
-            return "\(who) answered for less than \(stabilizationTime.text); a node may become a voter after that time."
+        let stabilizingCount = members.count { !$0.isVoter && $0.health.isLive && !isStable($0, leader) }
+        if stabilizingCount > 0 {
+            let subject = stabilizingCount == 1 ? "One node has" : "\(stabilizingCount) nodes have"
+            return "\(subject) answered for less than \(stabilizationTime.text); a node may become a voter after that time."
         }
         return voters.count == 1
             ? "One voter is right for this cluster." : "\(voters.count) voters are right for this cluster."

@@ -18,12 +18,12 @@ enum DeadlineSelection {
             FluidSchedule.latest(demands.indices.filter { chosen[$0] }.map { demands[$0] }, capacity: capacity)
                 .isFeasible
         }
-        var alone = [Bool](repeating: false, count: demands.count)
+        var fitsAlone = [Bool](repeating: false, count: demands.count)
         for index in demands.indices {
-            alone[index] = FluidSchedule.latest([demands[index]], capacity: capacity).isFeasible
+            fitsAlone[index] = FluidSchedule.latest([demands[index]], capacity: capacity).isFeasible
         }
-        if fits(alone) { return alone }
-        let candidates = demands.indices.filter { alone[$0] }
+        if fits(fitsAlone) { return fitsAlone }
+        let candidates = demands.indices.filter { fitsAlone[$0] }
         return candidates.count <= exactLimit
             ? exact(candidates, count: demands.count, weights: weights, fits: fits)
             : greedy(candidates, demands: demands, weights: weights, fits: fits)
@@ -40,10 +40,10 @@ enum DeadlineSelection {
         var chosen = [Bool](repeating: false, count: count)
         // Branch and bound. Trying heavy demands first finds good sets early, which prunes the rest.
         let order = candidates.sorted { (weights[$0], $1) > (weights[$1], $0) }
-        var suffix = [Double](repeating: 0, count: order.count + 1)
-        for position in order.indices.reversed() { suffix[position] = suffix[position + 1] + weights[order[position]] }
+        var remainingWeight = [Double](repeating: 0, count: order.count + 1)
+        for position in order.indices.reversed() { remainingWeight[position] = remainingWeight[position + 1] + weights[order[position]] }
         func search(_ position: Int, _ weight: Double) {
-            guard weight + suffix[position] > bestWeight + 1e-12 else { return }
+            guard weight + remainingWeight[position] > bestWeight + 1e-12 else { return }
             guard position < order.count else {
                 best = chosen
                 bestWeight = weight

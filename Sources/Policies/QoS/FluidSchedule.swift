@@ -113,22 +113,22 @@ package enum FluidSchedule {
     /// nothing.
     package static func share(_ amount: Double, weights: [Double], limits: [Double]) -> [Double] {
         var shares = [Double](repeating: 0, count: weights.count)
-        var isOpen = weights.indices.map { weights[$0] > 0 && limits[$0] > 0 }
-        var left = amount
-        while left > 1e-12 {
+        var isBelowLimit = weights.indices.map { weights[$0] > 0 && limits[$0] > 0 }
+        var unallocated = amount
+        while unallocated > 1e-12 {
             var total = 0.0
-            for index in weights.indices where isOpen[index] { total += weights[index] }
+            for index in weights.indices where isBelowLimit[index] { total += weights[index] }
             guard total > 0 else { break }
-            let unit = left / total
+            let unit = unallocated / total
             var isAnyFull = false
-            for index in weights.indices where isOpen[index] && unit * weights[index] >= limits[index] {
+            for index in weights.indices where isBelowLimit[index] && unit * weights[index] >= limits[index] {
                 shares[index] = limits[index]
-                left -= limits[index]
-                isOpen[index] = false
+                unallocated -= limits[index]
+                isBelowLimit[index] = false
                 isAnyFull = true
             }
             if isAnyFull { continue }
-            for index in weights.indices where isOpen[index] { shares[index] = unit * weights[index] }
+            for index in weights.indices where isBelowLimit[index] { shares[index] = unit * weights[index] }
             break
         }
         return shares
@@ -143,15 +143,15 @@ package enum FluidSchedule {
         let wanted = demands.indices.map { min(floors[$0], limits[$0]) }
         let sum = wanted.reduce(0, +)
         let scale = sum > capacity ? capacity / sum : 1
-        var left = capacity
+        var unallocated = capacity
         for index in demands.indices {
             rates[index] = wanted[index] * scale
-            left -= rates[index]
+            unallocated -= rates[index]
         }
-        for index in demands.indices where left > 0 {
-            let more = min(left, max(0, limits[index] - rates[index]))
+        for index in demands.indices where unallocated > 0 {
+            let more = min(unallocated, max(0, limits[index] - rates[index]))
             rates[index] += more
-            left -= more
+            unallocated -= more
         }
         return rates
     }
@@ -169,18 +169,18 @@ package enum FluidSchedule {
             let kept = demands.indices.filter { remaining[$0] > 0 && !last[$0] && demands[$0].deadline > time }
             let others = demands.indices.filter { remaining[$0] > 0 && (last[$0] || demands[$0].deadline <= time) }
             guard !kept.isEmpty || !others.isEmpty else { break }
-            let now = kept.map {
+            let currentDemands = kept.map {
                 FluidDemand(work: remaining[$0], deadline: demands[$0].deadline - time, limit: demands[$0].limit)
             }
-            let floors = latest(now, capacity: capacity).rates
-            let keptRates = rates(now, floors: floors, limits: now.map(\.limit), capacity: capacity)
-            var left = capacity - keptRates.reduce(0, +)
+            let floors = latest(currentDemands, capacity: capacity).rates
+            let keptRates = rates(currentDemands, floors: floors, limits: currentDemands.map(\.limit), capacity: capacity)
+            var unallocated = capacity - keptRates.reduce(0, +)
             var step = 365.0 * 86400
-            if let first = now.first { step = min(step, max(1e-6, first.deadline)) }
+            if let first = currentDemands.first { step = min(step, max(1e-6, first.deadline)) }
             var rateOf = zip(kept, keptRates).map { (index: $0, rate: $1) }
             for index in others {
-                let rate = min(left, demands[index].limit)
-                left -= rate
+                let rate = min(unallocated, demands[index].limit)
+                unallocated -= rate
                 rateOf.append((index, rate))
             }
             for (index, rate) in rateOf where rate > 1e-12 { step = min(step, remaining[index] / rate) }

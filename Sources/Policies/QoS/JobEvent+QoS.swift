@@ -28,8 +28,8 @@ extension JobEvent {
         Self(
             .warned,
             "It needs more than was declared: \(consumedText(job)), and it is still running. Up to"
-                + " \(Duration.seconds(saturating: work.most).text) of further CPU time is planned.",
-            ["plannedCPUSeconds": work.most]
+                + " \(Duration.seconds(saturating: work.maximumWork).text) of further CPU time is planned.",
+            ["plannedCPUSeconds": work.maximumWork]
         )
     }
 
@@ -37,41 +37,41 @@ extension JobEvent {
         _ job: JobView,
         _ work: RemainingWork,
         predicted: Double,
-        isSurrendered: Bool,
+        isDeadlineDropped: Bool,
         withheld: Duration
     ) -> Self {
-        let remaining = work.work(0.5)
-        let fastest = remaining / work.limit(0.5)
-        let isOutOfReach = fastest > work.left
-        let overrun = Overrun(needed: isOutOfReach ? fastest : predicted, left: work.left)
+        let remaining = work.work(quantile: 0.5)
+        let fastest = remaining / work.limit(quantile: 0.5)
+        let isOutOfReach = fastest > work.secondsLeft
+        let overrun = Overrun(needed: isOutOfReach ? fastest : predicted, left: work.secondsLeft)
         let sentence: String
         if isOutOfReach {
             sentence =
-                "It will miss its deadline\(overrun.amount("at least")): even on the \(VCPUCount(work.limit(0.5))) vCPUs that it"
+                "It will miss its deadline\(overrun.amount("at least")): even on the \(VCPUCount(work.limit(quantile: 0.5))) vCPUs that it"
                 + " can use, \(overrun.comparison)."
-        } else if isSurrendered, job.isUnadmitted == true {
+        } else if isDeadlineDropped, job.isUnadmitted == true {
             sentence = "It will probably miss its deadline\(overrun.amount("about")); that deadline was not admitted."
-        } else if isSurrendered {
+        } else if isDeadlineDropped {
             sentence =
                 "It will miss its deadline\(overrun.amount("about")): this node cannot meet all deadlines, and the other jobs have"
                 + " a higher weight or need less CPU (this job's weight is \(job.weight.text(decimals: 2)))."
         } else {
             sentence = "It may miss its deadline\(overrun.amount("about")): at its current pace, \(overrun.comparison)."
         }
-        let late = max(0, (isOutOfReach ? fastest : predicted) - work.left)
+        let late = max(0, (isOutOfReach ? fastest : predicted) - work.secondsLeft)
         return Self(
             .deadlineAtRisk,
             sentence + outsideText(withheld),
-            ["remainingCPUSeconds": remaining, "deadlineSeconds": work.left, "lateSeconds": late, "weight": job.weight]
+            ["remainingCPUSeconds": remaining, "deadlineSeconds": work.secondsLeft, "lateSeconds": late, "weight": job.weight]
         )
     }
 
     static func deadlineSafe(_ work: RemainingWork, predicted: Double) -> Self {
-        let early = work.left - predicted
+        let early = work.secondsLeft - predicted
         return Self(
             .deadlineSafe,
             "It will be on time again, about \(Duration.seconds(saturating: early).text) early.",
-            ["remainingCPUSeconds": work.work(0.5), "deadlineSeconds": work.left, "slackSeconds": early]
+            ["remainingCPUSeconds": work.work(quantile: 0.5), "deadlineSeconds": work.secondsLeft, "slackSeconds": early]
         )
     }
 
@@ -93,27 +93,27 @@ extension JobEvent {
 
 // Changes of a job's allocation.
 extension JobEvent {
-    /// `told` is the allocation that was last reported; nil at the start.
+    /// `reportedAllocation` is the allocation that was last reported; nil at the start.
     static func allocationChanged(
         _ job: JobView,
-        from told: Double?,
+        from reportedAllocation: Double?,
         to outcome: QoSController.Outcome,
         in context: QoSController.Context
     ) -> Self {
         let amount = VCPUCount(outcome.allocation)
         let verb: String
-        if let told {
-            verb = "\(outcome.allocation > told ? "Raised" : "Lowered") from \(VCPUCount(told)) to \(amount) vCPUs"
+        if let reportedAllocation {
+            verb = "\(outcome.allocation > reportedAllocation ? "Raised" : "Lowered") from \(VCPUCount(reportedAllocation)) to \(amount) vCPUs"
         } else {
             verb = "Starts with \(amount) vCPUs"
         }
         // `previousVCPUs` distinguishes a change by the policy from one by a user.
         var numbers: [Decision.Number] = [
-            .init(name: "previousVCPUs", value: told ?? 0), .init(name: "allocationVCPUs", value: outcome.allocation),
+            .init(name: "previousVCPUs", value: reportedAllocation ?? 0), .init(name: "allocationVCPUs", value: outcome.allocation),
         ]
         if let work = outcome.work {
-            numbers.append(.init(name: "remainingCPUSeconds", value: work.work(0.5)))
-            numbers.append(.init(name: "deadlineSeconds", value: work.left))
+            numbers.append(.init(name: "remainingCPUSeconds", value: work.work(quantile: 0.5)))
+            numbers.append(.init(name: "deadlineSeconds", value: work.secondsLeft))
             if let required = work.required { numbers.append(.init(name: "requiredVCPUs", value: required)) }
         }
         return Self(.resized, reason: nil, "\(verb): \(explanation(job, outcome, context)).", numbers: numbers)
@@ -140,16 +140,16 @@ extension JobEvent {
                 context.jobs.contains { $0.guarantee != nil } ? "services and deadlines" : "jobs with deadlines"
             return
                 "it has no deadline, and \(others) need \(VCPUCount(held)) of \(VCPUCount(context.capacity)) vCPUs"
-        case .surrendered where job.isUnadmitted == true:
+        case .dropped where job.isUnadmitted == true:
             return "its deadline was not admitted, so it gets only idle CPU"
-        case .surrendered: return "its deadline cannot be met together with the others, so it gets only idle CPU"
+        case .dropped: return "its deadline cannot be met together with the others, so it gets only idle CPU"
         case .overdue: return "its deadline has passed, so it gets only idle CPU"
         case .kept(let needed, let quantile):
             guard let work = outcome.work else { return "its deadline is kept" }
-            let remaining = work.work(0.5)
+            let remaining = work.work(quantile: 0.5)
             var text =
-                "\(Duration.seconds(saturating: remaining).text) of CPU time is still to do in \(Duration.seconds(saturating: work.left).text)"
-            let reserve = (work.work(quantile) / remaining - 1) * 100
+                "\(Duration.seconds(saturating: remaining).text) of CPU time is still to do in \(Duration.seconds(saturating: work.secondsLeft).text)"
+            let reserve = (work.work(quantile: quantile) / remaining - 1) * 100
             if reserve >= 1 { text += ", with \(reserve.text(decimals: 0)) % in reserve" }
             if outcome.allocation > needed + 0.05 {
                 text += "; \(VCPUCount(needed)) would be enough, and the rest is spare capacity"

@@ -8,8 +8,8 @@ struct Overrun {
     /// Rounds two times, given in seconds.
     init(needed: Double, left: Double) {
         // Round to the smallest unit that `Duration.text` shows for the longer time.
-        let longer = max(needed, left)
-        let step: Double = longer < 10 ? 0.1 : longer < 3600 ? 1 : longer < 86400 ? 60 : 3600
+        let longerTime = max(needed, left)
+        let step: Double = longerTime < 10 ? 0.1 : longerTime < 3600 ? 1 : longerTime < 86400 ? 60 : 3600
         self.needed = (needed / step).rounded() * step
         self.left = (left / step).rounded() * step
     }

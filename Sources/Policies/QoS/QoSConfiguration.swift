@@ -28,13 +28,13 @@ package struct QoSConfiguration: Sendable, Codable, Equatable {
     /// The vCPUs that every running job gets, so that it can respond, flush and exit.
     package var minimumAllocation = 0.01
     /// The hysteresis in vCPUs: smaller changes of allocation are not applied.
-    package var holdBand = 0.05
+    package var hysteresis = 0.05
     /// The smallest change in vCPUs that is reported in a job's history.
-    package var toldChange = 0.1
+    package var minimumReportedChange = 0.1
     /// The smallest reported change, as a fraction of the last reported allocation.
-    package var toldFraction = 0.2
+    package var minimumReportedFraction = 0.2
     /// The least time between such reports, unless the set of jobs has changed.
-    package var toldInterval: Duration = .seconds(15)
+    package var reportInterval: Duration = .seconds(15)
     /// How often end times are predicted while the set of jobs is unchanged; allocations are computed at every call.
     package var predictionInterval: Duration = .seconds(5)
     /// How long a deadline must appear at risk before that is reported.
@@ -44,7 +44,7 @@ package struct QoSConfiguration: Sendable, Codable, Equatable {
     /// How often an overloaded node chooses again which deadlines to give up.
     package var selectionInterval: Duration = .seconds(5)
     /// Deadlines are given up only if the jobs do not fit even at this quantile of their estimated remaining work.
-    package var surrenderQuantile = 0.0
+    package var dropQuantile = 0.0
     /// The quantile of estimated remaining work that is used to choose which deadlines to keep under overload.
     package var keepQuantile = 0.1
     /// A job shares spare CPU with best-effort jobs while it is ahead by this factor.
@@ -53,6 +53,18 @@ package struct QoSConfiguration: Sendable, Codable, Equatable {
     /// maxOverprogress)`. With infinity, deadlines always come first. Compared with that, simulated workloads miss 0.1
     /// % more deadlines with a factor of 3, and 0.4 % more with 1.
     package var aheadFactor = 3.0
+
+    // The keys of the saved state. A property that is missing here is not saved.
+    private enum CodingKeys: String, CodingKey {
+        case paperInterval, paperStep, paperUnder, paperMinimum, paperMaximum, paperStart, paperWindowEnd
+        case workUncertainty, overrunReserve, deadlineGuard, minimumAllocation, predictionInterval, riskDelay
+        case selectionInterval, keepQuantile, aheadFactor
+        case hysteresis = "holdBand"
+        case minimumReportedChange = "toldChange"
+        case minimumReportedFraction = "toldFraction"
+        case reportInterval = "toldInterval"
+        case dropQuantile = "surrenderQuantile"
+    }
 
     package init() {}
 }

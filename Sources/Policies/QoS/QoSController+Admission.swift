@@ -21,7 +21,7 @@ extension QoSController {
                 configuration: configuration
             )
         else {
-            let available = headroom.leftNow
+            let available = headroom.freeVCPUs
             return Admission(
                 verdict: .bestEffort,
                 reason: "It has no deadline and uses idle CPU.",
@@ -29,7 +29,7 @@ extension QoSController {
                 available: VCPUCount(available)
             )
         }
-        guard work.left > 0 else {
+        guard work.secondsLeft > 0 else {
             return Admission(
                 verdict: .infeasible,
                 reason: "The deadline, \(deadline), has already passed.",
@@ -38,7 +38,7 @@ extension QoSController {
                 available: .zero
             )
         }
-        let demand = work.demand(0.5)
+        let demand = work.demand(quantile: 0.5)
         let end = headroom.earliestEnd(demand)
         let available = headroom.meanRate(until: demand.deadline, limit: demand.limit)
         let required = demand.work / demand.deadline
@@ -77,7 +77,7 @@ extension QoSController {
         let needs = "the job needs \(VCPUCount(demand.work / demand.deadline)) vCPUs on average"
         if isFeasible {
             let more = "\((configuration.workUncertainty * 100).text(decimals: 0)) % more work than declared"
-            let reserve = headroom.fits(work.demand(1)) ? "even with" : "but not with"
+            let reserve = headroom.fits(work.demand(quantile: 1)) ? "even with" : "but not with"
             return "The deadline can be kept, \(reserve) \(more): \(needs), and \(VCPUCount(available)) are free."
         }
         guard end.isFinite else {
@@ -100,7 +100,7 @@ private struct Headroom {
     let admitted: [FluidDemand]
     let capacity: Double
     /// The vCPUs that no job needs at the moment.
-    let leftNow: Double
+    let freeVCPUs: Double
 
     init(_ jobs: [JobView], capacity total: Double, now: Timestamp, controller: QoSController) {
         var capacity = total
@@ -110,11 +110,11 @@ private struct Headroom {
                 capacity -= pinned.rawValue
             } else if let work = RemainingWork(
                 job,
-                width: controller.memories[job.id]?.width ?? job.firstWidth(capacity: total),
+                width: controller.jobStates[job.id]?.width ?? job.initialParallelism(capacity: total),
                 now: now,
                 configuration: controller.configuration
-            ), work.left > 0 {
-                demands.append((work.demand(0.5), job.weight))
+            ), work.secondsLeft > 0 {
+                demands.append((work.demand(quantile: 0.5), job.weight))
             }
             if job.objective == nil, job.isRunning { capacity -= controller.configuration.minimumAllocation }
         }
@@ -128,10 +128,10 @@ private struct Headroom {
         )
         admitted = zip(demands, kept).filter(\.1).map(\.0.demand)
         self.capacity = QoSController.capacity(capacity, besideServicesAmong: jobs, keeping: admitted, total: total)
-        leftNow = max(0, self.capacity - FluidSchedule.latest(admitted, capacity: self.capacity).rates.reduce(0, +))
+        freeVCPUs = max(0, self.capacity - FluidSchedule.latest(admitted, capacity: self.capacity).rates.reduce(0, +))
     }
 
-    private func with(_ demand: FluidDemand) -> (all: [FluidDemand], position: Int) {
+    private func inserting(_ demand: FluidDemand) -> (all: [FluidDemand], position: Int) {
         let position = admitted.firstIndex { $0.deadline > demand.deadline } ?? admitted.count
         var all = admitted
         all.insert(demand, at: position)
@@ -139,7 +139,7 @@ private struct Headroom {
     }
 
     func fits(_ demand: FluidDemand) -> Bool {
-        FluidSchedule.latest(with(demand).all, capacity: capacity).isFeasible
+        FluidSchedule.latest(inserting(demand).all, capacity: capacity).isFeasible
     }
 
     /// Seconds until the earliest deadline that the job could be given; `infinity` beyond a year.
@@ -171,7 +171,7 @@ private struct Headroom {
     }
 
     func predictedEnd(_ demand: FluidDemand) -> Double {
-        let (all, position) = with(demand)
+        let (all, position) = inserting(demand)
         return FluidSchedule.ends(all, last: all.map { _ in false }, capacity: capacity)[position]
     }
 }

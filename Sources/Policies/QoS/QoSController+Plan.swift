@@ -26,12 +26,12 @@ extension QoSController {
         var overdue: [Int] = []
         var bestEffort: [Int] = []
         for index in indices {
-            guard let memory = memories[jobs[index].id] else { continue }
+            guard let state = jobStates[jobs[index].id] else { continue }
             let work = RemainingWork(
                 jobs[index],
-                width: memory.width,
+                width: state.width,
                 now: context.now,
-                startingSince: memory.startingSince,
+                startingSince: state.startingSince,
                 configuration: configuration
             )
             outcomes[index].work = work
@@ -39,7 +39,7 @@ extension QoSController {
                 bestEffort.append(index)
                 continue
             }
-            if work.left > 0 {
+            if work.secondsLeft > 0 {
                 candidates.append(Candidate(index: index, work: work, isKept: true))
             } else {
                 overdue.append(index)
@@ -48,86 +48,86 @@ extension QoSController {
         candidates.sort { ($0.work.due, jobs[$0.index].id) < ($1.work.due, jobs[$1.index].id) }
 
         let minimum = configuration.minimumAllocation
-        let unkept = (bestEffort + overdue).filter { jobs[$0].isRunning }.count
-        var capacity = max(free - minimum * Double(unkept), 0.5 * free)
+        let unguaranteedCount = (bestEffort + overdue).filter { jobs[$0].isRunning }.count
+        var capacity = max(free - minimum * Double(unguaranteedCount), 0.5 * free)
         select(&candidates, capacity: capacity, context)
-        let surrendered = candidates.filter { !$0.isKept }
-        capacity = max(capacity - minimum * Double(surrendered.filter { jobs[$0.index].isRunning }.count), 0.5 * free)
+        let dropped = candidates.filter { !$0.isKept }
+        capacity = max(capacity - minimum * Double(dropped.filter { jobs[$0.index].isRunning }.count), 0.5 * free)
         let kept = candidates.filter(\.isKept)
         let quantile = largestQuantile(kept, capacity: capacity)
-        let needed = FluidSchedule.latest(kept.map { $0.work.demand(quantile) }, capacity: capacity).rates
+        let needed = FluidSchedule.latest(kept.map { $0.work.demand(quantile: quantile) }, capacity: capacity).rates
 
-        var given = [Double](repeating: 0, count: jobs.count)
-        var left = free
+        var allocations = [Double](repeating: 0, count: jobs.count)
+        var unallocated = free
         for index in indices where jobs[index].isRunning {
-            given[index] = min(minimum, free / Double(max(1, indices.count)))
-            left -= given[index]
+            allocations[index] = min(minimum, free / Double(max(1, indices.count)))
+            unallocated -= allocations[index]
         }
         func limit(_ index: Int) -> Double { jobs[index].limit(capacity: context.capacity) }
-        func usable(_ index: Int) -> Double { min(limit(index), memories[jobs[index].id]?.usable ?? limit(index)) }
-        func give(_ amount: Double, to index: Int) {
-            let more = min(amount, left)
-            guard more > 0 else { return }
-            given[index] += more
-            left -= more
+        func usable(_ index: Int) -> Double { min(limit(index), jobStates[jobs[index].id]?.usable ?? limit(index)) }
+        func allocate(_ amount: Double, to index: Int) {
+            let increase = min(amount, unallocated)
+            guard increase > 0 else { return }
+            allocations[index] += increase
+            unallocated -= increase
         }
 
         let running = kept.indices.filter { jobs[kept[$0].index].isRunning }
         let floors = running.map { position in
-            let boost = memories[jobs[kept[position].index].id]?.boost ?? 1
+            let boost = jobStates[jobs[kept[position].index].id]?.boost ?? 1
             return max(
                 0,
                 min(limit(kept[position].index), boost * kept[position].work.allocation(forRate: needed[position]))
-                    - given[kept[position].index]
+                    - allocations[kept[position].index]
             )
         }
         let sum = floors.reduce(0, +)
-        let scale = sum > left ? left / sum : 1
-        for (position, floor) in zip(running, floors) { give(floor * scale, to: kept[position].index) }
+        let scale = sum > unallocated ? unallocated / sum : 1
+        for (position, floor) in zip(running, floors) { allocate(floor * scale, to: kept[position].index) }
 
         let services = bestEffort.filter { jobs[$0].guarantee != nil && jobs[$0].isRunning }
         let guarantees = services.map { index in
             let wanted = jobs[index].isStarting == true ? .infinity : jobs[index].guarantee?.rawValue ?? 0
-            return max(0, min(wanted, limit(index)) - given[index])
+            return max(0, min(wanted, limit(index)) - allocations[index])
         }
-        share(left, among: services, limits: guarantees, jobs, &given, &left)
+        share(unallocated, among: services, limits: guarantees, jobs, &allocations, &unallocated)
 
         // The kept deadlines already have their reserve, so spare CPU goes first to admitted deadlines that were given
         // up. It may still save them.
         func isUnadmitted(_ index: Int) -> Bool { jobs[index].isUnadmitted ?? false }
-        for index in surrendered.map(\.index) where jobs[index].isRunning && !isUnadmitted(index) {
-            give(usable(index) - given[index], to: index)
+        for index in dropped.map(\.index) where jobs[index].isRunning && !isUnadmitted(index) {
+            allocate(usable(index) - allocations[index], to: index)
         }
         let sharing = quantile >= 1 && bestEffort.contains { jobs[$0].isRunning }
         var ahead: [Int] = []
         for position in running {
             let index = kept[position].index
-            let wasAhead = memories[jobs[index].id]?.isAhead ?? false
+            let wasAhead = jobStates[jobs[index].id]?.isAhead ?? false
             let isAhead = sharing && isAhead(jobs[index], kept[position].work, wasAhead: wasAhead)
-            memories[jobs[index].id]?.isAhead = isAhead
+            jobStates[jobs[index].id]?.isAhead = isAhead
             if isAhead {
                 ahead.append(index)
                 continue
             }
-            give(usable(index) - given[index], to: index)
+            allocate(usable(index) - allocations[index], to: index)
         }
-        for index in surrendered.map(\.index).filter(isUnadmitted) + overdue where jobs[index].isRunning {
-            give(usable(index) - given[index], to: index)
+        for index in dropped.map(\.index).filter(isUnadmitted) + overdue where jobs[index].isRunning {
+            allocate(usable(index) - allocations[index], to: index)
         }
         let sharers = (ahead + bestEffort).filter { jobs[$0].isRunning }
-        share(left, among: sharers, limits: sharers.map { usable($0) - given[$0] }, jobs, &given, &left)
+        share(unallocated, among: sharers, limits: sharers.map { usable($0) - allocations[$0] }, jobs, &allocations, &unallocated)
         // Also hand out the CPU that no job appears able to use, since usage may rise in the next second.
-        let everybody = indices.filter { jobs[$0].isRunning }
-        share(left, among: everybody, limits: everybody.map { limit($0) - given[$0] }, jobs, &given, &left)
+        let allRunning = indices.filter { jobs[$0].isRunning }
+        share(unallocated, among: allRunning, limits: allRunning.map { limit($0) - allocations[$0] }, jobs, &allocations, &unallocated)
 
-        apply(given, to: indices, free: free, context, &outcomes)
+        apply(allocations, to: indices, free: free, context, &outcomes)
         for (position, candidate) in kept.enumerated() {
             outcomes[candidate.index].cause = .kept(
                 needed: candidate.work.allocation(forRate: needed[position]),
                 quantile: quantile
             )
         }
-        for candidate in surrendered { outcomes[candidate.index].cause = .surrendered }
+        for candidate in dropped { outcomes[candidate.index].cause = .dropped }
         for index in overdue { outcomes[index].cause = .overdue }
         let held = (candidates.map(\.index) + services).reduce(0) { $0 + outcomes[$1].allocation }
         for index in bestEffort { outcomes[index].cause = .bestEffort(held: held) }
@@ -140,14 +140,14 @@ extension QoSController {
         among indices: [Int],
         limits: [Double],
         _ jobs: [JobView],
-        _ given: inout [Double],
-        _ left: inout Double
+        _ allocations: inout [Double],
+        _ unallocated: inout Double
     ) {
         guard amount > 0 else { return }
         let shares = FluidSchedule.share(amount, weights: indices.map { jobs[$0].weight }, limits: limits)
         for (index, share) in zip(indices, shares) {
-            given[index] += share
-            left -= share
+            allocations[index] += share
+            unallocated -= share
         }
     }
 
@@ -156,7 +156,7 @@ extension QoSController {
     /// The measure is the time left divided by the worst-case run time, which works for every kind of job. The
     /// threshold is well above 1, because an unexpected arrival can make earlier sharing costly.
     private func isAhead(_ job: JobView, _ work: RemainingWork, wasAhead: Bool) -> Bool {
-        let ratio = work.left * work.limit(1) / work.work(1)
+        let ratio = work.secondsLeft * work.limit(quantile: 1) / work.work(quantile: 1)
         let bound = configuration.aheadFactor * (1 + job.maxOverprogress)
         return ratio > (wasAhead ? 0.7 * bound : bound)
     }
@@ -164,7 +164,7 @@ extension QoSController {
     /// The largest quantile of remaining work at which all candidates fit, by bisection to 1/64; 0 if none does.
     private func largestQuantile(_ kept: [Candidate], capacity: Double) -> Double {
         func fits(_ quantile: Double) -> Bool {
-            FluidSchedule.latest(kept.map { $0.work.demand(quantile) }, capacity: capacity).isFeasible
+            FluidSchedule.latest(kept.map { $0.work.demand(quantile: quantile) }, capacity: capacity).isFeasible
         }
         if kept.isEmpty || fits(1) { return 1 }
         var low = 0.0
@@ -180,12 +180,12 @@ extension QoSController {
     private mutating func select(_ candidates: inout [Candidate], capacity: Double, _ context: Context) {
         let jobs = context.jobs
         func fits(_ chosen: [Candidate], _ quantile: Double) -> Bool {
-            FluidSchedule.latest(chosen.map { $0.work.demand(quantile) }, capacity: capacity).isFeasible
+            FluidSchedule.latest(chosen.map { $0.work.demand(quantile: quantile) }, capacity: capacity).isFeasible
         }
         func isUnadmitted(_ candidate: Candidate) -> Bool { jobs[candidate.index].isUnadmitted ?? false }
         func allFit() -> Bool {
             // Unadmitted deadlines may not use the reserve of admitted ones.
-            let demands = candidates.map { $0.work.demand(isUnadmitted($0) ? 0.5 : 1) }
+            let demands = candidates.map { $0.work.demand(quantile: isUnadmitted($0) ? 0.5 : 1) }
             return FluidSchedule.latest(demands, capacity: capacity).isFeasible
         }
         if candidates.contains(where: isUnadmitted), !allFit() {
@@ -196,36 +196,36 @@ extension QoSController {
             for position in candidates.indices {
                 candidates[position].isKept = kept.contains(candidates[position].index)
                 guard isUnadmitted(candidates[position]) else { continue }
-                memories[jobs[candidates[position].index].id]?.isSurrendered = true
+                jobStates[jobs[candidates[position].index].id]?.isDeadlineDropped = true
             }
             return
         }
         for position in candidates.indices {
-            candidates[position].isKept = !(memories[jobs[candidates[position].index].id]?.isSurrendered ?? false)
+            candidates[position].isKept = !(jobStates[jobs[candidates[position].index].id]?.isDeadlineDropped ?? false)
         }
         let isAllKept = candidates.allSatisfy(\.isKept)
-        if isAllKept, fits(candidates, configuration.surrenderQuantile) { return }
+        if isAllKept, fits(candidates, configuration.dropQuantile) { return }
         let isDue =
-            context.isChanged || selected.map { context.now - $0 >= configuration.selectionInterval } ?? true
-        if !isDue, fits(candidates.filter(\.isKept), configuration.surrenderQuantile) { return }
-        selected = context.now
+            context.isChanged || lastSelection.map { context.now - $0 >= configuration.selectionInterval } ?? true
+        if !isDue, fits(candidates.filter(\.isKept), configuration.dropQuantile) { return }
+        lastSelection = context.now
         if fits(candidates, configuration.keepQuantile) {
             for position in candidates.indices { candidates[position].isKept = true }
         } else {
             let kept = DeadlineSelection.keep(
-                candidates.map { $0.work.demand(configuration.keepQuantile) },
+                candidates.map { $0.work.demand(quantile: configuration.keepQuantile) },
                 // A 5 % bonus for kept deadlines stops two jobs from swapping places repeatedly.
                 weights: candidates.map { jobs[$0.index].weight * ($0.isKept ? 1.05 : 1) },
                 capacity: capacity
             )
             for position in candidates.indices { candidates[position].isKept = kept[position] }
         }
-        for candidate in candidates { memories[jobs[candidate.index].id]?.isSurrendered = !candidate.isKept }
+        for candidate in candidates { jobStates[jobs[candidate.index].id]?.isDeadlineDropped = !candidate.isKept }
     }
 
     /// Applies the new allocations, unless all changes are within the hysteresis.
     private func apply(
-        _ given: [Double],
+        _ allocations: [Double],
         to indices: [Int],
         free: Double,
         _ context: Context,
@@ -233,13 +233,13 @@ extension QoSController {
     ) {
         let jobs = context.jobs
         let running = indices.filter { jobs[$0].isRunning }
-        let present = running.map { jobs[$0].allocation?.rawValue ?? -1 }
-        let isQuiet =
+        let currentAllocations = running.map { jobs[$0].allocation?.rawValue ?? -1 }
+        let isWithinHysteresis =
             !context.isChanged
-            && zip(running, present).allSatisfy { abs(given[$0] - $1) < configuration.holdBand }
-            && abs(present.reduce(0, +) - running.reduce(0) { $0 + given[$1] }) < 1e-6
-        guard !isQuiet else { return }
-        for index in running { outcomes[index].allocation = given[index] }
+            && zip(running, currentAllocations).allSatisfy { abs(allocations[$0] - $1) < configuration.hysteresis }
+            && abs(currentAllocations.reduce(0, +) - running.reduce(0) { $0 + allocations[$1] }) < 1e-6
+        guard !isWithinHysteresis else { return }
+        for index in running { outcomes[index].allocation = allocations[index] }
     }
 
     private mutating func predict(
@@ -251,31 +251,31 @@ extension QoSController {
     ) {
         let jobs = context.jobs
         let isDue =
-            context.isChanged || predicted.map { context.now - $0 >= configuration.predictionInterval } ?? true
+            context.isChanged || lastPrediction.map { context.now - $0 >= configuration.predictionInterval } ?? true
         guard isDue else { return }
-        predicted = context.now
+        lastPrediction = context.now
         var all = candidates
         for index in overdue {
             if let work = outcomes[index].work { all.append((index, work, false)) }
         }
         all.sort { ($0.work.due, jobs[$0.index].id) < ($1.work.due, jobs[$1.index].id) }
-        let left = Self.capacity(
-            min(capacity, max(0.01, context.reach)),
+        let unallocated = Self.capacity(
+            min(capacity, max(0.01, context.effectiveCapacity)),
             besideServicesAmong: jobs.filter(\.isRunning),
-            keeping: all.filter(\.isKept).map { $0.work.demand(0.5) },
+            keeping: all.filter(\.isKept).map { $0.work.demand(quantile: 0.5) },
             total: context.capacity
         )
         let ends = FluidSchedule.ends(
-            all.map { one in
-                var demand = one.work.demand(0.5)
-                demand.limit = min(demand.limit, memories[jobs[one.index].id]?.pace ?? demand.limit)
+            all.map { candidate in
+                var demand = candidate.work.demand(quantile: 0.5)
+                demand.limit = min(demand.limit, jobStates[jobs[candidate.index].id]?.pace ?? demand.limit)
                 return demand
             },
             last: all.map { !$0.isKept },
-            capacity: left
+            capacity: unallocated
         )
-        for (one, end) in zip(all, ends) {
-            memories[jobs[one.index].id]?.predictedEnd = end.isFinite ? context.now + .seconds(saturating: end) : nil
+        for (candidate, end) in zip(all, ends) {
+            jobStates[jobs[candidate.index].id]?.predictedEnd = end.isFinite ? context.now + .seconds(saturating: end) : nil
         }
     }
 }

@@ -6,24 +6,24 @@ extension QoSController {
         for index in context.jobs.indices {
             let job = context.jobs[index]
             if outcomes[index].work == nil, job.objective != nil {
-                let width = memories[job.id]?.width ?? job.firstWidth(capacity: context.capacity)
+                let width = jobStates[job.id]?.width ?? job.initialParallelism(capacity: context.capacity)
                 outcomes[index].work = RemainingWork(
                     job,
                     width: width,
                     now: context.now,
-                    startingSince: memories[job.id]?.startingSince,
+                    startingSince: jobStates[job.id]?.startingSince,
                     configuration: configuration
                 )
             }
-            guard var memory = memories[job.id] else { continue }
+            guard var state = jobStates[job.id] else { continue }
             outcomes[index].desired = desired(job, outcomes[index].work, context.now)
-            if isOutsidePlan[index] { memory.predictedEnd = prediction(job, outcomes[index], context) }
-            outcomes[index].predictedEnd = memory.predictedEnd
+            if isOutsidePlan[index] { state.predictedEnd = prediction(job, outcomes[index], context) }
+            outcomes[index].predictedEnd = state.predictedEnd
             if let work = outcomes[index].work {
-                updateCondition(job, work, context, &memory, &outcomes[index])
+                updateCondition(job, work, context, &state, &outcomes[index])
             }
-            reportAllocation(job, context, &memory, &outcomes[index])
-            memories[job.id] = memory
+            reportAllocation(job, context, &state, &outcomes[index])
+            jobStates[job.id] = state
         }
     }
 
@@ -80,7 +80,7 @@ extension QoSController {
         }
         guard let work = outcome.work, job.isRunning else { return nil }
         let rate = min(work.width, max(job.recentUsage?.rawValue ?? 0, outcome.allocation))
-        return rate > 0.001 ? context.now + .seconds(saturating: work.work(0.5) / rate) : nil
+        return rate > 0.001 ? context.now + .seconds(saturating: work.work(quantile: 0.5) / rate) : nil
     }
 
     /// Sets the condition, and reports when a deadline becomes at risk, is safe again, or has passed.
@@ -88,63 +88,63 @@ extension QoSController {
         _ job: JobView,
         _ work: RemainingWork,
         _ context: Context,
-        _ memory: inout Memory,
+        _ state: inout JobState,
         _ outcome: inout Outcome
     ) {
         let now = context.now
         func note(_ event: JobEvent) { outcome.decisions.append(event.decision(for: job.id, at: now)) }
-        if work.left <= 0 {
+        if work.secondsLeft <= 0 {
             outcome.condition = .missed
-            guard !memory.isMissTold else { return }
-            memory.isMissTold = true
+            guard !state.isMissReported else { return }
+            state.isMissReported = true
             note(.deadlinePassed(job, withheld: withheld(from: job.id)))
             return
         }
-        if work.overrun > 0, !memory.isOverrunTold, job.policy == .deadline {
-            memory.isOverrunTold = true
+        if work.overrun > 0, !state.isOverrunReported, job.policy == .deadline {
+            state.isOverrunReported = true
             note(.needsMoreThanDeclared(job, work))
         }
-        let late = (memory.predictedEnd ?? now) - now > .seconds(saturating: work.left)
-        let predicted = memory.predictedEnd.map { ($0 - now).inSeconds } ?? work.left
-        let looksLate = memory.isSurrendered || (late && job.isRunning)
+        let late = (state.predictedEnd ?? now) - now > .seconds(saturating: work.secondsLeft)
+        let predicted = state.predictedEnd.map { ($0 - now).inSeconds } ?? work.secondsLeft
+        let looksLate = state.isDeadlineDropped || (late && job.isRunning)
         if looksLate {
-            memory.safeSince = nil
-            let since = memory.riskSince ?? now
-            memory.riskSince = since
-            if !memory.isAtRisk, now - since >= configuration.riskDelay {
-                memory.isAtRisk = true
+            state.safeSince = nil
+            let since = state.riskSince ?? now
+            state.riskSince = since
+            if !state.isAtRisk, now - since >= configuration.riskDelay {
+                state.isAtRisk = true
                 note(
                     .deadlineAtRisk(
                         job,
                         work,
                         predicted: predicted,
-                        isSurrendered: memory.isSurrendered,
+                        isDeadlineDropped: state.isDeadlineDropped,
                         withheld: withheld(from: job.id)
                     )
                 )
             }
-        } else if !late, job.isRunning || memory.predictedEnd != nil {
-            memory.riskSince = nil
-            let since = memory.safeSince ?? now
-            memory.safeSince = since
-            if memory.isAtRisk, now - since >= configuration.riskDelay * 2 {
-                memory.isAtRisk = false
+        } else if !late, job.isRunning || state.predictedEnd != nil {
+            state.riskSince = nil
+            let since = state.safeSince ?? now
+            state.safeSince = since
+            if state.isAtRisk, now - since >= configuration.riskDelay * 2 {
+                state.isAtRisk = false
                 note(.deadlineSafe(work, predicted: predicted))
             }
         }
-        if memory.isAtRisk {
+        if state.isAtRisk {
             outcome.condition = .atRisk
         } else if job.policy == .deadline {
-            outcome.condition = pace(job, work, memory, now)
+            outcome.condition = pace(job, work, state, now)
         }
     }
 
     /// Classifies progress by the time left until the deadline divided by the predicted remaining run time.
     ///
     /// Dividing absolute timestamps would always give about 1.
-    private func pace(_ job: JobView, _ work: RemainingWork, _ memory: Memory, _ now: Timestamp) -> JobCondition {
-        guard let end = memory.predictedEnd else { return .ontime }
-        let ratio = work.left / max((end - now).inSeconds, 1e-3)
+    private func pace(_ job: JobView, _ work: RemainingWork, _ state: JobState, _ now: Timestamp) -> JobCondition {
+        guard let end = state.predictedEnd else { return .ontime }
+        let ratio = work.secondsLeft / max((end - now).inSeconds, 1e-3)
         if ratio > 1 + job.maxOverprogress { return .overprogress }
         return ratio < 1 ? .underprogress : .ontime
     }
@@ -155,20 +155,20 @@ extension QoSController {
     // MARK: Changes of allocation
 
     /// Reports a change of allocation if it is large, and not too soon after the last report.
-    private func reportAllocation(_ job: JobView, _ context: Context, _ memory: inout Memory, _ outcome: inout Outcome)
+    private func reportAllocation(_ job: JobView, _ context: Context, _ state: inout JobState, _ outcome: inout Outcome)
     {
         if case .paper = outcome.cause { return }
         guard job.isRunning else { return }
-        let told = memory.told
-        let change = abs(outcome.allocation - (told ?? 0))
-        if let told {
-            let isLarge = change >= max(configuration.toldChange, configuration.toldFraction * told)
-            let isSoon = memory.toldAt.map { context.now - $0 < configuration.toldInterval } ?? false
+        let reportedAllocation = state.reportedAllocation
+        let change = abs(outcome.allocation - (reportedAllocation ?? 0))
+        if let reportedAllocation {
+            let isLarge = change >= max(configuration.minimumReportedChange, configuration.minimumReportedFraction * reportedAllocation)
+            let isSoon = state.reportedAt.map { context.now - $0 < configuration.reportInterval } ?? false
             guard isLarge, context.isChanged || !isSoon else { return }
         }
-        memory.told = outcome.allocation
-        memory.toldAt = context.now
-        let event = JobEvent.allocationChanged(job, from: told, to: outcome, in: context)
+        state.reportedAllocation = outcome.allocation
+        state.reportedAt = context.now
+        let event = JobEvent.allocationChanged(job, from: reportedAllocation, to: outcome, in: context)
         outcome.decisions.append(event.decision(for: job.id, at: context.now))
     }
 }

@@ -5,14 +5,14 @@ extension QoSController {
     ///
     /// A job that reaches its limit might use more CPU on a larger node, so its parallelism is unknown.
     package func width(of job: JobID) -> VCPUCount? {
-        guard let memory = memories[job], let limit = memory.limit, memory.width < 0.85 * limit else { return nil }
-        return VCPUCount(memory.width)
+        guard let state = jobStates[job], let limit = state.limit, state.width < 0.85 * limit else { return nil }
+        return VCPUCount(state.width)
     }
 }
 
 extension JobView {
     /// The initial estimate of the job's sustained parallelism on a node with `capacity` vCPUs.
-    func firstWidth(capacity: Double) -> Double {
+    func initialParallelism(capacity: Double) -> Double {
         let limit = limit(capacity: capacity)
         return min(limit, width?.rawValue ?? limit)
     }

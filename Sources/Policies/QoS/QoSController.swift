@@ -7,18 +7,28 @@ package import JobModel
 /// sustained parallelism (its width), which takes minutes to learn and is passed on in ``JobView/width``.
 package struct QoSController: Sendable, Codable, Equatable {
     package var configuration: QoSConfiguration
-    var memories: [JobID: Memory] = [:]
+    var jobStates: [JobID: JobState] = [:]
     /// The jobs, limits and running states at the last call; any change triggers a full recomputation.
     var signature: [Signature] = []
-    var predicted: Timestamp?
-    var selected: Timestamp?
+    var lastPrediction: Timestamp?
+    var lastSelection: Timestamp?
     /// The time of the last call to `decide`.
-    var decided: Timestamp?
+    var lastDecision: Timestamp?
+
+    // The keys of the saved state. A property that is missing here is not saved.
+    private enum CodingKeys: String, CodingKey {
+        case configuration, signature
+        case jobStates = "memories"
+        case lastPrediction = "predicted"
+        case lastSelection = "selected"
+        case lastDecision = "decided"
+    }
 
     package init(configuration: QoSConfiguration = QoSConfiguration()) { self.configuration = configuration }
 
     /// The controller's state for one job.
-    struct Memory: Sendable, Codable, Equatable {
+    struct JobState: Sendable, Codable, Equatable {
+        // The state of `PaperPolicy`, the published baseline algorithm.
         var paperEvaluated: Timestamp?
         var paperCompleted = 0
         var paperCondition: JobCondition?
@@ -37,17 +47,28 @@ package struct QoSController: Sendable, Codable, Equatable {
         /// The time at which an iterative job began to wait for its next iteration.
         var startingSince: Timestamp?
         var predictedEnd: Timestamp?
-        var isSurrendered = false
+        var isDeadlineDropped = false
         var isAhead = false
         var isAtRisk = false
         var riskSince: Timestamp?
         var safeSince: Timestamp?
-        var isMissTold = false
-        var isOverrunTold = false
-        var told: Double?
-        var toldAt: Timestamp?
+        var isMissReported = false
+        var isOverrunReported = false
+        var reportedAllocation: Double?
+        var reportedAt: Timestamp?
         /// The guaranteed CPU seconds that the job lost to programs outside Godwit.
         var withheld: Double?
+
+        // The keys of the saved state. A property that is missing here is not saved.
+        private enum CodingKeys: String, CodingKey {
+            case paperEvaluated, paperCompleted, paperCondition, usable, width, pace, limit, boost, startingSince
+            case predictedEnd, isAhead, isAtRisk, riskSince, safeSince, withheld
+            case isDeadlineDropped = "isSurrendered"
+            case isMissReported = "isMissTold"
+            case isOverrunReported = "isOverrunTold"
+            case reportedAllocation = "told"
+            case reportedAt = "toldAt"
+        }
     }
 
     struct Signature: Sendable, Codable, Equatable {
@@ -70,7 +91,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         let outside: Double
         let elapsed: Double
         /// The vCPUs that jobs can really get, which is below `capacity` while outside programs compete.
-        var reach: Double
+        var effectiveCapacity: Double
     }
 
     /// Returns each job's guaranteed allocation, in the order of `jobs`.
@@ -95,10 +116,10 @@ package struct QoSController: Sendable, Codable, Equatable {
                 outcomes[index].allocation = pinned.rawValue
                 outcomes[index].cause = .pinned
             } else {
-                paper(job, context, &outcomes[index])
+                applyPaperPolicy(job, context, &outcomes[index])
             }
         }
-        confinePaperShares(context, &outcomes, isOutsidePlan: isOutsidePlan)
+        capPaperAllocations(context, &outcomes, isOutsidePlan: isOutsidePlan)
         var reserved = 0.0
         for (index, job) in jobs.enumerated() where isOutsidePlan[index] {
             let limit = job.limit(capacity: context.capacity)
@@ -132,8 +153,8 @@ package struct QoSController: Sendable, Codable, Equatable {
         case paper
         case pinned
         /// The deadline needs `needed` vCPUs now, planned at this quantile of the remaining work.
-        case kept(needed: Double, quantile: Double)
-        case surrendered
+        case decayFactor(needed: Double, quantile: Double)
+        case dropped
         case overdue
         case service
         /// Jobs with deadlines and services hold this many vCPUs.
@@ -141,7 +162,7 @@ package struct QoSController: Sendable, Codable, Equatable {
     }
 
     /// The guaranteed CPU time that a job lost to programs outside Godwit.
-    package func withheld(from job: JobID) -> Duration { .seconds(saturating: memories[job]?.withheld ?? 0) }
+    package func withheld(from job: JobID) -> Duration { .seconds(saturating: jobStates[job]?.withheld ?? 0) }
 
     /// The guarantee that a job had at the last call.
     package func guarantee(of job: JobID) -> VCPUCount? { signature.first { $0.job == job }?.guarantee }
@@ -153,7 +174,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         now: Timestamp
     ) -> Context {
         let present = Set(jobs.map(\.id))
-        memories = memories.filter { present.contains($0.key) }
+        jobStates = jobStates.filter { present.contains($0.key) }
         let newSignature = jobs.map {
             Signature(
                 job: $0.id,
@@ -173,15 +194,15 @@ package struct QoSController: Sendable, Codable, Equatable {
             isChanged: isChanged,
             outside: outside,
             // Capped, because a sample after a long gap says nothing about the gap.
-            elapsed: min(5, max(0, decided.map { (now - $0).inSeconds } ?? 0)),
-            reach: capacity
+            elapsed: min(5, max(0, lastDecision.map { (now - $0).inSeconds } ?? 0)),
+            effectiveCapacity: capacity
         )
-        decided = now
+        lastDecision = now
         let usage = jobs.reduce(0) { $0 + ($1.recentUsage?.rawValue ?? 0) }
-        func withheld() -> Double { memories.values.reduce(0) { $0 + ($1.withheld ?? 0) } }
+        func withheld() -> Double { jobStates.values.reduce(0) { $0 + ($1.withheld ?? 0) } }
         let before = withheld()
         for job in jobs { observe(job, context, isSaturated: usage > 0.97 * capacity) }
-        if withheld() > before { context.reach = max(usage, capacity - outside) }
+        if withheld() > before { context.effectiveCapacity = max(usage, capacity - outside) }
         return context
     }
 
@@ -192,58 +213,58 @@ package struct QoSController: Sendable, Codable, Equatable {
     /// decays and other jobs get the difference. The estimate recovers as soon as the job uses what it has.
     private mutating func observe(_ job: JobView, _ context: Context, isSaturated: Bool) {
         let limit = job.limit(capacity: context.capacity)
-        var memory =
-            memories[job.id] ?? Memory(usable: limit, width: job.firstWidth(capacity: context.capacity))
-        let isBetween = job.isRunning && job.iterationStarted == nil
-        memory.startingSince = isBetween ? memory.startingSince ?? context.now : nil
-        if let before = memory.limit, limit > before {
-            memory.usable = limit
-            memory.width = limit
-            memory.pace = nil
+        var state =
+            jobStates[job.id] ?? JobState(usable: limit, width: job.initialParallelism(capacity: context.capacity))
+        let isBetweenIterations = job.isRunning && job.iterationStarted == nil
+        state.startingSince = isBetweenIterations ? state.startingSince ?? context.now : nil
+        if let before = state.limit, limit > before {
+            state.usable = limit
+            state.width = limit
+            state.pace = nil
         }
-        memory.limit = limit
-        memory.usable = min(memory.usable, limit)
-        memory.width = min(memory.width, limit)
-        defer { memories[job.id] = memory }
+        state.limit = limit
+        state.usable = min(state.usable, limit)
+        state.width = min(state.width, limit)
+        defer { jobStates[job.id] = state }
         guard job.isRunning, let usage = job.recentUsage?.rawValue, let allocation = job.allocation?.rawValue,
             allocation >= 0.05
         else { return }
-        let offered = min(allocation, memory.usable)
+        let offered = min(allocation, state.usable)
         if usage >= 0.85 * offered {
-            memory.usable = min(limit, max(memory.usable, 2 * usage + 0.2))
-            memory.width = min(limit, max(memory.width, 1.1 * usage))
-            memory.pace = memory.pace.map { min(limit, max($0, 1.1 * usage)) }
-            memory.boost = max(1, memory.boost * (usage >= 0.98 * min(allocation, limit) ? 0.98 : 1))
+            state.usable = min(limit, max(state.usable, 2 * usage + 0.2))
+            state.width = min(limit, max(state.width, 1.1 * usage))
+            state.pace = state.pace.map { min(limit, max($0, 1.1 * usage)) }
+            state.boost = max(1, state.boost * (usage >= 0.98 * min(allocation, limit) ? 0.98 : 1))
             return
         }
         let isStarved = job.cpuPressure.map { $0 > 0.3 } ?? false
         if isStarved {
-            memory.boost = min(2, memory.boost * 1.05)
+            state.boost = min(2, state.boost * 1.05)
             if context.outside >= 0.1, context.elapsed > 0 {
                 let missing = min(offered - usage, context.outside) * context.elapsed
-                memory.withheld = (memory.withheld ?? 0) + missing
+                state.withheld = (state.withheld ?? 0) + missing
             }
             return
         }
         // Without PSI, low usage on a saturated node may be starvation, so decay more slowly.
-        let kept = job.cpuPressure == nil && isSaturated ? 0.95 : 0.85
-        memory.usable = max(0.05, min(memory.usable, max(1.2 * usage, kept * memory.usable)))
+        let decayFactor = job.cpuPressure == nil && isSaturated ? 0.95 : 0.85
+        state.usable = max(0.05, min(state.usable, max(1.2 * usage, decayFactor * state.usable)))
         // For iterative jobs, the speed model estimates parallelism better than one sample can.
         if case .iterations = job.objective { return }
-        /// The width after one second of decay.
+        /// The width after one second of decay; 0.69 is ln 2.
         func decayed(_ width: Double, halfLife: Double) -> Double {
             max(0.05, min(width, max(1.1 * usage, width * (1 - 0.69 / halfLife))))
         }
         // Decay slowly, so that a deadline is not given up because its job starts by reading input.
         let halfLife = 46.0
         if case .cpuTime(_, let frame) = job.objective {
-            memory.pace = decayed(memory.pace ?? memory.width, halfLife: min(halfLife, max(3, frame.inSeconds / 10)))
+            state.pace = decayed(state.pace ?? state.width, halfLife: min(halfLife, max(3, frame.inSeconds / 10)))
         }
-        memory.width = decayed(memory.width, halfLife: halfLife)
+        state.width = decayed(state.width, halfLife: halfLife)
     }
 
     /// Caps the `paper` policy's allocations, which ignore other jobs, at the CPU that admitted deadlines leave free.
-    private func confinePaperShares(_ context: Context, _ outcomes: inout [Outcome], isOutsidePlan: [Bool]) {
+    private func capPaperAllocations(_ context: Context, _ outcomes: inout [Outcome], isOutsidePlan: [Bool]) {
         let jobs = context.jobs
         let running = jobs.indices.filter { jobs[$0].isRunning }
         let paper = running.filter { isOutsidePlan[$0] && jobs[$0].pinnedAllocation == nil }
@@ -263,8 +284,8 @@ package struct QoSController: Sendable, Codable, Equatable {
         let left = max(0, floors.reduce(context.capacity - pinned - admitted, -))
         let wanted = extras.reduce(0, +)
         guard wanted > left else { return }
-        for (place, index) in paper.enumerated() {
-            outcomes[index].allocation = floors[place] + extras[place] * left / wanted
+        for (position, index) in paper.enumerated() {
+            outcomes[index].allocation = floors[position] + extras[position] * left / wanted
             // Drop the events, which describe an allocation that the job does not get.
             outcomes[index].decisions = []
         }
@@ -273,17 +294,17 @@ package struct QoSController: Sendable, Codable, Equatable {
     /// The safety factor on an admitted deadline's mean CPU rate when it competes with jobs under the `paper` policy.
     private static let paperReserve = 1.1
 
-    private mutating func paper(_ job: JobView, _ context: Context, _ outcome: inout Outcome) {
-        guard let objective = job.objective, var memory = memories[job.id] else { return }
-        defer { memories[job.id] = memory }
+    private mutating func applyPaperPolicy(_ job: JobView, _ context: Context, _ outcome: inout Outcome) {
+        guard let objective = job.objective, var state = jobStates[job.id] else { return }
+        defer { jobStates[job.id] = state }
         let now = context.now
         let start = job.started ?? job.submitted
         let share = job.allocation?.rawValue ?? configuration.paperStart
         outcome.allocation = share
-        outcome.condition = memory.paperCondition ?? .ontime
+        outcome.condition = state.paperCondition ?? .ontime
         guard job.isRunning else { return }
         func move(to condition: JobCondition, because finding: PaperFinding) {
-            memory.paperCondition = condition
+            state.paperCondition = condition
             outcome.condition = condition
             outcome.allocation = PaperPolicy.share(after: share, condition: condition, configuration: configuration)
             guard outcome.allocation != share else { return }
@@ -293,9 +314,9 @@ package struct QoSController: Sendable, Codable, Equatable {
         switch objective {
         case .cpuTime(let amount, let frame):
             let desired = PaperPolicy.desired(now: now, start: start, amount: amount, frame: frame)
-            let evaluated = memory.paperEvaluated ?? start
+            let evaluated = state.paperEvaluated ?? start
             guard now - evaluated >= configuration.paperInterval else { break }
-            memory.paperEvaluated = now
+            state.paperEvaluated = now
             let performance = PaperPolicy.performance(consumed: job.consumed, desired: desired)
             let condition = PaperPolicy.condition(
                 performance: performance,
@@ -315,8 +336,8 @@ package struct QoSController: Sendable, Codable, Equatable {
                 )
             )
         case .iterations(let count, let expected, let startOverhead, let frame):
-            guard job.completedIterations > memory.paperCompleted, job.completedIterations < count else { break }
-            memory.paperCompleted = job.completedIterations
+            guard job.completedIterations > state.paperCompleted, job.completedIterations < count else { break }
+            state.paperCompleted = job.completedIterations
             let end = PaperPolicy.predictedEnd(
                 now: now,
                 remainingIterations: count - job.completedIterations,

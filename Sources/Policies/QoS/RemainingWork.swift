@@ -8,15 +8,15 @@ import JobModel
 /// model, which shrinks with each iteration.
 struct RemainingWork {
     /// CPU seconds at quantile 0.
-    let least: Double
+    let minimumWork: Double
     /// CPU seconds at quantile 1.
-    let most: Double
+    let maximumWork: Double
     /// vCPUs that the job can use at once.
     let width: Double
     /// Seconds until the deadline, less the safety margin.
     let due: Double
     /// Seconds from now to the deadline itself.
-    let left: Double
+    let secondsLeft: Double
     let speed: SpeedModel?
     /// CPU seconds consumed beyond the declared work.
     let overrun: Double
@@ -29,7 +29,7 @@ struct RemainingWork {
         var starts: Double
         var overhead: Double
         /// The relative uncertainty of the serial part.
-        var doubt: Double
+        var serialUncertainty: Double
     }
 
     /// Estimates the remaining work, or fails for a job without an objective.
@@ -44,8 +44,8 @@ struct RemainingWork {
     ) {
         guard let deadline = view.deadline else { return nil }
         self.width = width
-        left = (deadline - now).inSeconds
-        due = max(left - configuration.deadlineGuard.inSeconds, left / 2)
+        secondsLeft = (deadline - now).inSeconds
+        due = max(secondsLeft - configuration.deadlineGuard.inSeconds, secondsLeft / 2)
         switch view.objective {
         case .cpuTime(let amount, _):
             let declared = amount.inSeconds
@@ -55,8 +55,8 @@ struct RemainingWork {
                 (1 + configuration.workUncertainty) * declared,
                 used + configuration.overrunReserve * declared
             )
-            least = low - used
-            most = high - used
+            minimumWork = low - used
+            maximumWork = high - used
             overrun = max(0, used - declared)
             speed = nil
             iterations = nil
@@ -66,30 +66,30 @@ struct RemainingWork {
                 uncertainty: configuration.workUncertainty,
                 measured: view.iterations
             )
-            let whole = Double(max(0, count - view.completedIterations - 1))
+            let laterIterations = Double(max(0, count - view.completedIterations - 1))
             // The present iteration, or the one that is about to start.
             let used = view.iterationConsumed.inSeconds
             var low = model.cpu * (1 - model.uncertainty)
             var high = model.cpu * (1 + model.uncertainty)
-            let present = (low: max(0, low - used), high: max(high - used, configuration.overrunReserve * model.cpu))
+            let currentIteration = (low: max(0, low - used), high: max(high - used, configuration.overrunReserve * model.cpu))
             if model.observations == 0 {
                 // Iterations are alike, so each needs at least what this one has already used.
                 low = max(low, used)
                 high = max(high, used * (1 + configuration.overrunReserve))
             }
-            let isOver = view.completedIterations >= count
-            least = isOver ? 0 : whole * low + present.low
-            most = isOver ? 0 : whole * high + present.high
+            let isFinished = view.completedIterations >= count
+            minimumWork = isFinished ? 0 : laterIterations * low + currentIteration.low
+            maximumWork = isFinished ? 0 : laterIterations * high + currentIteration.high
             overrun = 0
             speed = model
             let starting = startingSince.map { (now - $0).inSeconds } ?? 0
             let unstarted = startOverhead > .zero ? max(0, 1 - starting / startOverhead.inSeconds) : 0
-            let expectedWork = (least + most) / 2
+            let expectedWork = (minimumWork + maximumWork) / 2
             iterations = Iterations(
-                count: model.cpu > 0 ? expectedWork / model.cpu : whole,
-                starts: isOver ? 0 : whole + (view.iterationStarted == nil ? unstarted : 0),
+                count: model.cpu > 0 ? expectedWork / model.cpu : laterIterations,
+                starts: isFinished ? 0 : laterIterations + (view.iterationStarted == nil ? unstarted : 0),
                 overhead: startOverhead.inSeconds,
-                doubt: model.uncertainty
+                serialUncertainty: model.uncertainty
             )
         case nil:
             return nil
@@ -97,20 +97,20 @@ struct RemainingWork {
     }
 
     /// The CPU seconds at a quantile in 0...1; always positive, since the job has not ended.
-    func work(_ quantile: Double) -> Double { max(0.25, least + quantile * (most - least)) }
+    func work(quantile: Double) -> Double { max(0.25, minimumWork + quantile * (maximumWork - minimumWork)) }
 
-    func demand(_ quantile: Double) -> FluidDemand {
-        FluidDemand(work: work(quantile), deadline: due, limit: limit(quantile))
+    func demand(quantile: Double) -> FluidDemand {
+        FluidDemand(work: work(quantile: quantile), deadline: due, limit: limit(quantile: quantile))
     }
 
     /// The highest mean rate, which start overheads and serial work keep below `width` for an iterative job.
     ///
     /// The declared start overhead is an upper bound, so quantile 0 assumes half of it. The serial part has the
     /// uncertainty of the whole model.
-    func limit(_ quantile: Double) -> Double {
+    func limit(quantile: Double) -> Double {
         guard let iterations, let speed, iterations.count > 0 else { return width }
-        let work = work(quantile)
-        let fixed = min(work, iterations.count * speed.fixed * (1 + (2 * quantile - 1) * iterations.doubt))
+        let work = work(quantile: quantile)
+        let fixed = min(work, iterations.count * speed.fixed * (1 + (2 * quantile - 1) * iterations.serialUncertainty))
         let starts = iterations.starts * iterations.overhead * (0.5 + 0.5 * quantile)
         return max(0.01, min(width, work / (fixed + (work - fixed) / width + starts)))
     }
@@ -121,7 +121,7 @@ struct RemainingWork {
     /// so it needs more than the mean rate while it computes.
     func allocation(forRate rate: Double) -> Double {
         guard let iterations, let speed, rate > 0 else { return rate }
-        guard iterations.count > 0, rate < limit(0.5) else { return width }
+        guard iterations.count > 0, rate < limit(quantile: 0.5) else { return width }
         let available = iterations.count * speed.cpu / rate - iterations.starts * iterations.overhead
         let divisible = available - iterations.count * speed.fixed
         guard available > 0, divisible > 0 else { return width }
@@ -130,5 +130,5 @@ struct RemainingWork {
     }
 
     /// The mean allocation that finishes the expected work just in time; nil once the deadline has passed.
-    var required: Double? { left > 0 ? allocation(forRate: min(limit(0.5), work(0.5) / due)) : nil }
+    var required: Double? { secondsLeft > 0 ? allocation(forRate: min(limit(quantile: 0.5), work(quantile: 0.5) / due)) : nil }
 }

@@ -46,9 +46,9 @@ package struct SpeedModel: Sendable, Codable, Equatable {
     /// all measurements have the same `c`, and hardly matters once they differ.
     package init(declared expected: Duration, uncertainty: Double, measured: [MeasuredIteration]) {
         self.init(declared: expected, uncertainty: uncertainty)
-        let points = measured.suffix(32).enumerated().compactMap { offset, one -> Point? in
-            guard one.duration > .zero, one.vcpus > .zero else { return nil }
-            return Point(inverse: 1 / one.vcpus.rawValue, seconds: one.duration.inSeconds, weight: 1)
+        let points = measured.suffix(32).enumerated().compactMap { offset, iteration -> Point? in
+            guard iteration.duration > .zero, iteration.vcpus > .zero else { return nil }
+            return Point(inverse: 1 / iteration.vcpus.rawValue, seconds: iteration.duration.inSeconds, weight: 1)
         }
         guard !points.isEmpty else { return }
         learn(from: points)
@@ -68,17 +68,17 @@ package struct SpeedModel: Sendable, Codable, Equatable {
         let scale = measured.map { $0.seconds / guess.seconds(on: 1 / $0.inverse) }.median ?? 1
         var points = measured
         for index in points.indices {
-            var age = 1.0
-            for _ in index..<(points.count - 1) { age *= 0.9 }
-            points[index].weight = age
+            var ageWeight = 1.0
+            for _ in index..<(points.count - 1) { ageWeight *= 0.9 }
+            points[index].weight = ageWeight
         }
         let recency = points.map(\.weight)
-        let assumed = [1.0, 0.5].map {
+        let priorPoints = [1.0, 0.5].map {
             Point(inverse: $0, seconds: scale * (guess.fixed + guess.divisible * $0), weight: 0.03)
         }
         var spread = 0.0
         for _ in 0..<8 {
-            fit(points + assumed)
+            fit(points + priorPoints)
             let residuals = measured.map { abs($0.seconds - fixed - divisible * $0.inverse) }
             spread = residuals.median ?? 0
             let tolerance = max(1.5 * spread, 0.02 * seconds(on: 1))

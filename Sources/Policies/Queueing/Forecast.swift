@@ -140,27 +140,27 @@ package struct Forecast: Sendable {
     package mutating func findOvertakers(since earlier: Forecast, announced: [JobID: Double] = [:]) {
         let wasRunning = Set(earlier.running.map(\.id))
         // A job's earlier position. New jobs count as having been last, in order of submission.
-        func place(_ item: Item) -> (Int, Int64) {
+        func earlierPosition(_ item: Item) -> (Int, Int64) {
             ((earlier[item.id] ?? earlier[item.arrayOrJob])?.position ?? .max, item.submitted)
         }
         // The jobs visited so far that were furthest back in the earlier forecast.
-        var candidates: [(item: Item, place: (Int, Int64))] = []
+        var candidates: [(item: Item, earlierPosition: (Int, Int64))] = []
         for item in running.filter({ !wasRunning.contains($0.id) }) + order {
-            let oldPlace = place(item)
+            let oldPosition = earlierPosition(item)
             let before = earlier[item.id]
             var names = before?.overtakers ?? []
-            if let last = candidates.first, last.place > oldPlace, let old = before?.start ?? announced[item.id],
+            if let last = candidates.first, last.earlierPosition > oldPosition, let old = before?.start ?? announced[item.id],
                 let new = estimates[item.id]?.start, new >= old + 1
             {
                 let found = candidates.filter {
-                    $0.place > oldPlace && $0.item.arrayOrJob != item.arrayOrJob
+                    $0.earlierPosition > oldPosition && $0.item.arrayOrJob != item.arrayOrJob
                         && pools[$0.item.pool].intersects(pools[item.pool])
                 }.map(\.item.arrayOrJob)
                 names = Array((found + names.filter { !found.contains($0) }).prefix(Self.overtakerLimit))
             }
             if !names.isEmpty { estimates[item.id]?.overtakers = names }
             guard !candidates.contains(where: { $0.item.arrayOrJob == item.arrayOrJob }) else { continue }
-            candidates.insert((item, oldPlace), at: candidates.firstSortedIndex(where: { $0.place <= oldPlace }))
+            candidates.insert((item, oldPosition), at: candidates.firstSortedIndex(where: { $0.earlierPosition <= oldPosition }))
             if candidates.count > 4 * Self.overtakerLimit { candidates.removeLast() }
         }
     }
@@ -195,22 +195,22 @@ extension SchedulingQueue {
         // will have when the job starts.
         let targetShare =
             (higher[key.account] + equal[key.account]).dominantSeconds(of: capacity) / accounts[key.account].weight
-        var ahead = Usage()
-        var own = Usage()
+        var workAhead = Usage()
+        var ownWork = Usage()
         var count = 0.0
         for (subqueue, work, jobs) in sums {
-            let due =
+            let remainingShare =
                 targetShare * accounts[subqueue.account].weight - higher[subqueue.account].dominantSeconds(of: capacity)
             let isBefore = subqueue.priority > key.priority || subqueue.account == key.account
             let part =
-                isBefore ? 1 : max(0, min(1, due / max(1e-9, equal[subqueue.account].dominantSeconds(of: capacity))))
-            ahead += work * part
+                isBefore ? 1 : max(0, min(1, remainingShare / max(1e-9, equal[subqueue.account].dominantSeconds(of: capacity))))
+            workAhead += work * part
             count += Double(jobs) * part
-            if subqueue.account == key.account { own += work }
+            if subqueue.account == key.account { ownWork += work }
         }
         let wait = max(
-            ahead.dominantSeconds(of: pool.capacity),
-            own.dominantSeconds(of: accounts[key.account].quota.capacity)
+            workAhead.dominantSeconds(of: pool.capacity),
+            ownWork.dominantSeconds(of: accounts[key.account].quota.capacity)
         )
         let start = (isPossible(entry.size, key) ? earliestStart(for: entry, now: now) : nil).map {
             ($0.start - now < QueueEntry.unknownDuration / 2 ? $0.start : now) + wait

@@ -38,8 +38,8 @@ struct GPUTimeline: Sendable {
         for id in ids { holds[id, default: []].append(hold) }
     }
 
-    mutating func remove(where isOver: (Hold) -> Bool) {
-        for id in Array(holds.keys) { holds[id]?.removeAll(where: isOver) }
+    mutating func remove(where shouldRemove: (Hold) -> Bool) {
+        for id in Array(holds.keys) { holds[id]?.removeAll(where: shouldRemove) }
     }
 
     func isInUse(_ device: GPUDevice) -> Bool { holds[device.id]?.isEmpty == false }
@@ -51,10 +51,10 @@ struct GPUTimeline: Sendable {
     }
 
     /// The best `count` devices on which a hold fits for its whole time; nil if there are fewer.
-    func choose(_ count: Int, for request: GPURequest, _ new: Hold, mostUnits: Int64, now: Double) -> [GPUDevice]? {
+    func choose(_ count: Int, for request: GPURequest, _ new: Hold, maxUnits: Int64, now: Double) -> [GPUDevice]? {
         var chosen: [GPUDevice] = []
         let candidates = request.candidates(among: devices) { peakLoad(on: $0, during: new, now: now) }
-        for device in candidates where chosen.count < count && request.units(of: device.memory) <= mostUnits {
+        for device in candidates where chosen.count < count && request.units(of: device.memory) <= maxUnits {
             if isWithinLimits(chosen + [device], new, now: now) { chosen.append(device) }
         }
         return chosen.count == count ? chosen : nil

@@ -21,9 +21,9 @@ extension SchedulingQueue {
         let capacity = nodes[node].capacity
         var limits = [GPUTimeline.Limit(from: -.infinity, until: .infinity, count: capacity.wholeGPUs)]
         for booking in reserved where booking.resources.gpus > 0 {
-            let together = reserved.filter { $0.from < booking.until && $0.until > booking.from }
-            let left = together.reduce(capacity) { $0 - $1.resources }
-            limits.append(GPUTimeline.Limit(from: booking.from, until: booking.until, count: left.wholeGPUs))
+            let overlapping = reserved.filter { $0.from < booking.until && $0.until > booking.from }
+            let unreserved = overlapping.reduce(capacity) { $0 - $1.resources }
+            limits.append(GPUTimeline.Limit(from: booking.from, until: booking.until, count: unreserved.wholeGPUs))
         }
         gpuTimelines[machine, default: GPUTimeline()].devices = devices
         gpuTimelines[machine]?.limits[node] = limits
@@ -33,10 +33,10 @@ extension SchedulingQueue {
     package mutating func setGPURequest(_ request: GPURequest?, of pool: Int) { gpuRequests[pool] = request }
 
     /// The IDs of the devices that a job gets on each of its nodes if it starts at `start`.
-    package func gpus(for entry: QueueEntry, on places: [Int], start: Double, now: Double) -> [[String]] {
+    package func gpus(for entry: QueueEntry, on nodeIndices: [Int], start: Double, now: Double) -> [[String]] {
         let count = gpuRequests[entry.pool]?.count ?? 0
         var members: [Int: Int] = [:]
-        return places.map { node in
+        return nodeIndices.map { node in
             members[node, default: 0] += 1
             let all = gpus(entry.gpuQuery, on: node, members: members[node] ?? 1, from: start, now: now) ?? []
             return all.suffix(count).map(\.id)
@@ -88,11 +88,11 @@ extension SchedulingQueue {
 
     /// Allocates or books devices for a job, and returns the most GPU units that they amount to on one node.
     @discardableResult
-    mutating func hold(_ ids: [[String]], for entry: QueueEntry, on places: [Int], from: Double, until: Double) -> Int64
+    mutating func hold(_ ids: [[String]], for entry: QueueEntry, on nodeIndices: [Int], from: Double, until: Double) -> Int64
     {
         guard let request = gpuRequests[entry.pool] else { return entry.size.gpus }
         var units = entry.size.gpus
-        for (node, ids) in zip(places, ids) {
+        for (node, ids) in zip(nodeIndices, ids) {
             guard let machine = gpuMachines[node] else { continue }
             let hold = GPUTimeline.Hold(
                 job: entry.id,
@@ -109,8 +109,8 @@ extension SchedulingQueue {
         return units
     }
 
-    mutating func releaseGPUs(on node: Int, where isOver: (GPUTimeline.Hold) -> Bool) {
-        if let machine = gpuMachines[node] { gpuTimelines[machine]?.remove(where: isOver) }
+    mutating func releaseGPUs(on node: Int, where shouldRemove: (GPUTimeline.Hold) -> Bool) {
+        if let machine = gpuMachines[node] { gpuTimelines[machine]?.remove(where: shouldRemove) }
     }
 
     private func gpuTimeline(of node: Int) -> GPUTimeline? { gpuMachines[node].flatMap { gpuTimelines[$0] } }
@@ -129,8 +129,8 @@ extension SchedulingQueue {
             until: from + query.duration
         )
         // The same amount of memory is a larger fraction of a smaller GPU, and may exceed the quota there.
-        let mostUnits = max(query.units, accounts[query.account].quota.free.gpus)
-        return timeline.choose(request.count * members, for: request, hold, mostUnits: mostUnits, now: now)
+        let maxUnits = max(query.units, accounts[query.account].quota.free.gpus)
+        return timeline.choose(request.count * members, for: request, hold, maxUnits: maxUnits, now: now)
     }
 }
 

@@ -12,13 +12,13 @@ extension SchedulingQueue {
     /// The fewest members per node with which a gang fits into the empty pool, or nil if it never fits.
     func membersPerNode(of gang: QueueEntry.Gang, _ need: ResourceVector, pool: Int) -> Int? {
         var slotsBefore = 0
-        for density in 1...(gang.sharesNodes ? gang.count : 1) {
+        for slotLimit in 1...(gang.sharesNodes ? gang.count : 1) {
             var slots: [Int: Int] = [:]
             for (kind, count) in pools[pool].nodeCounts {
-                let each = need.clamped(to: kind.capacity).count(in: kind.capacity, atMost: density)
-                slots[gang.spansSites ? 0 : kind.site, default: 0] += count * each
+                let slotsPerNode = need.clamped(to: kind.capacity).count(in: kind.capacity, atMost: slotLimit)
+                slots[gang.spansSites ? 0 : kind.site, default: 0] += count * slotsPerNode
             }
-            if slots.values.contains(where: { $0 >= gang.count }) { return density }
+            if slots.values.contains(where: { $0 >= gang.count }) { return slotLimit }
             let all = slots.values.reduce(0, +)
             guard all > slotsBefore else { break }
             slotsBefore = all
@@ -35,11 +35,11 @@ extension SchedulingQueue {
         now: Double
     ) -> [[Int]] {
         guard gang.sharesNodes || set.count >= gang.count,
-            let density = membersPerNode(of: gang, need, pool: query.pool)
+            let slotLimit = membersPerNode(of: gang, need, pool: query.pool)
         else {
             return []
         }
-        let free = slots(for: need, among: set, density: density) { slot in
+        let free = slots(for: need, among: set, slotLimit: slotLimit) { slot in
             now + query.duration <= nodes[slot.node].freeUntil(for: totalNeed(need, upTo: slot), now: now)
                 && fitsBesideGuarantees(need, upTo: slot)
                 && hasGPUs(query, on: slot.node, members: slot.level, now: now)
@@ -55,10 +55,10 @@ extension SchedulingQueue {
         now: Double
     ) -> (nodes: [Int], start: Double)? {
         let need = entry.need
-        guard let density = membersPerNode(of: gang, need, pool: entry.pool) else { return nil }
+        guard let slotLimit = membersPerNode(of: gang, need, pool: entry.pool) else { return nil }
         var best = (nodes: [Int](), start: Double.infinity)
         for domain in placementDomains(
-            of: slots(for: need, among: pools[entry.pool].nodes, density: density) {
+            of: slots(for: need, among: pools[entry.pool].nodes, slotLimit: slotLimit) {
                 fitsBesideGuarantees(need, upTo: $0)
             },
             gang
@@ -93,24 +93,24 @@ extension SchedulingQueue {
     func blocker(to gang: QueueEntry.Gang, _ entry: QueueEntry, now: Double) -> Blocker {
         let need = entry.need
         let set = pools[entry.pool].nodes
-        let density = membersPerNode(of: gang, need, pool: entry.pool)
-        let found = slots(for: need, among: set, density: density ?? (gang.sharesNodes ? gang.count : 1)) { slot in
+        let slotLimit = membersPerNode(of: gang, need, pool: entry.pool)
+        let found = slots(for: need, among: set, slotLimit: slotLimit ?? (gang.sharesNodes ? gang.count : 1)) { slot in
             let node = nodes[slot.node]
             let resources = totalNeed(need, upTo: slot)
-            guard density != nil else { return resources.fits(node.capacity) }
+            guard slotLimit != nil else { return resources.fits(node.capacity) }
             return now + entry.duration <= node.freeUntil(for: resources, now: now)
                 && fitsBesideGuarantees(need, upTo: slot)
                 && hasGPUs(entry.gpuQuery, on: slot.node, members: slot.level, now: now)
         }
-        let most = Dictionary(grouping: found) { gang.spansSites ? 0 : sites[$0.node] }.values.map(\.count).max() ?? 0
-        guard most < gang.count else { return .priority(found.map(\.node)) }
-        return density == nil && most == 0 ? .nodes : .members(most, isPossible: density != nil)
+        let fittingCount = Dictionary(grouping: found) { gang.spansSites ? 0 : sites[$0.node] }.values.map(\.count).max() ?? 0
+        guard fittingCount < gang.count else { return .priority(found.map(\.node)) }
+        return slotLimit == nil && fittingCount == 0 ? .nodes : .members(fittingCount, isPossible: slotLimit != nil)
     }
 
     /// Whether a gang fits into its pool if only services run there.
     func hasSlotsBesideServices(for gang: QueueEntry.Gang, _ size: ResourceVector, _ key: Subqueue.Key) -> Bool {
-        guard let density = membersPerNode(of: gang, key.need(size), pool: key.pool) else { return false }
-        let found = slots(for: key.need(size), among: pools[key.pool].nodes, density: density) {
+        guard let slotLimit = membersPerNode(of: gang, key.need(size), pool: key.pool) else { return false }
+        let found = slots(for: key.need(size), among: pools[key.pool].nodes, slotLimit: slotLimit) {
             fitsBesideServices(size, key, on: $0.node, members: $0.level)
         }
         return !placementDomains(of: found, gang).isEmpty
@@ -132,14 +132,14 @@ extension SchedulingQueue {
     private func slots(
         for need: ResourceVector,
         among set: NodeSet,
-        density: Int,
+        slotLimit: Int,
         where isUsable: (Slot) -> Bool
     ) -> [Slot] {
         var found = [Slot]()
         var last = -1
         while let node = set.next(after: last) {
             last = node
-            for level in 1...density {
+            for level in 1...slotLimit {
                 guard isUsable(Slot(node: node, level: level)) else { break }
                 found.append(Slot(node: node, level: level))
             }

@@ -329,15 +329,15 @@ extension SchedulingQueue {
 
     /// Books the earliest interval in which both a node and the quota have capacity for a job.
     private mutating func book(_ entry: QueueEntry, in pass: inout SchedulingPass) {
-        guard let (places, start) = earliestStart(for: entry, now: pass.now) else { return }
+        guard let (nodeIndices, start) = earliestStart(for: entry, now: pass.now) else { return }
         // If that start would miss an admitted deadline, running jobs will be preempted. Book from the latest start
         // that meets it, so that no other job takes the freed capacity.
         let from = entry.hasAdmittedDeadline ? min(start, entry.deadline - entry.expectedDuration) : start
         if entry.size.gpus > 0 {
-            let ids = gpus(for: entry, on: places, start: start, now: pass.now)
-            hold(ids, for: entry, on: places, from: from, until: start + entry.duration)
+            let ids = gpus(for: entry, on: nodeIndices, start: start, now: pass.now)
+            hold(ids, for: entry, on: nodeIndices, from: from, until: start + entry.duration)
         }
-        for node in places {
+        for node in nodeIndices {
             nodes[node].book(Booking(nodes[node].clamped(entry.need), from: from, until: start + entry.duration))
             pass.booked.append(SchedulingPass.Booked(job: entry.id, node: node, start: start))
         }

@@ -37,7 +37,7 @@ package struct SchedulingQueue: Sendable {
 
     struct RunningJob {
         var entry: QueueEntry
-        var places: [(node: Int, resources: ResourceVector)]
+        var allocations: [(node: Int, resources: ResourceVector)]
         var end: Double
         var since: Double
     }
@@ -193,8 +193,8 @@ package struct SchedulingQueue: Sendable {
         let logOfTwo = 0.693_147_180_559_945_3
         let meanLifetime = halfLife / logOfTwo
         // exp(-x) by squaring its Padé approximant: pure targets have no libm.
-        let small = min(seconds / meanLifetime, 100) / 256
-        var decay = (2 - small) / (2 + small)
+        let exponent = min(seconds / meanLifetime, 100) / 256
+        var decay = (2 - exponent) / (2 + exponent)
         for _ in 0..<8 { decay *= decay }
         for index in accounts.indices {
             accounts[index].used =
@@ -263,11 +263,11 @@ package struct SchedulingQueue: Sendable {
         }
         let run = RunningJob(
             entry: entry,
-            places: numbers.map { ($0, nodes[$0].clamped(entry.need)) },
+            allocations: numbers.map { ($0, nodes[$0].clamped(entry.need)) },
             end: end,
             since: since
         )
-        for (node, resources) in run.places { nodes[node].allocate(resources, until: end) }
+        for (node, resources) in run.allocations { nodes[node].allocate(resources, until: end) }
         accounts[entry.account].held += entry.accountCharge
         if accounts[entry.account].hasQuota { accounts[entry.account].quota.allocate(entry.accountCharge, until: end) }
         if entry.neverEnds { services.add(run) }
@@ -290,7 +290,7 @@ package struct SchedulingQueue: Sendable {
             accounts[account].held -= size
             if run.entry.neverEnds { services.remove(run) }
             if accounts[account].hasQuota { accounts[account].quota.release(size, allocatedUntil: run.end) }
-            for (node, resources) in run.places {
+            for (node, resources) in run.allocations {
                 nodes[node].release(resources, allocatedUntil: run.end)
                 if resources.gpus > 0 { releaseGPUs(on: node) { $0.job == id } }
                 for sizeClass in sizeClasses.indices
@@ -338,8 +338,9 @@ package struct SchedulingQueue: Sendable {
     private func effectiveDeadline(of entry: QueueEntry) -> Double {
         guard entry.array == nil else { return entry.deadline + 1000 * QueueEntry.unknownDuration }
         var latest = Double.infinity
-        for (passed, other) in admittedEntries.reversed().drop(while: { $0.array != nil }).enumerated() {
-            if passed < 256 {
+        for (overtakenCount, other) in admittedEntries.reversed().drop(while: { $0.array != nil }).enumerated() {
+            // The limit bounds the cost of one insertion.
+            if overtakenCount < 256 {
                 guard other.rank.submitted <= entry.rank.submitted else { continue }
                 latest = min(latest, other.deadline) - other.expectedDuration
                 if entry.deadline <= latest { continue }

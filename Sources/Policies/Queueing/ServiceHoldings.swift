@@ -24,7 +24,7 @@ struct ServiceHoldings: Sendable {
             accounts[run.entry.account] ?? ResourceVector(),
             run.entry.accountCharge
         )
-        for (number, resources) in run.places {
+        for (number, resources) in run.allocations {
             var node = nodes[number] ?? Node()
             node.resources = operation(node.resources, resources)
             node.withGuarantees = operation(
@@ -60,7 +60,7 @@ extension SchedulingQueue {
         }
         return runningJobs.values.filter { run in
             guard run.entry.neverEnds else { return false }
-            return lacksQuota ? run.entry.account == entry.account : run.places.contains { isBlocked($0.node) }
+            return lacksQuota ? run.entry.account == entry.account : run.allocations.contains { isBlocked($0.node) }
         }.map(\.entry.id).sorted()
     }
 

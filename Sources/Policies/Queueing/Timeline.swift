@@ -111,28 +111,28 @@ struct Timeline: Sendable {
     ) -> (from: Double, until: Double)? {
         var resources = free
         var time = from
-        var ended = 0
-        var changed = 0
+        var endIndex = 0
+        var changeIndex = 0
         var start: Double?
-        let soon = now + Self.overdueDelay
+        let earliestEnd = now + Self.overdueDelay
         while true {
-            while time >= soon, ended < ends.count, ends[ended].time <= time {
-                resources += ends[ended].resources
-                ended += 1
+            while time >= earliestEnd, endIndex < ends.count, ends[endIndex].time <= time {
+                resources += ends[endIndex].resources
+                endIndex += 1
             }
-            while changed < changes.count, changes[changed].time <= time {
-                if !(isPreemptible && changes[changed].isDistant) { resources += changes[changed].resources }
-                changed += 1
+            while changeIndex < changes.count, changes[changeIndex].time <= time {
+                if !(isPreemptible && changes[changeIndex].isDistant) { resources += changes[changeIndex].resources }
+                changeIndex += 1
             }
             if need.fits(resources) {
-                if changed == changes.count { return (start ?? time, .infinity) }
+                if changeIndex == changes.count { return (start ?? time, .infinity) }
                 start = start ?? time
             } else {
                 if let start, start + duration <= time { return (start, time) }
                 start = nil
             }
-            time = ended < ends.count ? max(soon, ends[ended].time) : .infinity
-            if changed < changes.count { time = min(time, changes[changed].time) }
+            time = endIndex < ends.count ? max(earliestEnd, ends[endIndex].time) : .infinity
+            if changeIndex < changes.count { time = min(time, changes[changeIndex].time) }
             if start == nil, time >= limit { return nil }
         }
     }

@@ -31,35 +31,35 @@ extension Rollout {
 
     func matchInstances() -> Matching {
         let candidates = service.instances.filter { $0.isDormant || $0.instance?.retirement == nil && !$0.isAsleep }
-        let places = places(of: candidates)
-        let slots = slots(at: places, candidates)
-        var open = slots.reduce(into: [Slot: Int]()) { $0[$1, default: 0] += 1 }
-        var matching = Matching(required: places.count)
-        for job in byValue(candidates) {
-            let slot = Slot(version: job.instance?.version ?? 0, node: place(of: job))
-            if open[slot, default: 0] > 0, !isDisplaced(job) {
-                open[slot, default: 0] -= 1
+        let targetNodes = targetNodes(of: candidates)
+        let slots = slots(at: targetNodes, candidates)
+        var freeSlots = slots.reduce(into: [Slot: Int]()) { $0[$1, default: 0] += 1 }
+        var matching = Matching(required: targetNodes.count)
+        for job in sortedByKeepPriority(candidates) {
+            let slot = Slot(version: job.instance?.version ?? 0, node: boundNode(of: job))
+            if freeSlots[slot, default: 0] > 0, !isDisplaced(job) {
+                freeSlots[slot, default: 0] -= 1
                 matching.kept.append(job)
                 matching.keptIDs.insert(job.id)
             } else if !job.isDormant {
                 matching.surplus.append(job)
             }
         }
-        for slot in slots where open[slot, default: 0] > 0 {
-            open[slot, default: 0] -= 1
+        for slot in slots where freeSlots[slot, default: 0] > 0 {
+            freeSlots[slot, default: 0] -= 1
             matching.missing.append(slot)
         }
         matching.surplus.reverse()
         guard service.bounds == .everyNode else { return matching }
         // Keep every node served: remove first where a successor is available, and add first where there is no
         // instance.
-        let served = Set(matching.kept.filter(isAvailable).map(place))
-        let wanted = Set(places)
-        let occupied = Set((matching.kept + matching.surplus).map(place))
-        matching.misplaced = matching.surplus.filter { !wanted.contains(place(of: $0)) }
-        let rest = matching.surplus.filter { wanted.contains(place(of: $0)) }
+        let served = Set(matching.kept.filter(isAvailable).map(boundNode))
+        let wanted = Set(targetNodes)
+        let occupied = Set((matching.kept + matching.surplus).map(boundNode))
+        matching.misplaced = matching.surplus.filter { !wanted.contains(boundNode(of: $0)) }
+        let rest = matching.surplus.filter { wanted.contains(boundNode(of: $0)) }
         matching.surplus =
-            rest.filter { served.contains(place(of: $0)) } + rest.filter { !served.contains(place(of: $0)) }
+            rest.filter { served.contains(boundNode(of: $0)) } + rest.filter { !served.contains(boundNode(of: $0)) }
         matching.missing =
             matching.missing.filter { !occupied.contains($0.node) }
             + matching.missing.filter { occupied.contains($0.node) }
@@ -67,18 +67,18 @@ extension Rollout {
     }
 
     /// The node that an instance is bound to; nil unless the service runs on every node.
-    private func place(of job: JobRecord) -> NodeID? {
+    private func boundNode(of job: JobRecord) -> NodeID? {
         service.bounds == .everyNode ? job.specification.constraints.nodes.first ?? job.node : nil
     }
 
     /// One entry for each instance that should be available.
     ///
     /// The entry is its node with `everyNode`, and otherwise nil.
-    private func places(of candidates: [JobRecord]) -> [NodeID?] {
+    private func targetNodes(of candidates: [JobRecord]) -> [NodeID?] {
         guard !service.isRemoving else { return [] }
         guard service.bounds == .everyNode else { return Array(repeating: nil, count: max(0, status.desired)) }
         let job = service.record.specification
-        let occupied = Set(candidates.map(place))
+        let occupied = Set(candidates.map(boundNode))
         return state.members.filter { node in
             guard node.state == .active, !node.isDraining, UnschedulableReason.constraint(of: job, on: node) == nil
             else { return false }
@@ -88,21 +88,21 @@ extension Rollout {
         }.map(\.node)
     }
 
-    private func slots(at places: [NodeID?], _ candidates: [JobRecord]) -> [Slot] {
-        let all = places.map { Slot(version: status.target, node: $0) }
-        guard let update = status.update, !places.isEmpty || isIdle else { return all }
-        guard let stable = fallback, update.phase != .rolling else {
+    private func slots(at targetNodes: [NodeID?], _ candidates: [JobRecord]) -> [Slot] {
+        let all = targetNodes.map { Slot(version: status.target, node: $0) }
+        guard let update = status.update, !targetNodes.isEmpty || isIdle else { return all }
+        guard let stable = fallbackVersion, update.phase != .rolling else {
             // A service that is scaled to zero starts one instance, to test the new version before a request depends on
             // it.
             return isIdle && update.phase != .paused ? [Slot(version: status.target)] : all
         }
-        var started = candidates.filter { $0.instance?.version == status.target }.map(place)
-        let isStarted = places.map { place in started.firstIndex(of: place).map { started.remove(at: $0) } != nil }
+        var started = candidates.filter { $0.instance?.version == status.target }.map(boundNode)
+        let isStarted = targetNodes.map { boundNode in started.firstIndex(of: boundNode).map { started.remove(at: $0) } != nil }
         guard update.phase == .canary else {
             // The update is paused: replace no more instances, and start missing ones with the stable version.
-            var old = candidates.filter { $0.instance?.version == stable }.map(place)
-            let kept = zip(places, isStarted).reversed().filter { place, isStarted in
-                old.firstIndex(of: place).map { old.remove(at: $0) } != nil || !isStarted
+            var old = candidates.filter { $0.instance?.version == stable }.map(boundNode)
+            let kept = zip(targetNodes, isStarted).reversed().filter { boundNode, isStarted in
+                old.firstIndex(of: boundNode).map { old.remove(at: $0) } != nil || !isStarted
             }
             return kept.map { Slot(version: stable, node: $0.0) } + zip(all, isStarted).filter(\.1).map(\.0)
         }
@@ -110,17 +110,17 @@ extension Rollout {
             service.bounds == .everyNode
             ? (zip(all, isStarted).filter(\.1) + zip(all, isStarted).filter { !$0.1 }).prefix(policy.canaries).map(\.0)
             : Array(repeating: Slot(version: status.target), count: policy.canaries)
-        return places.map { Slot(version: stable, node: $0) } + canaries
+        return targetNodes.map { Slot(version: stable, node: $0) } + canaries
     }
 
     /// The version that an update can fall back to.
-    var fallback: Int? { status.stable == status.target ? nil : status.stable }
+    var fallbackVersion: Int? { status.stable == status.target ? nil : status.stable }
 
     /// Sorts instances by how much they are worth keeping.
     ///
     /// Healthy instances come first. Ties favour those that keep the service spread out and do not keep an autoscaled
     /// machine running.
-    private func byValue(_ jobs: [JobRecord]) -> [JobRecord] {
+    private func sortedByKeepPriority(_ jobs: [JobRecord]) -> [JobRecord] {
         var onNode = [Slot: Int]()
         var onSite = [SiteID?: Int]()
         let ranks = jobs.enumerated().map { age, job in

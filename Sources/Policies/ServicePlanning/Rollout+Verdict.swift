@@ -26,7 +26,7 @@ extension Rollout {
             else { return nil }
             return .promoteService(service: id, version: version, by: nil, time: now)
         // Without a fallback, a paused update still finishes if its instances become available after all.
-        case .paused where fallback != nil || new.isEmpty: return nil
+        case .paused where fallbackVersion != nil || new.isEmpty: return nil
         case .rolling, .paused:
             let isReplaced = service.instances.allSatisfy {
                 $0.instance?.version == version || $0.isAsleep || $0.instance?.isStopping == true
@@ -50,12 +50,12 @@ extension Rollout {
                 let lacksCapacity = [
                     .insufficientMemory, .insufficientGPUs, .insufficientVCPUs, .insufficientDisk, .quotaReached,
                 ].contains(stuck.waitReason?.code)
-                let remedy = lacksCapacity && policy.surge > 0 && fallback != nil ? " \(UpdatePolicy.surgeRemedy)." : ""
+                let remedy = lacksCapacity && policy.surge > 0 && fallbackVersion != nil ? " \(UpdatePolicy.surgeRemedy)." : ""
                 return .noProgress(after: timeout(of: stuck), cause: stuck.notReadyReason + remedy)
             }
         }
         // Do not judge a rollback by error rates, because the recent errors came from the version that it removes.
-        return update.isRollback || fallback == nil ? nil : errors()
+        return update.isRollback || fallbackVersion == nil ? nil : errors()
     }
 
     /// How long a new instance may take to become ready.

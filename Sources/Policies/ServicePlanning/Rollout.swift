@@ -12,7 +12,7 @@ import Placement
 /// The rollout is stateless, so a new leader continues where the last one stopped.
 struct Rollout {
     /// How long clients may still connect to a retired instance whose name they have already resolved.
-    private static let nameGrace = Duration.seconds(2)
+    private static let dnsGracePeriod = Duration.seconds(2)
     /// How long open connections may delay the stop of an instance whose successor waits for it.
     private static let outageDrainTimeout = Duration.seconds(2)
     /// The minimum time to wait for a sleeping instance to resume, so that it can handle its stop signal.
@@ -43,18 +43,18 @@ struct Rollout {
         // A change of target or phase invalidates the matching, so it is the only step of its pass.
         if !service.isRemoving, let verdict = verdict(matching) ?? restartForSecret() { return [verdict] }
         let retired = retirements(matching)
-        let sleeper = retired.first { shouldSleep($0) }?.id
-        return matching.kept.compactMap(revival)
+        let instanceToSleep = retired.first { shouldSleep($0) }?.id
+        return matching.kept.compactMap(wakeCommand)
             + additions(matching, retiring: retired)
             + retired.map {
                 .retireInstance(
                     job: $0.id,
-                    purpose: $0.id == sleeper ? .sleep : .stop,
+                    purpose: $0.id == instanceToSleep ? .sleep : .stop,
                     time: now,
-                    cause: displacement(of: $0)
+                    cause: displacementReason(of: $0)
                 )
             }
-            + service.instances.filter { !matching.keeps($0) }.compactMap(disposal)
+            + service.instances.filter { !matching.keeps($0) }.compactMap(cleanupCommand)
     }
 
     /// The next command for an instance of a locked service.
@@ -79,7 +79,7 @@ struct Rollout {
     /// The surplus instances that can be retired now without leaving too few available.
     private func retirements(_ matching: Matching) -> [JobRecord] {
         // Outside an update, an instance is retired only after its replacement is available, unless `surge` is 0.
-        let floor = matching.required - (status.update != nil || policy.surge == 0 ? policy.unavailable : 0)
+        let minimumAvailable = matching.required - (status.update != nil || policy.surge == 0 ? policy.unavailable : 0)
         var available = (matching.kept + matching.surplus).count(where: isAvailable)
         // Counts the surplus instances even if they are unavailable, since they may recover before their replacements.
         var remaining = matching.kept.count(where: isAvailable) + matching.surplus.count
@@ -88,13 +88,13 @@ struct Rollout {
                 // An instance that is being restored, migrated or checkpointed goes to sleep afterwards.
                 if mustKeepMemory(job) { return job.state == .running && job.request == nil }
                 if isAvailable(job) {
-                    guard available > floor else { return false }
+                    guard available > minimumAvailable else { return false }
                     available -= 1
                 } else if job.isServing && job.node.map(nodes.suspects.contains) != true {
                     // The instance has only just become ready, and may be the only one that serves.
-                    guard available >= floor else { return false }
+                    guard available >= minimumAvailable else { return false }
                 } else if mayRecover(job) {
-                    guard remaining > floor else { return false }
+                    guard remaining > minimumAvailable else { return false }
                 }
                 remaining -= 1
                 return true
@@ -126,7 +126,7 @@ struct Rollout {
     // MARK: Stopping and waking
 
     /// The next command for an instance that has no slot and is retired or asleep.
-    private func disposal(of job: JobRecord) -> ServiceCommand? {
+    private func cleanupCommand(of job: JobRecord) -> ServiceCommand? {
         guard let instance = job.instance, !instance.isStopping else { return nil }
         let discard = ServiceCommand.retireInstance(job: job.id, purpose: .stop, time: now)
         // An instance that a user has stopped with a checkpoint cannot be woken.
@@ -134,11 +134,11 @@ struct Rollout {
         // During an update, keep the stable version's checkpoint to serve the next request. That is unsafe if the two
         // versions may not overlap, or if the new version could change the files that the checkpoint relies on.
         let isFallback =
-            status.update != nil && instance.version == fallback && !service.isRemoving
+            status.update != nil && instance.version == fallbackVersion && !service.isRemoving
             && policy.surge > 0 && !job.specification.hasWritableStorage
         if isIdle, isFallback || instance.version == status.target { return job.isAsleep ? nil : stop(job) }
         return isFallback && status.desired > 0 && !service.instances.contains(where: \.isServing)
-            ? revival(of: job) : discard
+            ? wakeCommand(of: job) : discard
     }
 
     /// Stops a retired instance once its requests have finished.
@@ -157,7 +157,7 @@ struct Rollout {
         // A proxy that has not confirmed the drain may still send requests directly to the instance, which would not
         // wake it.
         if job.isDormant, !isDrained { return nil }
-        let isUnused = load.hasNoConnections(job.id, since: job.isDormant ? since : since + Self.nameGrace)
+        let isUnused = load.hasNoConnections(job.id, since: job.isDormant ? since : since + Self.dnsGracePeriod)
         // Only HTTP routes distinguish a request in flight from an idle connection.
         let hasRequests = !isDrained && service.settings.routes.contains { if case .http = $0 { true } else { false } }
         let timeout = isDownUntilStop && !hasRequests ? Self.outageDrainTimeout : policy.drainTimeout
@@ -173,7 +173,7 @@ struct Rollout {
     /// Wakes a sleeping instance, or cancels its retirement if it is not asleep yet.
     ///
     /// An instance that is being checkpointed is woken in a later pass.
-    private func revival(of job: JobRecord) -> ServiceCommand? {
+    private func wakeCommand(of job: JobRecord) -> ServiceCommand? {
         guard job.isDormant, job.instance?.isStopping == false else { return nil }
         return job.isAsleep
             ? .wakeInstance(job: job.id, time: now) : .retireInstance(job: job.id, purpose: nil, time: now)
@@ -192,7 +192,7 @@ struct Rollout {
         let headroom =
             policy.surge == 0
             ? limit - service.instances.count
-            : min(limit - staying.count { !isOnSilentNode($0) }, 2 * limit - staying.count - leaving)
+            : min(limit - staying.count { !isOnUnresponsiveNode($0) }, 2 * limit - staying.count - leaving)
         return matching.missing.prefix(max(0, min(headroom, Self.batchLimit))).enumerated().map { offset, slot in
             .addInstance(
                 service: service.record.id,
@@ -209,14 +209,14 @@ struct Rollout {
 
     // MARK: Unresponsive, draining and reserved nodes
 
-    private func isOnSilentNode(_ job: JobRecord) -> Bool {
-        job.state.mayHaveContainer && job.node.map(nodes.silent.contains) == true
+    private func isOnUnresponsiveNode(_ job: JobRecord) -> Bool {
+        job.state.mayHaveContainer && job.node.map(nodes.unresponsive.contains) == true
     }
 
     /// Why an instance has to leave its node; nil if it does not.
-    private func displacement(of job: JobRecord) -> String? {
+    private func displacementReason(of job: JobRecord) -> String? {
         guard let node = job.node, isDisplaced(job) else { return nil }
-        if isOnSilentNode(job) { return "node \(node) does not answer" }
+        if isOnUnresponsiveNode(job) { return "node \(node) does not answer" }
         return "node \(node) is \(nodes.reservedInstances.contains(job.id) ? "reserved" : "being drained")"
     }
 
@@ -226,7 +226,7 @@ struct Rollout {
     /// migrate.
     func isDisplaced(_ job: JobRecord) -> Bool {
         guard service.bounds != .everyNode, job.isReplaceable else { return false }
-        if isOnSilentNode(job) { return policy.surge > 0 }
+        if isOnUnresponsiveNode(job) { return policy.surge > 0 }
         if nodes.reservedInstances.contains(job.id) { return true }
         guard job.state == .running, job.request == nil, job.migration == nil,
             job.node.flatMap(state.node)?.isDraining == true

@@ -2,16 +2,16 @@ import ClusterState
 import JobModel
 
 /// The recent load of one service; instances that are still starting do not count.
-struct ServiceReading {
+struct ServiceMetrics {
     /// The minimum number of requests for a meaningful percentile.
     ///
     /// With fewer, a longer period is used.
-    private static let leastRequests = 5
+    private static let minimumRequests = 5
 
     let desired: Int
     let guarantee: Double
     /// The largest guarantee that one instance may have, in vCPUs.
-    let width: Double
+    let maximumVCPUs: Double
     /// Why the target was last found to be out of reach.
     let limit: ScalingLimit?
     let serving: Int
@@ -26,7 +26,7 @@ struct ServiceReading {
         let resources = service.record.specification.resources
         desired = service.status.desired
         guarantee = service.status.guarantee.rawValue
-        width = min(resources.cpus, resources.cpuLimit ?? resources.cpus).rawValue
+        maximumVCPUs = min(resources.cpus, resources.cpuLimit ?? resources.cpus).rawValue
         let instances = service.instances.filter(\.isServing)
         limit = service.status.limit
         serving = instances.count
@@ -40,7 +40,7 @@ struct ServiceReading {
                 ?? load.usage(of: record.id, within: min(age, .seconds(5)), now: now)
         }
         let recent = load.traffic(of: id, within: .seconds(1), now: now)
-        traffic = recent.requests >= Self.leastRequests ? recent : load.traffic(of: id, within: .seconds(10), now: now)
+        traffic = recent.requests >= Self.minimumRequests ? recent : load.traffic(of: id, within: .seconds(10), now: now)
     }
 
     /// Whether an instance keeps exiting, or has run too long without becoming ready.
@@ -48,36 +48,36 @@ struct ServiceReading {
     /// Waiting for a node does not count.
     private static func isStuck(_ job: JobRecord, startTimeout: Duration, now: Timestamp) -> Bool {
         guard let instance = job.instance, instance.retirement == nil, !job.isServing else { return false }
-        let allowance = instance.wasReady ? ServiceView.startAllowance : startTimeout
-        return instance.restarts >= Rollout.restartLimit || job.state == .running && now - job.stateSince >= allowance
+        let gracePeriod = instance.wasReady ? ServiceView.startGracePeriod : startTimeout
+        return instance.restarts >= Rollout.restartLimit || job.state == .running && now - job.stateSince >= gracePeriod
     }
 
     /// The vCPUs that the busiest instance uses.
-    var peak: Double { usages.map(bounded).max() ?? 0 }
+    var peak: Double { usages.map(clamped).max() ?? 0 }
     /// The vCPUs that all instances use.
-    var used: Double { usages.map(bounded).reduce(0, +) }
+    var used: Double { usages.map(clamped).reduce(0, +) }
 
     /// The CPU seconds that a request takes; nil with too few requests.
-    var cost: Double? {
-        guard traffic.requests >= Self.leastRequests, traffic.seconds >= 1, !usages.isEmpty else { return nil }
+    var cpuPerRequest: Double? {
+        guard traffic.requests >= Self.minimumRequests, traffic.seconds >= 1, !usages.isEmpty else { return nil }
         return used * traffic.seconds / Double(traffic.requests)
     }
 
     /// Whether some instance uses most of its CPU allocation while that allocation is well below its guarantee.
     var isStarved: Bool {
         usages.contains { usage in
-            usage.allocation.map { $0.rawValue < 0.8 * guarantee && bounded(usage) >= 0.8 * $0.rawValue } ?? false
+            usage.allocation.map { $0.rawValue < 0.8 * guarantee && clamped(usage) >= 0.8 * $0.rawValue } ?? false
         }
     }
 
     /// Clamps a reported usage, since it comes from another node and is not trusted.
-    private func bounded(_ usage: InstanceUsage) -> Double { min(max(0, usage.used.rawValue), 4096) }
+    private func clamped(_ usage: InstanceUsage) -> Double { min(max(0, usage.used.rawValue), 4096) }
 }
 
 /// Measurements of a service with a latency target, which are kept between passes.
 struct LatencyModel {
     /// The CPU seconds that a request takes.
-    var cost = 0.0
+    var cpuPerRequest = 0.0
     /// The most vCPUs that an instance has used.
     var peak = 0.0
     /// Whether busy instances have missed the latency target even with the largest CPU guarantee.
@@ -104,78 +104,81 @@ struct ServiceDemand {
     private(set) var guarantee: Double
     private(set) var instances = 1
     /// Whether the target is missed.
-    private(set) var isShort = false
+    private(set) var missesTarget = false
     /// Why the target is missed regardless of the instance bounds.
     private(set) var limit: ScalingLimit?
     /// Why the target is missed if no instance may be added.
     private(set) var limitAtMaximum = ScalingLimit.maximumInstances
 
-    init(_ reading: ServiceReading, target: ScalingTarget?, model: inout LatencyModel) {
-        guarantee = 1.5 * reading.peak
+    init(_ metrics: ServiceMetrics, target: ScalingTarget?, model: inout LatencyModel) {
+        // Leave 50 % of headroom above the busiest instance.
+        guarantee = 1.5 * metrics.peak
         switch target ?? .cpuUse(Self.defaultCPUUse) {
-        case .cpuUse(let fraction): follow(reading.used / reading.width, target: fraction, reading)
-        case .requestsInFlight(let count): follow(reading.traffic.meanInFlight, target: count, reading)
-        case .latency(let limit, let percentile): keep(limit.inSeconds, percentile: percentile, reading, &model)
+        case .cpuUse(let fraction): scaleToLoad(metrics.used / metrics.maximumVCPUs, target: fraction, metrics)
+        case .requestsInFlight(let count): scaleToLoad(metrics.traffic.meanInFlight, target: count, metrics)
+        case .latency(let limit, let percentile): scaleToLatency(limit.inSeconds, percentile: percentile, metrics, &model)
         }
     }
 
     private static func count(_ instances: Double) -> Int { Int(min(max(1, instances.rounded(.up)), 1e6)) }
 
     /// Sets the instance count that keeps each instance's part of a total load at the target.
-    private mutating func follow(_ total: Double, target: Double, _ reading: ServiceReading) {
-        let present = max(1, reading.serving)
-        value = total / Double(present)
+    private mutating func scaleToLoad(_ total: Double, target: Double, _ metrics: ServiceMetrics) {
+        let servingCount = max(1, metrics.serving)
+        value = total / Double(servingCount)
         instances = Self.count(total / target)
-        isShort = value > Self.tolerance * target
-        if reading.isStarved {
-            isShort = true
+        missesTarget = value > Self.tolerance * target
+        if metrics.isStarved {
+            missesTarget = true
             limit = .noCapacity
-            instances = max(instances, present + 1)
+            instances = max(instances, servingCount + 1)
         }
-        if isShort { instances += reading.stuck }
+        if missesTarget { instances += metrics.stuck }
     }
 
-    private mutating func keep(
+    private mutating func scaleToLatency(
         _ objective: Double,
         percentile: Double,
-        _ reading: ServiceReading,
+        _ metrics: ServiceMetrics,
         _ model: inout LatencyModel
     ) {
-        value = reading.traffic.latency(percentile: percentile) ?? 0
-        model.peak = max(model.peak, reading.peak)
+        value = metrics.traffic.latency(percentile: percentile) ?? 0
+        model.peak = max(model.peak, metrics.peak)
         // A request cannot have used more CPU than its duration allows; the rest is background work.
-        if let cost = reading.cost { model.cost = min(cost, value * reading.width) }
+        if let cpuPerRequest = metrics.cpuPerRequest { model.cpuPerRequest = min(cpuPerRequest, value * metrics.maximumVCPUs) }
         // In an M/M/1 queue, a percentile of the response time is -ln(1 - p) * cost / (CPU given - CPU used).
-        let headroom = Self.tailFactor(percentile) * model.cost / objective
+        let headroom = Self.tailFactor(percentile) * model.cpuPerRequest / objective
         guarantee += headroom
-        let useful = min(0.6 * reading.width, max(0.25 * reading.width, reading.width - headroom))
-        instances = Self.count(reading.used / min(useful, 0.7 * model.ceiling))
+        // Aim to use 25 to 60 % of each instance's vCPUs, depending on the headroom that it needs.
+        let targetUsage = min(0.6 * metrics.maximumVCPUs, max(0.25 * metrics.maximumVCPUs, metrics.maximumVCPUs - headroom))
+        instances = Self.count(metrics.used / min(targetUsage, 0.7 * model.ceiling))
 
-        let slow = reading.traffic.latencies.reduce(0) { Double($1.key) > objective * 1000 ? $0 + $1.value : $0 }
-        isShort = value > objective && slow >= 2 && reading.serving > 0
-        guard isShort else { return }
-        let busiest = reading.usages.compactMap(\.busiestThread?.rawValue).max() ?? 0
-        let isBusy = reading.peak >= 0.5 * min(1, reading.width) || reading.usages.contains { $0.pressure > 0.2 }
-        if reading.isStarved {
+        let slowRequests = metrics.traffic.latencies.reduce(0) { Double($1.key) > objective * 1000 ? $0 + $1.value : $0 }
+        missesTarget = value > objective && slowRequests >= 2 && metrics.serving > 0
+        guard missesTarget else { return }
+        // A thread that uses 0.85 vCPUs or more counts as saturated.
+        let busiestThreadUsage = metrics.usages.compactMap(\.busiestThread?.rawValue).max() ?? 0
+        let isBusy = metrics.peak >= 0.5 * min(1, metrics.maximumVCPUs) || metrics.usages.contains { $0.pressure > 0.2 }
+        if metrics.isStarved {
             limit = .noCapacity
-        } else if model.cost >= objective, reading.peak < 0.85 || busiest >= 0.85 && reading.traffic.meanInFlight < 2 {
+        } else if model.cpuPerRequest >= objective, metrics.peak < 0.85 || busiestThreadUsage >= 0.85 && metrics.traffic.meanInFlight < 2 {
             // A single request already exceeds the latency target, without any queueing.
             limit = .singleThread
         } else if !isBusy {
             limit = .notCPUBound
         } else {
-            if reading.guarantee >= reading.width {
-                model.peak = max(model.peak, 0.5 * min(1, reading.width))
+            if metrics.guarantee >= metrics.maximumVCPUs {
+                model.peak = max(model.peak, 0.5 * min(1, metrics.maximumVCPUs))
                 model.wasOverloaded = true
             }
-            if busiest >= 0.85, reading.width > 1.1 { limitAtMaximum = .singleThread }
+            if busiestThreadUsage >= 0.85, metrics.maximumVCPUs > 1.1 { limitAtMaximum = .singleThread }
         }
         // If the largest guarantee did not help, release the CPU that the instances cannot use to jobs with deadlines.
         let cause = limit ?? limitAtMaximum
-        let isFutile = cause == reading.limit && (cause == .notCPUBound || cause == .singleThread)
-        guarantee = isFutile ? min(guarantee, max(1, 1.2 * reading.peak)) : reading.width
-        let helps = limit == nil || limit == .noCapacity
-        instances = helps ? max(instances + reading.stuck, max(reading.desired, 1) + 1) : reading.desired
+        let isFutile = cause == metrics.limit && (cause == .notCPUBound || cause == .singleThread)
+        guarantee = isFutile ? min(guarantee, max(1, 1.2 * metrics.peak)) : metrics.maximumVCPUs
+        let scalingOutHelps = limit == nil || limit == .noCapacity
+        instances = scalingOutHelps ? max(instances + metrics.stuck, max(metrics.desired, 1) + 1) : metrics.desired
     }
 
     /// Approximates -ln(1 - p) from above, since pure modules have no C library.

@@ -5,7 +5,7 @@ import Placement
 /// The leader's reconcile pass for all services, which scales each and then plans its rollout.
 package struct ServicePlanner: Sendable {
     /// How long a node must be suspect before its instances are replaced; most suspicions clear sooner.
-    private static let silenceLimit = Duration.seconds(3)
+    private static let suspectTimeout = Duration.seconds(3)
 
     private var scaler = ServiceScaler()
     private var suspectSince: [NodeID: Timestamp] = [:]
@@ -20,8 +20,8 @@ package struct ServicePlanner: Sendable {
         now: Timestamp
     ) -> [ServiceCommand] {
         suspectSince = Dictionary(uniqueKeysWithValues: suspects.map { ($0, suspectSince[$0] ?? now) })
-        let silent = suspectSince.filter { now - $0.value >= Self.silenceLimit }.keys
-        let nodes = ServiceNodes(state, suspects: suspects, silent: Set(silent), now: now)
+        let unresponsive = suspectSince.filter { now - $0.value >= Self.suspectTimeout }.keys
+        let nodes = ServiceNodes(state, suspects: suspects, unresponsive: Set(unresponsive), now: now)
         var commands: [ServiceCommand] = []
         lazy var called = state.calledServices
         for var service in state.services {
@@ -32,7 +32,7 @@ package struct ServicePlanner: Sendable {
             {
                 service.status.scaledTo = .range(minimum: 1, maximum: maximum)
             }
-            let isLoadKnown = !hasRoutes || !nodes.hasSilentIngress
+            let isLoadKnown = !hasRoutes || !nodes.hasUnresponsiveIngress
             if !service.isRemoving, service.record.lock == nil,
                 let command = scaler.command(for: service, load: load, isLoadKnown: isLoadKnown, now: now)
             {
@@ -51,22 +51,22 @@ struct ServiceNodes {
     /// Unresponsive nodes, whose instances do not count as available.
     let suspects: Set<NodeID>
     /// Nodes that have been suspect for so long that their instances are replaced.
-    let silent: Set<NodeID>
+    let unresponsive: Set<NodeID>
     /// The nodes whose proxies must drain an instance before it is stopped.
     let ingress: [NodeID]
     /// Whether an ingress node is suspect or lost, so that its proxy may serve requests that are not reported.
-    let hasSilentIngress: Bool
+    let hasUnresponsiveIngress: Bool
     /// The instances that conflict with a reservation and cannot migrate.
     let reservedInstances: Set<JobID>
     /// Where instances could migrate to; empty unless a node is being drained.
     let views: [NodeView]
 
-    init(_ state: ClusterState, suspects: Set<NodeID>, silent: Set<NodeID>, now: Timestamp) {
+    init(_ state: ClusterState, suspects: Set<NodeID>, unresponsive: Set<NodeID>, now: Timestamp) {
         self.suspects = suspects
-        self.silent = silent
+        self.unresponsive = unresponsive
         let active = state.members.filter { $0.state == .active }
         ingress = active.filter(\.isIngress).map(\.node)
-        hasSilentIngress = state.nodes.contains {
+        hasUnresponsiveIngress = state.nodes.contains {
             $0.isIngress && ($0.state == .lost || $0.state == .active && suspects.contains($0.node))
         }
         reservedInstances = ReservationPlan.instancesToReplace(state, suspects: suspects, now: now)

@@ -8,7 +8,7 @@ package import JobModel
 /// restart under a new leader.
 package struct ServiceScaler: Sendable {
     /// The stabilization window for adding instances.
-    static let upDelay = Duration.seconds(2)
+    static let scaleUpDelay = Duration.seconds(2)
     /// The stabilization window for lowering a guarantee.
     static let guaranteeDelay = Duration.seconds(30)
     /// The stabilization window for removing instances.
@@ -18,12 +18,12 @@ package struct ServiceScaler: Sendable {
     /// The minimum guarantee in vCPUs.
     ///
     /// With less, even a single request would be slow on a busy node.
-    private static let leastGuarantee = 0.1
+    private static let minimumGuarantee = 0.1
 
-    private struct Memory {
-        var seen: Timestamp
+    private struct ServiceState {
+        var lastSeen: Timestamp
         var model = LatencyModel()
-        var shortSince: Timestamp?
+        var targetMissedSince: Timestamp?
         var guarantee = Surplus()
         var instances = Surplus()
         var limitChanged: Timestamp
@@ -39,7 +39,7 @@ package struct ServiceScaler: Sendable {
         private var peak = 0.0
 
         /// Returns the peak need during the surplus once the surplus has lasted for `delay`, and otherwise nil.
-        mutating func settled(need: Double, isSurplus: Bool, for delay: Duration, now: Timestamp) -> Double? {
+        mutating func stabilizedNeed(need: Double, isSurplus: Bool, for delay: Duration, now: Timestamp) -> Double? {
             guard isSurplus else {
                 since = nil
                 return nil
@@ -55,7 +55,7 @@ package struct ServiceScaler: Sendable {
         }
     }
 
-    private var memories: [JobID: Memory] = [:]
+    private var states: [JobID: ServiceState] = [:]
 
     package init() {}
 
@@ -70,20 +70,20 @@ package struct ServiceScaler: Sendable {
     ) -> ServiceCommand? {
         let id = service.record.id
         let status = service.status
-        if memories[id] == nil { memories = memories.filter { now - $0.value.seen < Self.instanceDelay } }
-        var memory = memories[id] ?? Memory(seen: now, limitChanged: now)
-        memory.seen = now
-        defer { memories[id] = memory }
+        if states[id] == nil { states = states.filter { now - $0.value.lastSeen < Self.instanceDelay } }
+        var state = states[id] ?? ServiceState(lastSeen: now, limitChanged: now)
+        state.lastSeen = now
+        defer { states[id] = state }
         if !isLoadKnown {
-            memory.lastBusy = now
-            memory.instances = Surplus()
+            state.lastBusy = now
+            state.instances = Surplus()
         }
-        if service.instances.contains(where: { Self.isWorking($0, load: load, now: now) }) { memory.lastBusy = now }
+        if service.instances.contains(where: { Self.isWorking($0, load: load, now: now) }) { state.lastBusy = now }
 
-        let reading = ServiceReading(service, load: load, now: now)
-        let demand = ServiceDemand(reading, target: service.settings.target, model: &memory.model)
-        var guarantee = Self.guarantee(for: demand, reading, &memory, now: now)
-        var (desired, limit) = Self.instances(of: service, demand, reading, &memory, now: now)
+        let metrics = ServiceMetrics(service, load: load, now: now)
+        let demand = ServiceDemand(metrics, target: service.settings.target, model: &state.model)
+        var guarantee = Self.guarantee(for: demand, metrics, &state, now: now)
+        var (desired, limit) = Self.instances(of: service, demand, metrics, &state, now: now)
         var cause = ServiceCommand.ScalingCause.measured(demand.value)
         if case .range(0, let maximum) = service.bounds {
             if status.desired == 0 {
@@ -93,7 +93,7 @@ package struct ServiceScaler: Sendable {
                 let staysAwake = !isLoadKnown && service.instances.contains { $0.state.mayHaveContainer }
                 desired = min(maximum, hasRequests || staysAwake ? 1 : 0)
                 if hasRequests { cause = .request }
-            } else if Self.isIdle(service, load: load, since: memory.lastBusy, now: now) {
+            } else if Self.isIdle(service, load: load, since: state.lastBusy, now: now) {
                 desired = 0
                 limit = nil
                 cause = .idle
@@ -101,12 +101,12 @@ package struct ServiceScaler: Sendable {
         }
         if desired > 0, desired < status.desired {
             // The remaining instances take over the load at once.
-            guarantee = min(reading.width, guarantee * Double(status.desired) / Double(desired))
-            memory.guarantee = Surplus()
+            guarantee = min(metrics.maximumVCPUs, guarantee * Double(status.desired) / Double(desired))
+            state.guarantee = Surplus()
         }
-        guard desired != status.desired || guarantee != reading.guarantee || limit != status.limit else { return nil }
-        if limit != status.limit { memory.limitChanged = now }
-        if desired != status.desired { memory.shortSince = nil }
+        guard desired != status.desired || guarantee != metrics.guarantee || limit != status.limit else { return nil }
+        if limit != status.limit { state.limitChanged = now }
+        if desired != status.desired { state.targetMissedSince = nil }
         return .scaleService(
             service: id,
             desired: desired,
@@ -119,54 +119,55 @@ package struct ServiceScaler: Sendable {
 
     private static func guarantee(
         for demand: ServiceDemand,
-        _ reading: ServiceReading,
-        _ memory: inout Memory,
+        _ metrics: ServiceMetrics,
+        _ state: inout ServiceState,
         now: Timestamp
     ) -> Double {
-        func bounded(_ vcpus: Double) -> Double {
-            min(reading.width, max(leastGuarantee, (vcpus * 20).rounded(.up) / 20))
+        // Rounds up to a multiple of 0.05 vCPUs.
+        func clamped(_ vcpus: Double) -> Double {
+            min(metrics.maximumVCPUs, max(minimumGuarantee, (vcpus * 20).rounded(.up) / 20))
         }
-        let present = reading.guarantee
-        let need = bounded(demand.guarantee)
-        let lower = memory.guarantee.settled(need: need, isSurplus: need < 0.7 * present, for: guaranteeDelay, now: now)
+        let currentGuarantee = metrics.guarantee
+        let need = clamped(demand.guarantee)
+        let lower = state.guarantee.stabilizedNeed(need: need, isSurplus: need < 0.7 * currentGuarantee, for: guaranteeDelay, now: now)
         // Add a margin, so that each small further rise does not need another write.
-        if need > present { return bounded(1.2 * demand.guarantee) }
-        return min(reading.width, lower ?? present)
+        if need > currentGuarantee { return clamped(1.2 * demand.guarantee) }
+        return min(metrics.maximumVCPUs, lower ?? currentGuarantee)
     }
 
     private static func instances(
         of service: ServiceView,
         _ demand: ServiceDemand,
-        _ reading: ServiceReading,
-        _ memory: inout Memory,
+        _ metrics: ServiceMetrics,
+        _ state: inout ServiceState,
         now: Timestamp
     ) -> (desired: Int, limit: ScalingLimit?) {
         let status = service.status
-        var least = status.desired
-        var most = status.desired
+        var minimumCount = status.desired
+        var maximumCount = status.desired
         if case .range(let minimum, let maximum) = service.bounds {
-            least = max(1, minimum)
-            most = maximum
+            minimumCount = max(1, minimum)
+            maximumCount = maximum
         }
-        var desired = min(most, max(least, status.desired))
-        guard least < most || service.settings.target != nil else { return (desired, nil) }
+        var desired = min(maximumCount, max(minimumCount, status.desired))
+        guard minimumCount < maximumCount || service.settings.target != nil else { return (desired, nil) }
 
-        memory.shortSince = demand.isShort ? memory.shortSince ?? now : nil
-        let isSurplus = !demand.isShort && reading.serving > 0 && demand.instances < desired && status.update == nil
+        state.targetMissedSince = demand.missesTarget ? state.targetMissedSince ?? now : nil
+        let isSurplus = !demand.missesTarget && metrics.serving > 0 && demand.instances < desired && status.update == nil
         let need = Double(demand.instances)
-        if let peak = memory.instances.settled(need: need, isSurplus: isSurplus, for: instanceDelay, now: now) {
-            desired = max(least, Int(peak), (desired + 1) / 2)
+        if let peak = state.instances.stabilizedNeed(need: need, isSurplus: isSurplus, for: instanceDelay, now: now) {
+            desired = max(minimumCount, Int(peak), (desired + 1) / 2)
         }
-        let mayChangeLimit = status.limit == nil || now - memory.limitChanged >= limitDelay
-        guard let since = memory.shortSince else { return (desired, mayChangeLimit ? nil : status.limit) }
+        let mayChangeLimit = status.limit == nil || now - state.limitChanged >= limitDelay
+        guard let since = state.targetMissedSince else { return (desired, mayChangeLimit ? nil : status.limit) }
         // Wait until the instances that were just added have had an effect.
-        let isComplete = reading.serving >= max(1, status.desired - reading.stuck)
-        guard isComplete, now - max(since, reading.lastReady ?? since) >= upDelay else {
+        let isComplete = metrics.serving >= max(1, status.desired - metrics.stuck)
+        guard isComplete, now - max(since, metrics.lastReady ?? since) >= scaleUpDelay else {
             return (desired, status.limit)
         }
         let wanted = max(desired, min(demand.instances, 2 * desired))
-        let limit = demand.limit ?? (wanted > most && desired == most ? demand.limitAtMaximum : nil)
-        return (min(most, wanted), mayChangeLimit ? limit : status.limit)
+        let limit = demand.limit ?? (wanted > maximumCount && desired == maximumCount ? demand.limitAtMaximum : nil)
+        return (min(maximumCount, wanted), mayChangeLimit ? limit : status.limit)
     }
 
     /// Whether an instance is a work space that is computing.

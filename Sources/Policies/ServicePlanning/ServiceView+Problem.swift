@@ -3,7 +3,7 @@ package import ClusterState
 
 extension ServiceView {
     /// How long an instance may take to become ready before `godwit status` reports it.
-    static let startAllowance = Duration.seconds(30)
+    static let startGracePeriod = Duration.seconds(30)
 
     /// Describes the problem if the service lacks ready instances or its update is paused, and otherwise returns nil.
     package func problem(now: Timestamp) -> Problem? {
@@ -14,7 +14,7 @@ extension ServiceView {
         let wanted = bounds == .everyNode ? active.count : status.desired
         let stuck = active.first { job in
             !job.isServing
-                && (job.instance?.restarts ?? 0 >= Rollout.restartLimit || now - job.stateSince >= Self.startAllowance)
+                && (job.instance?.restarts ?? 0 >= Rollout.restartLimit || now - job.stateSince >= Self.startGracePeriod)
         }
         let hint = "See `godwit service explain \(name)`."
         if ready < wanted, let stuck {

@@ -16,17 +16,17 @@ package struct SpreadPlan: Sendable {
     /// Returns at most one migration; `suspects` are the nodes that currently do not respond.
     package mutating func command(_ state: ClusterState, suspects: Set<NodeID>, now: Timestamp) -> Command? {
         // Never migrate to an autoscaled machine, because the instance would keep it running.
-        let open = state.members.filter {
+        let eligibleNodes = state.members.filter {
             $0.acceptsAssignments && $0.takesJobs && $0.machineRank == nil && !suspects.contains($0.node)
         }
-        let uneven = state.services.filter { Self.isUneven($0, over: open) }
+        let uneven = state.services.filter { Self.isUneven($0, over: eligibleNodes) }
         let ids = uneven.map(\.record.id)
         unevenSince = Dictionary(uniqueKeysWithValues: ids.map { ($0, unevenSince[$0] ?? now) })
         guard let service = uneven.first(where: { now - unevenSince[$0.record.id, default: now] >= Self.delay }) else {
             return nil
         }
         unevenSince[service.record.id] = now
-        return Self.migration(of: service, to: open, state, suspects: suspects, now: now).map {
+        return Self.migration(of: service, to: eligibleNodes, state, suspects: suspects, now: now).map {
             .migration(.beginMigration($0))
         }
     }
@@ -36,8 +36,8 @@ package struct SpreadPlan: Sendable {
             service.instances.allSatisfy({ $0.isServing && $0.migration == nil })
         else { return false }
         let counts = counts(of: service.instances.compactMap(\.node))
-        let most = counts.values.max() ?? 0
-        return most >= 2 && nodes.contains { counts[$0.node, default: 0] <= most - 2 }
+        let highestCount = counts.values.max() ?? 0
+        return highestCount >= 2 && nodes.contains { counts[$0.node, default: 0] <= highestCount - 2 }
     }
 
     private static func migration(
@@ -56,11 +56,11 @@ package struct SpreadPlan: Sendable {
             guard let source = job.node.flatMap(state.node), let count = onNode[source.node], count >= 2,
                 skipped.insert(source.node).inserted
             else { continue }
-            let emptier = nodes.filter { node in
+            let destinations = nodes.filter { node in
                 onNode[node.node, default: 0] <= count - 2
                     && (node.site == source.site || onSite[node.site, default: 0] < onSite[source.site, default: 0])
             }
-            let names = Set(emptier.map(\.node) + [source.node])
+            let names = Set(destinations.map(\.node) + [source.node])
             guard let node = plan.choose(job, among: views.filter { names.contains($0.record.node) }, now: now).to,
                 !plan.isBusy(source.node, state), !plan.isBusy(node, state)
             else { continue }

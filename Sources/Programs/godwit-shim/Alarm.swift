@@ -7,7 +7,7 @@ internal import CPOSIX
 /// full disk. Times are wall-clock nanoseconds, as in the job's record; 0 means never.
 struct Alarm {
     /// A signal that is sent once, some time before SIGKILL.
-    private struct Notice {
+    private struct ScheduledSignal {
         var time: Int64 = 0
         var signal: Int32 = 0
         var wasSent = false
@@ -30,9 +30,9 @@ struct Alarm {
 
     /// The FIFO's descriptor, which is readable when the agent has written a line.
     let event: Int32
-    private var end: Int64 = 0
-    private var warning = Notice()
-    private var stop = Notice()
+    private var killTime: Int64 = 0
+    private var warning = ScheduledSignal()
+    private var stop = ScheduledSignal()
 
     init() {
         _ = unsafe mkfifo("alarm", 0o600)
@@ -42,30 +42,30 @@ struct Alarm {
 
     /// The poll timeout in milliseconds, or -1; at most a second, because the wall clock can step.
     var timeout: Int32 {
-        guard end > 0 else { return -1 }
-        let next = min(end, warning.pendingTime, stop.pendingTime)
+        guard killTime > 0 else { return -1 }
+        let next = min(killTime, warning.pendingTime, stop.pendingTime)
         return Int32(min(1000, max(0, (next - wallClockNanoseconds()) / 1_000_000 + 1)))
     }
 
     /// Reads the newest line from the FIFO.
-    mutating func listen() {
+    mutating func handleEvent() {
         // Read the whole pipe buffer, so that no line is split.
         guard let line = readPipe(event)?.split(separator: UInt8(ascii: "\n")).last else { return }
         let numbers = line.split(separator: UInt8(ascii: " ")).compactMap { Int64(String(decoding: $0, as: UTF8.self)) }
         guard numbers.count == 3 || numbers.count == 5 else { return }
-        end = numbers[0]
+        killTime = numbers[0]
         warning.set(numbers[1], numbers[2])
         if numbers.count == 5 { stop.set(numbers[3], numbers[4]) } else { stop.time = 0 }
     }
 
-    mutating func clear() { end = 0 }
+    mutating func clear() { killTime = 0 }
 
     /// Returns the signal that is due now, each only once.
     mutating func takeDueSignal() -> Int32? {
-        guard end > 0 else { return nil }
+        guard killTime > 0 else { return nil }
         let now = wallClockNanoseconds()
-        if now >= end {
-            end = 0
+        if now >= killTime {
+            killTime = 0
             return SIGKILL
         }
         return warning.take(at: now) ?? stop.take(at: now)

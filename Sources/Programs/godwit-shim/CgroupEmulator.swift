@@ -57,16 +57,16 @@ final class CgroupEmulator: Sendable {
     // MARK: The thread
 
     /// The shortest sampling interval with a CPU limit, in microseconds.
-    private static let slice: Int64 = 20_000
+    private static let limitedInterval: Int64 = 20_000
     /// The sampling interval without a CPU limit, in microseconds.
-    private static let period: Int64 = 250_000
+    private static let unlimitedInterval: Int64 = 250_000
 
     private func run(runtime: pid_t?) {
-        let firstCount = countedTime
+        let firstCount = perfCPUTime
         let firstTime = ProcessTable.reapedTime
         var used: Int64 = 0
         var budget: Int64 = 0
-        var last: Int64 = microseconds
+        var lastSampleTime: Int64 = microseconds
         var lastDemand: Int64 = 0
         var isStopped = false
         while true {
@@ -74,23 +74,24 @@ final class CgroupEmulator: Sendable {
             let began = microseconds
             let table = ProcessTable(runtime: runtime)
             // Take the maximum: /proc misses children that nobody waits for, and the counter misses setuid programs.
-            let total = max(used, countedTime - firstCount, table.cpuTime + ProcessTable.reapedTime - firstTime)
+            let total = max(used, perfCPUTime - firstCount, table.cpuTime + ProcessTable.reapedTime - firstTime)
             self[GODWIT_CPU_TIME] = total * 1000
             if isLast { return }
-            watchMemory(table)
+            enforceMemoryLimit(table)
             let freeze = self[GODWIT_FREEZE]
             let limit = cpuLimit
             let now = microseconds
-            if !isStopped, now - lastDemand >= Self.period {
+            if !isStopped, now - lastDemand >= Self.unlimitedInterval {
+                // A moving average of the runnable threads, in thousandths.
                 self[GODWIT_DEMAND] = (3 * self[GODWIT_DEMAND] + 1000 * table.runnableThreads) / 4
                 lastDemand = now
             }
             // Unused time accumulates for at most 100 ms, as with a cgroup's CPU quota.
-            budget = min(budget + (now - last) * limit / 1000 - (total - used), 100 * limit)
+            budget = min(budget + (now - lastSampleTime) * limit / 1000 - (total - used), 100 * limit)
             if limit == 0 { budget = 0 }
             used = total
-            last = now
-            var pause = limit == 0 ? Self.period : max(Self.slice, 10 * (now - began))
+            lastSampleTime = now
+            var pause = limit == 0 ? Self.unlimitedInterval : max(Self.limitedInterval, 10 * (now - began))
             if freeze != 0 {
                 // Do not signal again after the freeze has completed, because CRIU runs its parasite code in the
                 // processes.
@@ -101,7 +102,7 @@ final class CgroupEmulator: Sendable {
             } else if budget < 0 {
                 _ = table.stop()
                 isStopped = true
-                pause = min(Self.period, -budget * 1000 / limit)
+                pause = min(Self.unlimitedInterval, -budget * 1000 / limit)
             } else if isStopped {
                 table.signal(SIGCONT)
                 isStopped = false
@@ -111,7 +112,7 @@ final class CgroupEmulator: Sendable {
         }
     }
 
-    private func watchMemory(_ table: ProcessTable) {
+    private func enforceMemoryLimit(_ table: ProcessTable) {
         var memory = table.memory
         let limit = self[GODWIT_MEMORY_LIMIT]
         if limit > 0, memory > limit {
@@ -135,7 +136,7 @@ final class CgroupEmulator: Sendable {
     }
 
     /// The CPU time of all descendants, including exited ones, in microseconds.
-    private var countedTime: Int64 {
+    private var perfCPUTime: Int64 {
         var count: Int64 = 0
         guard counter >= 0, unsafe read(counter, &count, 8) == 8 else { return 0 }
         return (count - nanoseconds(CLOCK_PROCESS_CPUTIME_ID)) / 1000

@@ -21,16 +21,16 @@ struct CgroupLockWarmer {
     init(before processes: String?) {
         guard let names = processes?.utf8.split(separator: UInt8(ascii: "/")), names.count > 2 else { return }
         let parent = names.dropLast(2).reduce("") { $0 + "/" + String(decoding: $1, as: UTF8.self) }
-        let list = unsafe godwit_open(parent + "/cgroup.procs", O_WRONLY | O_CLOEXEC, 0)
-        guard list >= 0 else { return }
-        defer { close(list) }
-        guard let ended = forkChild({}) else { return }
+        let procsFile = unsafe godwit_open(parent + "/cgroup.procs", O_WRONLY | O_CLOEXEC, 0)
+        guard procsFile >= 0 else { return }
+        defer { close(procsFile) }
+        guard let zombie = forkChild({}) else { return }
         let shim = getpid()
-        let number = Array("\(ended)".utf8)
+        let zombiePID = Array("\(zombie)".utf8)
         _ = forkChild {
             // Stop if the shim dies, because the zombie is then reaped and its PID can be reused.
             for _ in 0..<Self.moveLimit where getppid() == shim {
-                writeAll(number, to: list)
+                writeAll(zombiePID, to: procsFile)
                 usleep(Self.pauseMicroseconds)
             }
         }

@@ -15,12 +15,12 @@ final class Fence: Sendable {
     ///
     /// Either kill happens within the 5 s that the leader allows for stopping a container
     /// (`FencingConfiguration.stopTime`).
-    private static let grace: UInt32 = 2
+    private static let graceSeconds: UInt32 = 2
     /// How often a freeze is repeated: CRIU thaws what it dumps, and a cgroup v1 freeze can miss a forking process.
     private static let repeatMicroseconds: UInt32 = 100_000
 
     private enum Phase: UInt8, AtomicRepresentable {
-        case starting, running, closed
+        case starting, running, killing
     }
 
     private let path: String
@@ -29,14 +29,14 @@ final class Fence: Sendable {
     private let freezer: Freezer?
     private let phase = Atomic(Phase.starting)
     private let killed = Atomic(false)
-    /// Becomes readable when ``isClosed`` has become true, and stays so.
+    /// Becomes readable when ``mustKill`` has become true, and stays so.
     let event: Int32
     /// The write end of the pipe behind ``event``.
     private let wakePipe: Int32
 
     /// Starts enforcing the lease; nil if the container has none.
     ///
-    /// An already expired lease closes the fence immediately.
+    /// An already expired lease sets ``mustKill`` immediately.
     init?(_ specification: ShimSpecification, emulator: CgroupEmulator?) {
         guard let lease = specification.lease else { return nil }
         path = lease
@@ -46,36 +46,36 @@ final class Fence: Sendable {
         guard unsafe godwit_pipe(&ends.0, &ends.1) == 0 else { fail("cannot make a pipe: error \(errno)") }
         event = ends.0
         wakePipe = ends.1
-        var first = Lease(boot: bootID())
-        if first.isOver(at: bootNanoseconds(), file: read) {
-            close()
+        var initialLease = Lease(boot: bootID())
+        if initialLease.isOver(at: bootNanoseconds(), file: read) {
+            requestKill()
         } else {
-            startThread { [self, first] in run(first) }
+            startThread { [self, initialLease] in run(initialLease) }
         }
     }
 
     /// Whether the caller must kill the container; once true, it stays true.
-    var isClosed: Bool { phase.load(ordering: .acquiring) == .closed }
+    var mustKill: Bool { phase.load(ordering: .acquiring) == .killing }
     /// Whether the fence's thread killed the container because the main thread had not.
     var hasKilled: Bool { killed.load(ordering: .acquiring) }
 
     /// Records that the container has started, so that an expiry freezes it instead of killing it.
-    func containerRuns() {
+    func markRunning() {
         _ = phase.compareExchange(expected: .starting, desired: .running, ordering: .acquiringAndReleasing)
     }
 
     private func read() -> [UInt8]? { readFile(path, limit: 256) }
 
-    private func close() {
-        phase.store(.closed, ordering: .releasing)
+    private func requestKill() {
+        phase.store(.killing, ordering: .releasing)
         writeAll([1], to: wakePipe)
     }
 
     // MARK: The thread
 
     /// Enforces the lease until the shim ends.
-    private func run(_ first: Lease) {
-        var lease = first
+    private func run(_ initialLease: Lease) {
+        var lease = initialLease
         let timer = godwit_boot_timer()
         repeat {
             while !lease.isOver(at: bootNanoseconds(), file: read) {
@@ -85,8 +85,8 @@ final class Fence: Sendable {
                 _ = unsafe poll(&wait, 1, timer >= 0 ? -1 : 500)
             }
         } while freeze()
-        close()
-        sleep(Self.grace)
+        requestKill()
+        sleep(Self.graceSeconds)
         while let processes {
             if !killProcesses(listedIn: processes) { killed.store(true, ordering: .releasing) }
             usleep(200_000)
@@ -95,7 +95,7 @@ final class Fence: Sendable {
 
     /// Freezes the container and sleeps briefly; false if it must be killed instead.
     private func freeze() -> Bool {
-        let found = phase.compareExchange(expected: .starting, desired: .closed, ordering: .acquiringAndReleasing)
+        let found = phase.compareExchange(expected: .starting, desired: .killing, ordering: .acquiringAndReleasing)
         guard found.original == .running, let freezer else { return false }
         // Retry until the marker exists, because the agent thaws only marked containers.
         while true {

@@ -8,17 +8,17 @@ internal import CPOSIX
 /// waiting. It is released only after all of the container's processes have been killed.
 struct PageFetcher {
     /// The descriptor of the page server socket that the agent passed.
-    private static let source: Int32 = 4
-    private static let ready: Int32 = 5
+    private static let pageServerDescriptor: Int32 = 4
+    private static let readyDescriptor: Int32 = 5
     /// The timeout for the daemon's startup, in milliseconds.
-    private static let readyLimit: Int64 = 20_000
+    private static let startupTimeout: Int64 = 20_000
     /// A marker file that exists in the container's folder until all pages have arrived.
-    private static let mark = "pages"
+    private static let markerFile = "pages"
 
     private let process: pid_t
     /// Becomes readable when ``handleEvents()`` should be called.
     let events: Int32
-    private var isHeld = false
+    private var isHeldAtExit = false
     private var hasEnded = false
     /// Whether the daemon exited before all pages had arrived, so that the container must be killed.
     private(set) var hasFailed = false
@@ -32,15 +32,15 @@ struct PageFetcher {
         unsafe posix_spawn_file_actions_init(&actions)
         for number: Int32 in 0...2 { unsafe posix_spawn_file_actions_addopen(&actions, number, "/dev/null", O_RDWR, 0) }
         // The two descriptors may have each other's target numbers, so move both through higher numbers.
-        unsafe posix_spawn_file_actions_adddup2(&actions, ends.1, Self.ready + 10)
-        unsafe posix_spawn_file_actions_adddup2(&actions, Self.source, Self.ready + 11)
-        unsafe posix_spawn_file_actions_adddup2(&actions, Self.ready + 10, Self.ready)
-        unsafe posix_spawn_file_actions_adddup2(&actions, Self.ready + 11, Self.source)
-        unsafe posix_spawn_file_actions_addclose(&actions, Self.ready + 10)
-        unsafe posix_spawn_file_actions_addclose(&actions, Self.ready + 11)
+        unsafe posix_spawn_file_actions_adddup2(&actions, ends.1, Self.readyDescriptor + 10)
+        unsafe posix_spawn_file_actions_adddup2(&actions, Self.pageServerDescriptor, Self.readyDescriptor + 11)
+        unsafe posix_spawn_file_actions_adddup2(&actions, Self.readyDescriptor + 10, Self.readyDescriptor)
+        unsafe posix_spawn_file_actions_adddup2(&actions, Self.readyDescriptor + 11, Self.pageServerDescriptor)
+        unsafe posix_spawn_file_actions_addclose(&actions, Self.readyDescriptor + 10)
+        unsafe posix_spawn_file_actions_addclose(&actions, Self.readyDescriptor + 11)
         let child = unsafe spawn(specification.pagesCommand, &actions, searchPath: specification.searchPath)
         close(ends.1)
-        close(Self.source)
+        close(Self.pageServerDescriptor)
         guard let child = child.pid else { return nil }
         process = child
         self.events = events
@@ -54,7 +54,7 @@ struct PageFetcher {
     }
 
     private mutating func waitUntilReady(_ pipe: Int32) -> Bool {
-        let limit = monotonicMilliseconds() + Self.readyLimit
+        let limit = monotonicMilliseconds() + Self.startupTimeout
         while !hasEnded, !hasFailed {
             let left = limit - monotonicMilliseconds()
             if left <= 0 { return false }
@@ -75,17 +75,17 @@ struct PageFetcher {
     mutating func handleEvents() {
         godwit_clear_child_events(events)
         var status: Int32 = 0
-        while !hasEnded, !isHeld {
+        while !hasEnded, !isHeldAtExit {
             let found = unsafe waitpid(process, &status, WNOHANG)
             if found < 0 && errno == EINTR { continue }
             guard found == process else { return }
             if godwit_is_exit_stop(status) != 0 {
                 if godwit_traced_status(process) == 0 {
                     // All pages have arrived, so the daemon may exit.
-                    _ = unsafe unlink(Self.mark)
+                    _ = unsafe unlink(Self.markerFile)
                     godwit_trace_continue(process, 0)
                 } else {
-                    isHeld = true
+                    isHeldAtExit = true
                     hasFailed = true
                 }
             } else if isStopStatus(status) {
@@ -103,8 +103,8 @@ struct PageFetcher {
         var status: Int32 = 0
         kill(process, SIGKILL)
         while !hasEnded {
-            if isHeld { godwit_trace_continue(process, 0) }
-            isHeld = false
+            if isHeldAtExit { godwit_trace_continue(process, 0) }
+            isHeldAtExit = false
             let found = unsafe waitpid(process, &status, 0)
             if found < 0 && errno == EINTR { continue }
             if found < 0 { break }

@@ -42,15 +42,16 @@ struct ProcessTable {
     var runnableThreads: Int64 { Int64(entries.reduce(0) { $0 + states(of: $1).count { $0 == UInt8(ascii: "R") } }) }
 
     /// The resident anonymous and shared memory, which cannot be reclaimed, in bytes.
-    var memory: Int64 { kibibytes(in: "status", ["RssAnon:", "RssShmem:"]) }
+    var memory: Int64 { totalBytes(in: "status", ["RssAnon:", "RssShmem:"]) }
 
     /// Like ``memory``, but counts each shared page once (PSS); slow.
-    var proportionalMemory: Int64 { kibibytes(in: "smaps_rollup", ["Pss_Anon:", "Pss_Shmem:"]) }
+    var proportionalMemory: Int64 { totalBytes(in: "smaps_rollup", ["Pss_Anon:", "Pss_Shmem:"]) }
 
     func signal(_ number: Int32) { for entry in entries.reversed() { kill(entry.pid, number) } }
 
     /// Sends SIGSTOP to the running processes; true if all had already stopped.
     func stop() -> Bool {
+        // States: T and t stopped, Z zombie, X dead, D in uninterruptible sleep.
         let running = entries.filter { states(of: $0).contains { !"TtZX".utf8.contains($0) } }
         // A parent of vfork(2) waits in the kernel for its stopped child, and would never count as stopped.
         let waiting = running.filter { states(of: $0).allSatisfy { "TtZXD".utf8.contains($0) } }
@@ -62,7 +63,7 @@ struct ProcessTable {
         entry.threads.compactMap { Self.status("/proc/\(entry.pid)/task/\($0)/stat")?[0].first }
     }
 
-    private func kibibytes(in file: String, _ keys: [String]) -> Int64 {
+    private func totalBytes(in file: String, _ keys: [String]) -> Int64 {
         var total: Int64 = 0
         for entry in entries where entry.pid != runtime {
             for line in (readFile("/proc/\(entry.pid)/\(file)", limit: 8192) ?? []).split(separator: UInt8(ascii: "\n"))

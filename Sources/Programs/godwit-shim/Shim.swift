@@ -41,33 +41,33 @@ struct Shim {
         detach()
         announceShim()
         reserveExitRecord()
-        if fence?.isClosed == true { return finishFencedStart() }
+        if fence?.mustKill == true { return finishFencedStart() }
         recorder = specification.streamBytes.map { StreamRecorder(byteLimit: $0) }
         if specification.relaysTasks { relay = TaskRelay() }
         if !specification.pagesCommand.isEmpty {
             fetcher = PageFetcher(specification)
             if fetcher == nil { return finishFailedStart(-1) }
         }
-        let first: pid_t
+        let initPID: pid_t
         var runtime: pid_t?
         if let processFile = specification.processFile {
             let lockWarmer = CgroupLockWarmer(before: specification.processes)
             let start = wait(for: startRuntime())
             lockWarmer.end()
-            if start.isFenced || start.status != 0 && fence?.isClosed == true { return finishFencedStart() }
+            if start.isFenced || start.status != 0 && fence?.mustKill == true { return finishFencedStart() }
             guard start.status == 0, fetcher?.hasFailed != true else { return finishFailedStart(start.status ?? -1) }
             guard let text = readFile(processFile, limit: 64),
                 let pid = pid_t(String(decoding: text.filter { $0 > 32 }, as: UTF8.self))
             else { return finishFailedStart(-1) }
-            first = pid
+            initPID = pid
         } else {
-            first = startRuntime()
-            runtime = first
+            initPID = startRuntime()
+            runtime = initPID
         }
         emulator?.start(runtime: runtime)
-        fence?.containerRuns()
-        announce(first)
-        let end = wait(for: first)
+        fence?.markRunning()
+        announce(initPID)
+        let end = wait(for: initPID)
         let moment = wallClockNanoseconds()
         emulator?.finish()
         // The exit of the init process has ended its whole PID namespace.
@@ -93,7 +93,7 @@ struct Shim {
     /// Starts runc with the output pipes; runc logs to a file, so only its fatal errors appear in the container's
     /// output.
     private mutating func startRuntime() -> pid_t {
-        var writing: [Int32] = []
+        var writeEnds: [Int32] = []
         for name in ["stdout", "stderr"] {
             var ends: (Int32, Int32) = (-1, -1)
             guard unsafe godwit_pipe(&ends.0, &ends.1) == 0 else {
@@ -104,17 +104,17 @@ struct Shim {
             // A program that is not the host's root must be able to reopen the pipe as /dev/stdout.
             _ = fchmod(ends.1, 0o666)
             streams.append(OutputStream(name: name, descriptor: ends.0))
-            writing.append(ends.1)
+            writeEnds.append(ends.1)
         }
 
         var actions = unsafe posix_spawn_file_actions_t()
         unsafe posix_spawn_file_actions_init(&actions)
         unsafe posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
         if let relay { unsafe posix_spawn_file_actions_adddup2(&actions, relay.input, 0) }
-        unsafe posix_spawn_file_actions_adddup2(&actions, writing[0], 1)
-        unsafe posix_spawn_file_actions_adddup2(&actions, writing[1], 2)
+        unsafe posix_spawn_file_actions_adddup2(&actions, writeEnds[0], 1)
+        unsafe posix_spawn_file_actions_adddup2(&actions, writeEnds[1], 2)
         let started = unsafe spawn(specification.command, &actions, searchPath: specification.searchPath)
-        for end in writing { close(end) }
+        for end in writeEnds { close(end) }
         if let relay { close(relay.input) }
         guard let child = started.pid else {
             report("failed \(started.failure) cannot start \(specification.command[0])")
@@ -134,11 +134,11 @@ struct Shim {
     ///
     /// There is no fsync, because a PID is meaningless after a reboot. The process is not reaped yet, so its start time
     /// is readable even if it has exited.
-    private func announce(_ first: pid_t) {
-        let start = startTime(of: first)
-        let record = "process \(first) \(start)\nat \(wallClockNanoseconds())\n"
+    private func announce(_ initPID: pid_t) {
+        let start = startTime(of: initPID)
+        let record = "process \(initPID) \(start)\nat \(wallClockNanoseconds())\n"
         replaceFile("init", from: "init.new", with: Array(record.utf8), durably: false)
-        report("running \(first) \(start)")
+        report("running \(initPID) \(start)")
     }
 
     private mutating func finishFailedStart(_ status: Int32) {
@@ -170,7 +170,7 @@ struct Shim {
         }
         let moment = wallClockNanoseconds()
         drain()
-        recordExit(End(status: nil, isFenced: true, isLost: false), at: moment)
+        recordExit(ChildExit(status: nil, isFenced: true, hasLostPages: false), at: moment)
         report("fenced")
     }
 
@@ -179,53 +179,53 @@ struct Shim {
     // MARK: Waiting and copying
 
     /// How a child ended.
-    private struct End {
+    private struct ChildExit {
         /// The wait status, or nil if the process was not the shim's child.
         var status: Int32?
         /// Whether the process was killed because the node's lease expired.
         var isFenced: Bool
         /// Whether it was killed because a post-copy restore lost its page source.
-        var isLost: Bool
+        var hasLostPages: Bool
     }
 
     /// Copies output until the child exits, and kills the child if the fence demands it or the page daemon fails.
-    private mutating func wait(for child: pid_t) -> End {
-        let watch = godwit_pidfd_open(child)
-        defer { if watch >= 0 { close(watch) } }
+    private mutating func wait(for child: pid_t) -> ChildExit {
+        let pidfd = godwit_pidfd_open(child)
+        defer { if pidfd >= 0 { close(pidfd) } }
         var isKilled = false
         var status: Int32 = 0
         while true {
-            let isClosing = !isKilled && fence?.isClosed == true
-            isKilled = isKilled || isClosing
+            let isKillDue = !isKilled && fence?.mustKill == true
+            isKilled = isKilled || isKillDue
             fetcher?.handleEvents()
-            let isLost = fetcher?.hasFailed == true
-            if isClosing || isLost {
+            let hasLostPages = fetcher?.hasFailed == true
+            if isKillDue || hasLostPages {
                 // Kill the init first, so that it cannot see the others die and exit normally. Then kill the others
                 // too: under the v1 freezer the kernel would kill them only after a thaw, and they could run briefly.
-                if watch < 0 || godwit_pidfd_send_signal(watch, SIGKILL) != 0 { kill(child, SIGKILL) }
+                if pidfd < 0 || godwit_pidfd_send_signal(pidfd, SIGKILL) != 0 { kill(child, SIGKILL) }
                 _ = killContainer()
             }
             // The child is not reaped yet, so its PID cannot have been reused.
             if let signal = alarm.takeDueSignal() { kill(child, signal) }
             // Without a pidfd (out of descriptors), poll for the exit.
             let hasEnded = copyOutput(
-                orUntil: watch,
-                orClosed: isKilled ? nil : fence,
-                timeout: isLost ? 5 : watch < 0 ? 200 : alarm.timeout
+                orUntil: pidfd,
+                orKillRequest: isKilled ? nil : fence,
+                timeout: hasLostPages ? 5 : pidfd < 0 ? 200 : alarm.timeout
             )
-            if !hasEnded, watch >= 0 { continue }
+            if !hasEnded, pidfd >= 0 { continue }
             let name = readFile("/proc/\(child)/comm", limit: 32)
             let reaped = unsafe waitpid(child, &status, hasEnded ? 0 : WNOHANG)
-            // The fence may have closed, and even killed the container, since the check above.
-            let isFenced = isKilled || fence?.isClosed == true
+            // The fence may have fired, and even killed the container, since the check above.
+            let isFenced = isKilled || fence?.mustKill == true
             if reaped == child {
                 status = Self.programStatus(status, name: name ?? [])
                 // A container that exited by itself at the last moment does not count as fenced.
                 let wasKilled = terminatingSignal(status) == SIGKILL
-                let isByFence = isFenced && wasKilled || fence?.hasKilled == true
-                return End(status: status, isFenced: isByFence, isLost: isLost && wasKilled)
+                let isKilledByFence = isFenced && wasKilled || fence?.hasKilled == true
+                return ChildExit(status: status, isFenced: isKilledByFence, hasLostPages: hasLostPages && wasKilled)
             }
-            if reaped < 0, errno != EINTR { return End(status: nil, isFenced: isFenced, isLost: isLost) }
+            if reaped < 0, errno != EINTR { return ChildExit(status: nil, isFenced: isFenced, hasLostPages: hasLostPages) }
         }
     }
 
@@ -241,27 +241,27 @@ struct Shim {
             ? signal : status
     }
 
-    /// Waits for output, for `watch` or for the end of the lease; true when `watch` is ready.
-    private mutating func copyOutput(orUntil watch: Int32, orClosed fence: Fence? = nil, timeout: Int32) -> Bool {
-        var waits = streams.map { pollfd(fd: $0.descriptor, events: Int16(POLLIN), revents: 0) }
-        waits.append(pollfd(fd: watch, events: Int16(POLLIN), revents: 0))
-        waits.append(pollfd(fd: recorder?.flushRequest ?? -1, events: Int16(POLLIN), revents: 0))
-        waits.append(pollfd(fd: fence?.event ?? -1, events: Int16(POLLIN), revents: 0))
-        waits.append(pollfd(fd: watch >= 0 ? fetcher?.events ?? -1 : -1, events: Int16(POLLIN), revents: 0))
-        waits.append(pollfd(fd: relay?.event ?? -1, events: Int16(POLLIN), revents: 0))
-        waits.append(pollfd(fd: shutdown.event, events: Int16(POLLIN), revents: 0))
-        waits.append(pollfd(fd: alarm.event, events: Int16(POLLIN), revents: 0))
-        let ready = unsafe poll(&waits, nfds_t(waits.count), timeout)
+    /// Waits for output, for `pidfd` or for the end of the lease; true when `pidfd` is ready.
+    private mutating func copyOutput(orUntil pidfd: Int32, orKillRequest fence: Fence? = nil, timeout: Int32) -> Bool {
+        var pollDescriptors = streams.map { pollfd(fd: $0.descriptor, events: Int16(POLLIN), revents: 0) }
+        pollDescriptors.append(pollfd(fd: pidfd, events: Int16(POLLIN), revents: 0))
+        pollDescriptors.append(pollfd(fd: recorder?.flushRequest ?? -1, events: Int16(POLLIN), revents: 0))
+        pollDescriptors.append(pollfd(fd: fence?.event ?? -1, events: Int16(POLLIN), revents: 0))
+        pollDescriptors.append(pollfd(fd: pidfd >= 0 ? fetcher?.events ?? -1 : -1, events: Int16(POLLIN), revents: 0))
+        pollDescriptors.append(pollfd(fd: relay?.event ?? -1, events: Int16(POLLIN), revents: 0))
+        pollDescriptors.append(pollfd(fd: shutdown.event, events: Int16(POLLIN), revents: 0))
+        pollDescriptors.append(pollfd(fd: alarm.event, events: Int16(POLLIN), revents: 0))
+        let ready = unsafe poll(&pollDescriptors, nfds_t(pollDescriptors.count), timeout)
         if ready <= 0 { return false }
-        if waits.last?.revents != 0 { alarm.listen() }
-        if waits[waits.count - 2].revents != 0 { shutdown.listen() }
-        for index in streams.indices where waits[index].revents != 0 { streams[index].copy(to: &log, and: &recorder) }
-        if waits[streams.count + 1].revents != 0, let request = recorder?.flushRequest {
+        if pollDescriptors.last?.revents != 0 { alarm.handleEvent() }
+        if pollDescriptors[pollDescriptors.count - 2].revents != 0 { shutdown.handleEvent() }
+        for index in streams.indices where pollDescriptors[index].revents != 0 { streams[index].copy(to: &log, and: &recorder) }
+        if pollDescriptors[streams.count + 1].revents != 0, let request = recorder?.flushRequest {
             flushOutput()
             _ = readPipe(request)
         }
-        if waits[waits.count - 3].revents != 0 { relayTask() }
-        return waits[streams.count].revents != 0
+        if pollDescriptors[pollDescriptors.count - 3].revents != 0 { relayTask() }
+        return pollDescriptors[streams.count].revents != 0
     }
 
     private mutating func flushOutput() {
@@ -310,7 +310,7 @@ struct Shim {
     }
 
     /// Writes the exit record into the preallocated file and renames it, so that `exit` is always complete.
-    private func recordExit(_ end: End, at moment: Int64) {
+    private func recordExit(_ end: ChildExit, at moment: Int64) {
         let ending =
             switch end.status {
             case nil: "unknown"
@@ -322,7 +322,7 @@ struct Shim {
             at \(moment)
             oom-kills \(memoryKills())
             lines-dropped \(log.droppedLineCount)
-            \(end.isFenced ? "fenced yes\n" : "")\(end.isLost ? "pages lost\n" : "")\(shutdown.isRecent ? "shutdown yes\n" : "")
+            \(end.isFenced ? "fenced yes\n" : "")\(end.hasLostPages ? "pages lost\n" : "")\(shutdown.isRecent ? "shutdown yes\n" : "")
             """
         // Retry for a minute, in case an administrator is freeing space.
         for _ in 0..<60 {

@@ -26,5 +26,5 @@ struct ShutdownNotice {
 
     var isRecent: Bool { received.map { monotonicMilliseconds() - $0 < Self.validMilliseconds } ?? false }
 
-    mutating func listen() { if readPipe(event) != nil { received = monotonicMilliseconds() } }
+    mutating func handleEvent() { if readPipe(event) != nil { received = monotonicMilliseconds() } }
 }

@@ -44,7 +44,7 @@ struct TaskRelay {
         guard header.count == 3, Int(header[2]) == bytes.count - end - 1 else { return nil }
         task = header[0]
         writeAll(Array("began \(header[0]) \(wallClockNanoseconds()) \(header[1]) .\n".utf8), to: journal)
-        if !writeAll(Array(bytes[(end + 1)...]), to: socket) { hangUp() }
+        if !writeAll(Array(bytes[(end + 1)...]), to: socket) { closeSocket() }
         return task
     }
 
@@ -53,7 +53,7 @@ struct TaskRelay {
         var status: Int32 = 0
         let count = unsafe read(socket, &status, 4)
         if count == 4 { return status }
-        if count >= 0 || errno != EAGAIN && errno != EINTR { hangUp() }
+        if count >= 0 || errno != EAGAIN && errno != EINTR { closeSocket() }
         return nil
     }
 
@@ -69,7 +69,7 @@ struct TaskRelay {
     /// Closes the socket, which makes the init exit.
     ///
     /// The container's exit then counts as the end of its task.
-    private mutating func hangUp() {
+    private mutating func closeSocket() {
         close(socket)
         socket = -1
     }

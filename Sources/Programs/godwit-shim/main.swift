@@ -18,9 +18,9 @@ guard arguments.count == 1, let argument = arguments.first, argument.first != UI
         there is no reason to start it by hand.
 
         """
-    let asked = arguments.first.map { "--help" ~= $0 || "-h" ~= $0 } ?? false
-    writeAll(Array(usage.utf8), to: asked ? 1 : 2)
-    exit(asked ? 0 : 2)
+    let isHelpRequested = arguments.first.map { "--help" ~= $0 || "-h" ~= $0 } ?? false
+    writeAll(Array(usage.utf8), to: isHelpRequested ? 1 : 2)
+    exit(isHelpRequested ? 0 : 2)
 }
 
 let folder = String(decoding: argument, as: UTF8.self)

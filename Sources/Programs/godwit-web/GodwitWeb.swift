@@ -120,7 +120,7 @@ struct GodwitWeb: AsyncParsableCommand {
         if case .everybody(let address) = settings.audience {
             report("serving \(address.text)")
         } else if let address = channel.localAddress {
-            link.listens(at: address)
+            link.setAddress( address)
             report("each link below signs one browser in; Ctrl-C stops the server")
             try await server.inviteOwner()
         }
@@ -143,9 +143,9 @@ struct GodwitWeb: AsyncParsableCommand {
             let load: @Sendable () throws -> Credentials = { [identity, agent] in
                 try .load(identityPath: identity, agents: agent)
             }
-            let own = try load()
-            var cluster = try ClusterEndpoint(authorities: own.identity.authorities, agents: own.agents)
-            cluster.revocations = own.revocations
+            let credentials = try load()
+            var cluster = try ClusterEndpoint(authorities: credentials.identity.authorities, agents: credentials.agents)
+            cluster.revocations = credentials.revocations
             settings = WebSettings(audience: .owner(load), cluster: cluster, pages: try pageFolder())
         }
         settings.workspaceDomain = workspaceDomain
@@ -202,19 +202,19 @@ func send(_ text: String, to descriptor: Int32) { _ = unsafe write(descriptor, t
 /// The server's certificate, read again when its files have changed.
 private final class RenewingCertificate: Sendable {
     private let files: [String]
-    private let state: Mutex<(certificate: ServerCertificate, stamps: [FileSystem.Status?])>
+    private let state: Mutex<(certificate: ServerCertificate, fileStatuses: [FileSystem.Status?])>
 
     init(file: String, keyFile: String) throws {
         files = [file, keyFile]
-        let stamps = files.map { FileSystem.status($0, followingLinks: true) }
-        state = Mutex((try ServerCertificate(certificateFile: file, keyFile: keyFile), stamps))
+        let fileStatuses = files.map { FileSystem.status($0, followingLinks: true) }
+        state = Mutex((try ServerCertificate(certificateFile: file, keyFile: keyFile), fileStatuses))
     }
 
     @Sendable func current() -> ServerCertificate {
-        let stamps = files.map { FileSystem.status($0, followingLinks: true) }
+        let fileStatuses = files.map { FileSystem.status($0, followingLinks: true) }
         return state.withLock { state in
-            guard stamps != state.stamps else { return state.certificate }
-            state.stamps = stamps
+            guard fileStatuses != state.fileStatuses else { return state.certificate }
+            state.fileStatuses = fileStatuses
             do { state.certificate = try ServerCertificate(certificateFile: files[0], keyFile: files[1]) } catch {
                 report("keeping the previous certificate: \(error)")
             }

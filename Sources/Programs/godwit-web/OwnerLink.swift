@@ -14,7 +14,7 @@ final class OwnerLink: Sendable {
         destination = workspace.map { "&workspace=\($0)" } ?? ""
     }
 
-    func listens(at address: SocketAddress) {
+    func setAddress(_ address: SocketAddress) {
         let host = address.protocol == .inet6 ? "[::1]" : "127.0.0.1"
         state.withLock { $0.base = "http://\(host):\(address.port ?? 0)/" }
     }

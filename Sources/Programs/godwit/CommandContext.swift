@@ -68,6 +68,7 @@ struct CommandContext: Sendable {
                 var modes = before
                 // Treat Ctrl-C as the end of the line, because exiting here would leave the terminal's echo off.
                 modes.c_lflag &= ~tcflag_t(ECHO | ISIG)
+                // Index 11 is VEOL, and 3 is the code of Ctrl-C.
                 modes.c_cc.11 = 3
                 unsafe tcsetattr(STDIN_FILENO, TCSAFLUSH, &modes)
                 defer { unsafe tcsetattr(STDIN_FILENO, TCSAFLUSH, &before) }

@@ -52,33 +52,33 @@ enum CommandSuggestions {
             rest = rest.dropFirst()
         }
         if path == ["job", "migrate"], rest.count == 2, !rest.contains(where: { $0.hasPrefix("-") }) {
-            let what = subject(of: "job migrate", rest, "").dropFirst()
-            return "the node follows --to: use 'godwit job migrate \(what)'"
+            let operands = suggestedArguments(of: "job migrate", rest, "").dropFirst()
+            return "the node follows --to: use 'godwit job migrate \(operands)'"
         }
         guard !group.configuration.subcommands.isEmpty, let word = rest.first, !word.hasPrefix("-"), word != "help",
-            let meant = command(for: word, in: group, path)
+            let suggestion = command(for: word, in: group, path)
         else { return nil }
         let typed = (["godwit"] + path + [oneLine(word)]).joined(separator: " ")
         var next = rest.dropFirst()
-        var command = meant
+        var command = suggestion
         // In kubectl, the resource type follows the verb, as in `get pods`.
-        if path.isEmpty, let kind = next.first, let other = kinds[kind] {
+        if path.isEmpty, let kind = next.first, let groupName = resourceTypes[kind] {
             next = next.dropFirst()
-            let isOurs = Godwit.configuration.subcommands.contains { group in
-                group.configuration.commandName == other && subcommand(word, of: group) != nil
+            let isGodwitVerb = Godwit.configuration.subcommands.contains { group in
+                group.configuration.commandName == groupName && subcommand(word, of: group) != nil
             }
-            command = "\(other) \(isOurs ? word : verbs[other]?[word] ?? "list")"
-            if command == "\(other) show", next.first?.hasPrefix("-") ?? true { command = "\(other) list" }
+            command = "\(groupName) \(isGodwitVerb ? word : verbs[groupName]?[word] ?? "list")"
+            if command == "\(groupName) show", next.first?.hasPrefix("-") ?? true { command = "\(groupName) list" }
         }
-        return "there is no command '\(typed)'; use 'godwit \(command)\(subject(of: command, next, word))'"
+        return "there is no command '\(typed)'; use 'godwit \(command)\(suggestedArguments(of: command, next, word))'"
     }
 
-    private static let kinds = [
+    private static let resourceTypes = [
         "node": "node", "nodes": "node", "no": "node", "job": "job", "jobs": "job", "pod": "job", "pods": "job",
     ]
 
     /// The arguments for the suggested command, such as a job name or a file, taken from what the user typed.
-    private static func subject(of command: String, _ words: ArraySlice<String>, _ verb: String) -> String {
+    private static func suggestedArguments(of command: String, _ words: ArraySlice<String>, _ verb: String) -> String {
         let word = words.first
         if command == "job submit" || command == "job plan" {
             let isDocument =
@@ -91,8 +91,8 @@ enum CommandSuggestions {
             command.hasPrefix("job ") || command.hasPrefix("node ")
         else { return option }
         let second = words.dropFirst().first.flatMap { $0.hasPrefix("-") || $0.count > 64 ? nil : $0 }
-        let place = command == "job migrate" ? second.map { " --to \(oneLine($0))" } : nil
-        return " \(oneLine(word))\(place ?? option)"
+        let destination = command == "job migrate" ? second.map { " --to \(oneLine($0))" } : nil
+        return " \(oneLine(word))\(destination ?? option)"
     }
 
     private static func subcommand(

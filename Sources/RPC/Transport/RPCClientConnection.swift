@@ -215,7 +215,7 @@ final class RPCClientConnection: ChannelInboundHandler {
             return
         }
         let agentVersions = ProtocolVersion(rawValue: hello.minimumVersion)...ProtocolVersion(rawValue: hello.maximumVersion)
-        guard let version = ProtocolVersion.agreed(configuration.versions, agentVersions) else {
+        guard let version = ProtocolVersion.negotiate(configuration.versions, agentVersions) else {
             let older = agentVersions.upperBound < configuration.versions.lowerBound ? "agent" : "client"
             abandon(
                 RPCFailure(
@@ -352,7 +352,7 @@ final class RPCClientConnection: ChannelInboundHandler {
         if keepaliveTimer == nil { scheduleKeepalive() }
         outbound.writeRequest(
             stream: stream,
-            flags: receiver.outbox == nil ? 0 : FrameHeader.bothWaysFlag,
+            flags: receiver.outbox == nil ? 0 : FrameHeader.bidirectionalFlag,
             method: method,
             timeoutMilliseconds: timeoutMilliseconds,
             payload

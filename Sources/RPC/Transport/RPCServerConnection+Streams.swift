@@ -25,7 +25,7 @@ extension RPCServerConnection {
 
     func receiveRequest(_ peer: PeerIdentity, _ header: FrameHeader, _ payload: ByteBuffer) {
         let stream = header.stream
-        let isBothWays = header.flags & FrameHeader.bothWaysFlag != 0
+        let isBothWays = header.flags & FrameHeader.bidirectionalFlag != 0
         guard allowsBothWays || !isBothWays else { return refuse(misplaced: "a request that streams both ways") }
         guard let prefix = try? RequestPrefix.decode(payload.readableBytesUInt8Span) else { return }
         var message = payload

@@ -258,7 +258,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         }
         let theirs = ProtocolVersion(rawValue: hello.minimumVersion)...ProtocolVersion(rawValue: hello.maximumVersion)
         let ours = server.configuration.versions
-        guard let version = ProtocolVersion.agreed(ours, theirs) else {
+        guard let version = ProtocolVersion.negotiate(ours, theirs) else {
             let older = theirs.upperBound < ours.lowerBound ? "client" : "agent"
             refuse(
                 RPCFailure(

@@ -61,7 +61,7 @@ extension ClusterNode {
         }
         let state = await replica.state
         let fencing = fence.configuration.raised(to: state.sites[site].partitionTimeout.wanted)
-        let awaited = await leadership.liveness.map { SitePlan.awaited(by: site, state, $0) } ?? []
+        let awaited = await leadership.liveness.map { SitePlan.unconfirmedNodes(for: site, state, $0) } ?? []
         var reply = WireSiteSetReply()
         reply.partitionTimeoutSeconds = fencing.partitionTimeout.inSeconds
         reply.lossDelaySeconds = fencing.lossDelay.inSeconds

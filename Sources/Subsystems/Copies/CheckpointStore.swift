@@ -47,8 +47,8 @@ package protocol CheckpointStore: Sendable {
         job: JobID,
         generation: CheckpointGeneration,
         bytesPerSecond: Int64,
-        progress: @escaping @Sendable (ReadingProgress) -> Void
-    ) async throws -> ImageExamination
+        progress: @escaping @Sendable (VerificationProgress) -> Void
+    ) async throws -> ImageVerification
     /// Opens an encrypted generation for sending to another node; throws a `CopyProblem`.
     ///
     /// Data that the receiver has in the generations `held` is left out.

@@ -7,15 +7,15 @@ import Transport
 
 /// The progress and result of verifying one node's copy of a checkpoint.
 package struct CopyCheck: Sendable, Equatable {
-    package var progress: ReadingProgress
+    package var progress: VerificationProgress
     /// Nil while the check runs.
-    package var result: ImageExamination?
+    package var result: ImageVerification?
     /// Whether the copy was deleted, to be fetched again from another holder.
     package var isReplaced: Bool
 
     package init(
-        progress: ReadingProgress = ReadingProgress(checked: 0, total: 0),
-        result: ImageExamination? = nil,
+        progress: VerificationProgress = VerificationProgress(checked: 0, total: 0),
+        result: ImageVerification? = nil,
         isReplaced: Bool = false
     ) {
         self.progress = progress
@@ -63,7 +63,7 @@ extension CopyKeeper {
     /// Reads every byte and handles any damage; throws `RPCFailure`.
     func examine(_ job: JobID, _ generation: CheckpointGeneration, _ progress: CheckProgress) async throws -> CopyCheck
     {
-        let result: ImageExamination
+        let result: ImageVerification
         do {
             // Any rate limit makes the store use one thread, so that the check does not slow jobs down.
             result = try await images.examine(job: job, generation: generation, bytesPerSecond: 1 << 40) { read in
@@ -93,9 +93,9 @@ extension CopyKeeper {
 
 /// The progress that a running check shares with its observers.
 final class CheckProgress: Sendable {
-    private let value = Mutex(ReadingProgress(checked: 0, total: 0))
+    private let value = Mutex(VerificationProgress(checked: 0, total: 0))
 
-    func withLock<Result>(_ body: (inout ReadingProgress) -> Result) -> Result { value.withLock { body(&$0) } }
+    func withLock<Result>(_ body: (inout VerificationProgress) -> Result) -> Result { value.withLock { body(&$0) } }
 }
 
 /// A check that is under way.
@@ -126,10 +126,10 @@ extension CopyCheck {
     }
 
     init(_ wire: WireCopyCheckReply) {
-        self.init(progress: ReadingProgress(checked: wire.checkedBytes, total: wire.totalBytes))
+        self.init(progress: VerificationProgress(checked: wire.checkedBytes, total: wire.totalBytes))
         guard wire.isDone else { return }
-        result = ImageExamination(
-            damaged: wire.damaged.prefix(ImageExamination.listed).map {
+        result = ImageVerification(
+            damaged: wire.damaged.prefix(ImageVerification.listed).map {
                 DamagedRegion(
                     file: $0.file,
                     region: Int(clamping: $0.region),

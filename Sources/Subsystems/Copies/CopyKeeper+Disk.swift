@@ -34,7 +34,7 @@ extension CopyKeeper {
         let state = await replica.state
         guard state.keepsCopies, await images.absence() == nil else { return }
         let here = Set(stored.map { Key(job: $0.job, generation: $0.generation) })
-        scrub.follow(here.map { "\($0.job)/\($0.generation)" }, now: .now)
+        scrub.update(here.map { "\($0.job)/\($0.generation)" }, now: .now)
         await reportMissing(here, state)
         await freeSpace(state)
     }

@@ -188,7 +188,7 @@ package final class CopySender: Sendable {
                 return !open.transfers.contains { $0.goes(before: own) }
             }
             if isFirst { return }
-            let pause = rate.withLock { $0.untilUnused(for: Self.idleTime, now: now()) }
+            let pause = rate.withLock { $0.timeUntilIdle(for: Self.idleTime, now: now()) }
             if pause == .zero { return }
             try await sleep(pause)
         }

@@ -149,8 +149,8 @@ package struct SystemCheckpointStore: CheckpointStore {
         job: JobID,
         generation: CheckpointGeneration,
         bytesPerSecond: Int64,
-        progress: @escaping @Sendable (ReadingProgress) -> Void
-    ) async throws -> ImageExamination {
+        progress: @escaping @Sendable (VerificationProgress) -> Void
+    ) async throws -> ImageVerification {
         try await translated {
             try await reading(job, .checking(generation)) {
                 try await store.examine(job, generation, bytesPerSecond: bytesPerSecond, progress: progress)

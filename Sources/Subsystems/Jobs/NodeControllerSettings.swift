@@ -54,7 +54,7 @@ package struct NodeControllerSettings: Sendable {
     package var intervalByCost = false
     /// The features that this node does not support.
     package var missingFeatures: Set<NodeFeature> = []
-    var checkpointLimits = CheckpointLimits()
+    var checkpointLimits = CheckpointTimeouts()
     var restoreLimits = RestoreLimits()
     /// The delays between attempts of a failed log write.
     var writeRetry = Backoff(first: .milliseconds(200), maximum: .seconds(10))

@@ -186,8 +186,8 @@ final class ImageReader: Sendable {
         configuration: ImageStoreConfiguration,
         cancellation: CancellationFlag,
         bytesPerSecond: Int64,
-        progress: @escaping @Sendable (ReadingProgress) -> Void
-    ) throws -> ImageExamination {
+        progress: @escaping @Sendable (VerificationProgress) -> Void
+    ) throws -> ImageVerification {
         let found = Mutex<[DamagedRegion]>([])
         let checked = Mutex(UInt64(0))
         let total = index.files.reduce(UInt64(0)) { $0 + $1.regions.reduce(0) { $0 + UInt64($1.readBytes) } }
@@ -214,14 +214,14 @@ final class ImageReader: Sendable {
                     checked += UInt64(region.readBytes)
                     return checked
                 }
-                progress(ReadingProgress(checked: now, total: total))
+                progress(VerificationProgress(checked: now, total: total))
             }
         }
         let damaged = found.withLock { $0 }.sorted { ($0.file, $0.region) < ($1.file, $1.region) }
-        guard let first = damaged.first else { return ImageExamination() }
+        guard let first = damaged.first else { return ImageVerification() }
         let rest = damaged.count > 1 ? " and \(damaged.count - 1) more" : ""
-        return ImageExamination(
-            damaged: Array(damaged.prefix(ImageExamination.listed)),
+        return ImageVerification(
+            damaged: Array(damaged.prefix(ImageVerification.listed)),
             damagedCount: damaged.count,
             problem: ImageStoreError.damaged(
                 place,

@@ -36,8 +36,8 @@ extension ImageStore {
         _ job: JobID,
         _ generation: CheckpointGeneration,
         bytesPerSecond: Int64 = 0,
-        progress: @escaping @Sendable (ReadingProgress) -> Void = { _ in }
-    ) async throws -> ImageExamination {
+        progress: @escaping @Sendable (VerificationProgress) -> Void = { _ in }
+    ) async throws -> ImageVerification {
         let place = try place(job, generation)
         return try await WorkerThreads.run { cancellation in
             try self.reading(place) {
@@ -52,7 +52,7 @@ extension ImageStore {
                         progress: progress
                     )
                 } catch let error as ImageStoreError where error.code == .damaged || error.code == .futureVersion {
-                    return ImageExamination(problem: "\(error)")
+                    return ImageVerification(problem: "\(error)")
                 }
             }
         }

@@ -97,7 +97,7 @@ package final class ArchivedImage: Sendable {
 
     private func beginFile(_ block: [UInt8], _ state: inout State) throws {
         let header: TarHeader?
-        do throws(TarProblem) { header = try TarHeader.decode(block) } catch { throw Self.refuse(error.description) }
+        do throws(TarError) { header = try TarHeader.decode(block) } catch { throw Self.refuse(error.description) }
         guard let header else {
             state.zeroBlocks += 1
             return

@@ -12,8 +12,8 @@ package enum GPUObstacle: Sendable, Equatable {
     case unhealthy
     /// Too little GPU memory is free.
     ///
-    /// `isKeptByAccount` means that the request would fit if it could share a GPU with another account's jobs.
-    case memory(free: ByteCount, total: ByteCount, wanted: ByteCount, isKeptByAccount: Bool)
+    /// `isBlockedByAccount` means that the request would fit if it could share a GPU with another account's jobs.
+    case memory(free: ByteCount, total: ByteCount, wanted: ByteCount, isBlockedByAccount: Bool)
 
     /// Finds an obstacle that remains even when all devices are healthy and free.
     init?(to request: GPURequest, among devices: [GPUDevice]?) {

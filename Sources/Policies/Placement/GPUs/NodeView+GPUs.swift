@@ -32,16 +32,16 @@ extension NodeView {
         guard let share = request.share else {
             return .devices(free: free, total: healthy.count, wanted: request.count)
         }
-        var most = (free: ByteCount.zero, total: ByteCount.zero)
-        var isKept = false
+        var mostFreeDevice = (free: ByteCount.zero, total: ByteCount.zero)
+        var fitsIfShared = false
         for var device in healthy {
             let load = gpuClaims.load(on: device, for: job.account)
             let amounts = (free: load.freeMemory(of: device), total: device.memory)
-            if amounts > most { most = amounts }
+            if amounts > mostFreeDevice { mostFreeDevice = amounts }
             device.sharesAcrossAccounts = true
-            if share <= load.freeMemory(of: device) { isKept = true }
+            if share <= load.freeMemory(of: device) { fitsIfShared = true }
         }
-        return .gpu(.memory(free: most.free, total: most.total, wanted: share, isKeptByAccount: isKept))
+        return .gpu(.memory(free: mostFreeDevice.free, total: mostFreeDevice.total, wanted: share, isBlockedByAccount: fitsIfShared))
     }
 
     /// A minimal set of `candidates` to evict so that a job gets its GPUs, sparing later candidates first.
@@ -54,17 +54,17 @@ extension NodeView {
     ) -> Set<JobID>? {
         guard job.devices > 0 else { return [] }
         let holders = present.filter { $0.devices > 0 }
-        func isEnough(_ leaving: Set<JobID>) -> Bool {
+        func isEnough(_ victims: Set<JobID>) -> Bool {
             var view = withoutJobs
-            for other in holders where !leaving.contains(other.id) { view.add(other) }
+            for other in holders where !victims.contains(other.id) { view.add(other) }
             return view.gpuShortage(for: job) == nil
         }
-        var leaving = Set(candidates).intersection(holders.map(\.id))
-        guard isEnough(leaving) else { return nil }
-        for id in candidates.reversed() where leaving.contains(id) && isEnough(leaving.subtracting([id])) {
-            leaving.remove(id)
+        var victims = Set(candidates).intersection(holders.map(\.id))
+        guard isEnough(victims) else { return nil }
+        for id in candidates.reversed() where victims.contains(id) && isEnough(victims.subtracting([id])) {
+            victims.remove(id)
         }
-        return leaving
+        return victims
     }
 }
 

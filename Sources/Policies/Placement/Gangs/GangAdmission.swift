@@ -30,7 +30,7 @@ struct GangAdmission {
             return summary
         }
         var simulation = Placement.ScalingSimulation(after, suspects: suspects, now: now)
-        let new = simulation.startMachines()
+        let startedMachines = simulation.startMachines()
         guard let projection = simulation.projection(ofJob: submission.id),
             projection.start < now.seconds + QueueEntry.unknownDuration / 4
         else {
@@ -49,7 +49,7 @@ struct GangAdmission {
         } else if admittedJob(delayedIn: after, among: waitingAdmittedJobs) != nil {
             summary.reason = Self.conflict
         } else {
-            let machines = new.compactMap { machine in projection.lastUse[machine].map { (machine, $0 - now.seconds) } }
+            let machines = startedMachines.compactMap { machine in projection.lastUse[machine].map { (machine, $0 - now.seconds) } }
             summary.verdict = machines.isEmpty ? .feasible : .feasibleAfterScaling
             summary.available = summary.required
             summary.reason = plan + (machines.isEmpty ? "." : " with \(simulation.inventory.costSummary(machines)).")
@@ -80,10 +80,10 @@ struct GangAdmission {
         }
     }
 
-    private func admittedJob(delayedIn new: ClusterState, among admittedJobs: [JobRecord]) -> JobRecord? {
+    private func admittedJob(delayedIn updated: ClusterState, among admittedJobs: [JobRecord]) -> JobRecord? {
         guard !admittedJobs.isEmpty else { return nil }
         var before = Placement.ScalingSimulation(state, suspects: suspects, now: now)
-        var after = Placement.ScalingSimulation(new, suspects: suspects, now: now)
+        var after = Placement.ScalingSimulation(updated, suspects: suspects, now: now)
         _ = before.startMachines()
         _ = after.startMachines()
         return admittedJobs.first { job in

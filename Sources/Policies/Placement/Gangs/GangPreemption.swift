@@ -13,37 +13,37 @@ struct GangPreemption {
 
     /// Fails if the job needs no preemption, or would be late even with all eligible gangs preempted.
     ///
-    /// `isUnderWay` means that the job has been admitted, and has already waited for part of the pause.
-    init?(for job: PlacementCandidate, on node: NodeView, in state: ClusterState, isUnderWay: Bool = false) {
+    /// `isAlreadyAdmitted` means that the job has been admitted, and has already waited for part of the pause.
+    init?(for job: PlacementCandidate, on node: NodeView, in state: ClusterState, isAlreadyAdmitted: Bool = false) {
         let name = node.record.node
         let now = job.now
         guard job.demand != nil, state.count(of: .placedGangs) > 0 else { return nil }
-        let present = state.jobsLeft(on: name).filter { $0.id != job.id }
-        let candidates = Set(present.compactMap(\.gangID)).compactMap(state.job)
+        let otherJobs = state.jobsLeft(on: name).filter { $0.id != job.id }
+        let candidates = Set(otherJobs.compactMap(\.gangID)).compactMap(state.job)
             .filter { Self.mayPreempt($0, to: job, in: state) }
             .sorted { ($0.specification.memberCount, $1.sortKey) < ($1.specification.memberCount, $0.sortKey) }
         func isEnough(_ gangs: [JobRecord]) -> Bool {
-            let pause = isUnderWay ? .zero : Self.pause(of: gangs)
+            let pause = isAlreadyAdmitted ? .zero : Self.pause(of: gangs)
             var view = node.withoutJobs
-            for other in present where !gangs.contains(where: { $0.id == other.parent }) {
-                guard other.hasAdmittedDeadline || other.deadline == nil || !isUnderWay else {
+            for other in otherJobs where !gangs.contains(where: { $0.id == other.parent }) {
+                guard other.hasAdmittedDeadline || other.deadline == nil || !isAlreadyAdmitted else {
                     view.add(PlacementCandidate(other, now: now).withoutDemand)
                     continue
                 }
                 guard let paused = PlacementCandidate(other, now: now).paused(for: pause) else { return false }
                 view.add(paused)
             }
-            guard let later = job.paused(for: pause), view.meetsDeadline(of: later) else { return false }
-            return state.job(job.id)?.occupiedNodes == [name] || UnschedulableReason.first(to: later, on: view) == nil
+            guard let delayedJob = job.paused(for: pause), view.meetsDeadline(of: delayedJob) else { return false }
+            return state.job(job.id)?.occupiedNodes == [name] || UnschedulableReason.first(to: delayedJob, on: view) == nil
         }
         guard !candidates.isEmpty, isEnough(candidates) else { return nil }
-        var needed = candidates
-        for gang in candidates.reversed() where isEnough(needed.filter { $0.id != gang.id }) {
-            needed.removeAll { $0.id == gang.id }
+        var victims = candidates
+        for gang in candidates.reversed() where isEnough(victims.filter { $0.id != gang.id }) {
+            victims.removeAll { $0.id == gang.id }
         }
-        guard !needed.isEmpty else { return nil }
-        gangs = needed
-        pause = Self.pause(of: needed)
+        guard !victims.isEmpty else { return nil }
+        gangs = victims
+        pause = Self.pause(of: victims)
     }
 
     /// The node on which preemption stops the fewest members.
@@ -74,13 +74,13 @@ struct GangPreemption {
 
     private static func mayPreempt(_ gang: JobRecord, to job: PlacementCandidate, in state: ClusterState) -> Bool {
         if gang.request?.isEviction == true { return true }
-        let own = gang.specification
-        return gang.deadline == nil && own.weight <= job.specification.weight && own.scheduling.reservation == nil
+        let gangSpecification = gang.specification
+        return gang.deadline == nil && gangSpecification.weight <= job.specification.weight && gangSpecification.scheduling.reservation == nil
             && (gang.canEvictWithCheckpoint(at: job.now)
-                || gang.state == .checkpointing && own.checkpoint.recovery == .restore)
-            && own.resources.gpus == 0 && own.container.devices == nil && (own.network != nil || own.memberCount == 1)
+                || gang.state == .checkpointing && gangSpecification.checkpoint.recovery == .restore)
+            && gangSpecification.resources.gpus == 0 && gangSpecification.container.devices == nil && (gangSpecification.network != nil || gangSpecification.memberCount == 1)
             && state.members(of: gang.id).allSatisfy {
-                $0.state.mayHaveContainer && $0.node.flatMap(state.node)?.hasCheckpointFeature(for: own) == true
+                $0.state.mayHaveContainer && $0.node.flatMap(state.node)?.hasCheckpointFeature(for: gangSpecification) == true
             }
     }
 

@@ -6,8 +6,8 @@ import Queueing
 // its own.
 extension Scheduler {
     /// Completes the queue entry of a gang, of an array or schedule of gangs, or of a member.
-    func gangEntry(_ plain: QueueEntry, for record: JobRecord, _ settings: GangSettings) -> QueueEntry {
-        var entry = plain
+    func gangEntry(_ baseEntry: QueueEntry, for record: JobRecord, _ settings: GangSettings) -> QueueEntry {
+        var entry = baseEntry
         let gang = state.gang(of: record) ?? record
         if let member = record.member {
             entry.countsAsJob = member.number == 0
@@ -26,11 +26,11 @@ extension Scheduler {
     /// Caps an entry's duration at `objective.runTime`.
     ///
     /// A gang member uses the run time of its gang.
-    func withDeclaredRunTime(_ plain: QueueEntry, for record: JobRecord) -> QueueEntry {
-        var entry = plain
+    func withDeclaredRunTime(_ baseEntry: QueueEntry, for record: JobRecord) -> QueueEntry {
+        var entry = baseEntry
         let gang = state.gang(of: record) ?? record
-        guard !gang.isPaused, let left = gang.declaredRunTimeLeft(at: now), left > .zero else { return entry }
-        entry.duration = min(entry.duration, left.inSeconds)
+        guard !gang.isPaused, let remainingTime = gang.declaredRunTimeLeft(at: now), remainingTime > .zero else { return entry }
+        entry.duration = min(entry.duration, remainingTime.inSeconds)
         entry.expectedDuration = entry.duration
         guard let deadline = record.deadline ?? record.deadlineOfTasks else { return entry }
         entry.deadline = deadline.seconds
@@ -44,8 +44,8 @@ extension Scheduler {
     func representative(of record: JobRecord) -> JobRecord {
         guard record.role.isGang, let first = state.job(record.id.child(0)) else { return record }
         // Unencrypted checkpoints cannot be copied, so they tie each member to a different node.
-        let isTied = first.resumption.flatMap { first.checkpoint($0.generation) }.map { $0.seal == nil } ?? false
-        return isTied ? record : first
+        let isPinnedToNode = first.resumption.flatMap { first.checkpoint($0.generation) }.map { $0.seal == nil } ?? false
+        return isPinnedToNode ? record : first
     }
 
     /// Chooses a node for every member, or returns nil.
@@ -68,8 +68,8 @@ extension Scheduler {
         first.siteRanking = waitingGangs.values.contains(true) ? nil : SiteRanking(for: record, in: state, now: now)
         if let ranking = first.siteRanking { choices = sorted(choices, by: ranking) }
         if let holders = members[0].checkpoint?.holders {
-            let near = choices.filter { $0.contains { holders.contains(nodeCache.views[$0].record.node) } }
-            choices = near + choices.filter { !near.contains($0) }
+            let choicesWithCheckpoint = choices.filter { $0.contains { holders.contains(nodeCache.views[$0].record.node) } }
+            choices = choicesWithCheckpoint + choices.filter { !choicesWithCheckpoint.contains($0) }
         }
         for slots in choices {
             guard let nodes = match(members, to: slots, beside: booked) else { continue }
@@ -101,12 +101,12 @@ extension Scheduler {
         var nodes = [NodeID]()
         // Prefer idle nodes only if no gang with an admitted deadline waits, because its admission assumed the queue's
         // order of nodes.
-        let sparesBestEffort = !waitingGangs.values.contains(true)
+        let prefersIdleNodes = !waitingGangs.values.contains(true)
         for member in members {
             func rank(_ view: Int) -> (Int, Double, Int) {
                 let capacity = views[view].capacity
                 let isBusy =
-                    sparesBestEffort
+                    prefersIdleNodes
                     && capacity.committedVCPUs + capacity.bestEffortVCPUs + member.parallelism > capacity.vcpus + 1e-9
                 let distance = member.checkpoint?.distance(to: views[view].record) ?? 0
                 return (views[view].jobCount - nodeCache.views[view].jobCount, distance, isBusy ? 1 : 0)

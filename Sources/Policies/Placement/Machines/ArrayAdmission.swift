@@ -28,30 +28,30 @@ extension Placement {
         }
     }
 
-    /// Decides on a new or existing array; `entering` returns the command that would record a given verdict.
+    /// Decides on a new or existing array; `makeCommand` returns the command that would record a given verdict.
     static func admission(
         ofArray id: JobID,
         mayGuarantee: Bool,
         in state: ClusterState,
         suspects: Set<NodeID>,
         now: Timestamp,
-        entering: (AdmissionSummary.Verdict) -> Command
+        makeCommand: (AdmissionSummary.Verdict) -> Command
     ) -> AdmissionSummary? {
-        func entered(as verdict: AdmissionSummary.Verdict) -> ClusterState {
+        func stateAfterSubmitting(as verdict: AdmissionSummary.Verdict) -> ClusterState {
             var after = state
-            _ = after.apply(entering(verdict))
+            _ = after.apply(makeCommand(verdict))
             return after
         }
-        let asBestEffort = entered(as: .bestEffort)
+        let asBestEffort = stateAfterSubmitting(as: .bestEffort)
         guard let array = asBestEffort.job(id), let deadline = array.deadlineOfTasks else { return nil }
         var simulation = ScalingSimulation(asBestEffort, suspects: suspects, now: now)
         // A scheduled run may be on time only because its machines were started in advance.
-        guard let endWithout = simulation.projection(of: array)?.end,
-            endWithout > deadline.seconds || array.index != nil
+        guard let endWithoutScaling = simulation.projection(of: array)?.end,
+            endWithoutScaling > deadline.seconds || array.index != nil
         else {
             return nil
         }
-        let isOnTimeAlready = endWithout <= deadline.seconds
+        let isOnTimeAlready = endWithoutScaling <= deadline.seconds
         func summary(_ verdict: AdmissionSummary.Verdict, _ simulation: inout ScalingSimulation) -> AdmissionSummary? {
             let new = simulation.startMachines()
             guard let withMachines = simulation.projection(of: array) else { return nil }
@@ -71,14 +71,14 @@ extension Placement {
                     deadline: deadline
                 )
             }
-            guard withMachines.end < endWithout else { return nil }
+            guard withMachines.end < endWithoutScaling else { return nil }
             let used = new.compactMap { machine in withMachines.lastUse[machine].map { (machine, $0 - now.seconds) } }
             guard !used.isEmpty, !verdict.isAdmitted || simulation.endsSafely(withMachines.end, before: deadline) else {
                 return nil
             }
             func lateness(_ end: Double) -> String { "\((Timestamp(seconds: end) - deadline).text) late" }
             let outcome = withMachines.end <= deadline.seconds ? "On time" : "It is \(lateness(withMachines.end)) even"
-            let otherwise = endWithout < .infinity ? lateness(endWithout) : "no node can run it"
+            let otherwise = endWithoutScaling < .infinity ? lateness(endWithoutScaling) : "no node can run it"
             return AdmissionSummary(
                 verdict: verdict,
                 reason:
@@ -91,9 +91,9 @@ extension Placement {
         if mayGuarantee, array.specification.container.disk == nil, !array.specification.hasFixedCPUs,
             mayAdmitArray(in: state, now: now)
         {
-            let after = entered(as: .feasibleAfterScaling)
-            var first = ScalingSimulation(after, suspects: suspects, now: now)
-            if let admitted = summary(.feasibleAfterScaling, &first),
+            let after = stateAfterSubmitting(as: .feasibleAfterScaling)
+            var admittedSimulation = ScalingSimulation(after, suspects: suspects, now: now)
+            if let admitted = summary(.feasibleAfterScaling, &admittedSimulation),
                 self.array(lateIn: after, since: state, suspects: suspects, now: now) == nil
             {
                 return admitted
@@ -117,22 +117,22 @@ extension Placement {
     static func array(
         lateIn new: ClusterState,
         since old: ClusterState,
-        except own: Set<JobID> = [],
+        except excludedIDs: Set<JobID> = [],
         suspects: Set<NodeID>,
         now: Timestamp
     ) -> JobRecord? {
-        let arrays = old.admittedArrays(at: now).filter { !own.contains($0.id) }
+        let arrays = old.admittedArrays(at: now).filter { !excludedIDs.contains($0.id) }
         guard !arrays.isEmpty else { return nil }
         var before = ScalingSimulation(old, suspects: suspects, now: now)
         var after = ScalingSimulation(new, suspects: suspects, now: now)
         _ = before.startMachines()
         _ = after.startMachines()
         return arrays.first { array in
-            guard let deadline = array.deadlineOfTasks, let was = before.projection(of: array)?.end,
-                was <= deadline.seconds
+            guard let deadline = array.deadlineOfTasks, let previousEnd = before.projection(of: array)?.end,
+                previousEnd <= deadline.seconds
             else { return false }
             let end = after.projection(of: array)?.end ?? .infinity
-            return end > was + 0.001 && !after.endsSafely(end, before: deadline)
+            return end > previousEnd + 0.001 && !after.endsSafely(end, before: deadline)
         }
     }
 

@@ -12,7 +12,7 @@ struct ArrayDeadlines: Sendable {
     private static let period = Duration.seconds(10)
 
     private var nextCheck = Timestamp.epoch
-    private var nextReview = Timestamp.epoch
+    private var nextWithdrawalCheck = Timestamp.epoch
     /// The message about the latest failure or delay.
     private var cause = ""
     /// The arrays that have not been simulated since the latest failure or delay, with the earliest deadline last.
@@ -45,16 +45,16 @@ struct ArrayDeadlines: Sendable {
     ///
     /// The tasks would otherwise wait forever.
     private mutating func withdrawals(_ demand: Demand, _ inventory: MachineInventory) -> [Command] {
-        guard inventory.now >= nextReview else { return [] }
-        nextReview = inventory.now + Self.period
+        guard inventory.now >= nextWithdrawalCheck else { return [] }
+        nextWithdrawalCheck = inventory.now + Self.period
         return inventory.state.jobs(in: .admittedArrays).compactMap { array in
             let isPast = array.deadlineOfTasks ?? inventory.now <= inventory.now
-            let runs = inventory.state.jobs(in: .children(of: array.id)).contains { !$0.occupiedNodes.isEmpty }
+            let hasPlacedTask = inventory.state.jobs(in: .children(of: array.id)).contains { !$0.occupiedNodes.isEmpty }
             // A backoff expires and a stopped queue can be resumed, so neither ends the guarantee.
             let isHalted =
                 inventory.classes.indices.contains { inventory.fleet.isBackingOff($0, now: inventory.now.seconds) }
                 || array.specification.scheduling.queue.flatMap(inventory.state.shares.queue)?.isStopped == true
-            guard isPast || !runs && !isHalted && inventory.projection(of: array, demand)?.end == .infinity else {
+            guard isPast || !hasPlacedTask && !isHalted && inventory.projection(of: array, demand)?.end == .infinity else {
                 return nil
             }
             let cause = isPast ? "Its deadline has passed" : "No node with the vCPUs for a task is running or booting"
@@ -68,6 +68,7 @@ struct ArrayDeadlines: Sendable {
             let end = inventory.projection(of: array, demand)?.end, end > deadline.seconds
         else { return nil }
         warned.insert(array.id)
+        // A timestamp cannot represent much more than 9e9 seconds.
         let event = JobEvent.arrayLate(end: end < 9e9 ? Timestamp(seconds: end) : nil, deadline: deadline, after: cause)
         return .job(.note([event.decision(for: array.id, at: inventory.now)]))
     }
@@ -91,8 +92,8 @@ extension MachineInventory {
         }
         let count = waiting.count + (array.tasks?.implicitCount ?? 0)
         // A guarantee also applies while the array's own tasks exhaust its concurrency limit or quota.
-        let isDue = array.hasAdmittedDeadline && array.mayQueueChildren && count > 0
-        guard isDue || waiting.contains(where: { RescuePlan.lacksOnlyCapacity($0, state, now: now) }) else {
+        let hasGuaranteedTasks = array.hasAdmittedDeadline && array.mayQueueChildren && count > 0
+        guard hasGuaranteedTasks || waiting.contains(where: { RescuePlan.lacksOnlyCapacity($0, state, now: now) }) else {
             return nil
         }
         return fleet.projection(of: array.id, tasks: count, demand, now: now.seconds)
@@ -100,13 +101,13 @@ extension MachineInventory {
 
     /// Describes machines and their cost for the given durations, such as "two more `large`, about 1.10 EUR".
     func costSummary(_ machines: [(machine: Int, seconds: Double)]) -> String {
-        let words = ["one", "two", "three", "four", "five", "six", "seven", "eight", "nine"]
+        let numberNames = ["one", "two", "three", "four", "five", "six", "seven", "eight", "nine"]
         let byClass = Dictionary(grouping: machines) { fleet.machines[$0.machine].classIndex }
         return byClass.sorted { $0.key < $1.key }.map { classIndex, machines in
             let settings = classes[classIndex]
             let count = machines.count
             let cost = settings.price * machines.reduce(0) { $0 + $1.seconds } / 3600
-            return "\(count <= words.count ? words[count - 1] : "\(count)") more `\(settings.name)`"
+            return "\(count <= numberNames.count ? numberNames[count - 1] : "\(count)") more `\(settings.name)`"
                 + (cost > 0 ? ", about \(settings.money(cost))" : "")
         }.joined(separator: " and ")
     }

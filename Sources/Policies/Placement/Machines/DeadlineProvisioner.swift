@@ -22,16 +22,16 @@ struct DeadlineProvisioner {
 
     private let inventory: MachineInventory
     @Boxed private var hypothetical: ClusterState
-    private(set) var present: [NodeView]
+    private(set) var existingNodes: [NodeView]
     /// A view of each planned machine, with the jobs that count on it.
     private var plannedViews: [Int: NodeView] = [:]
-    private var allowances: [Int]
+    private var startableCounts: [Int]
 
     init(_ inventory: MachineInventory, hypothetical: ClusterState, suspects: Set<NodeID>) {
         self.inventory = inventory
         self.hypothetical = hypothetical
-        present = NodeView.all(of: inventory.state, suspects: suspects, now: inventory.now)
-        allowances = inventory.classes.indices.map(inventory.fleet.allowance)
+        existingNodes = NodeView.all(of: inventory.state, suspects: suspects, now: inventory.now)
+        startableCounts = inventory.classes.indices.map(inventory.fleet.startableCount)
     }
 
     /// The jobs whose deadlines were admitted on condition that a machine is started, and that wait for nothing else.
@@ -45,26 +45,26 @@ struct DeadlineProvisioner {
     /// Places a job on the cheapest target that meets its deadline; `margin` pads the wait for a machine.
     mutating func place(
         _ job: PlacementCandidate,
-        except home: NodeID? = nil,
+        except currentNode: NodeID? = nil,
         margin: (Double) -> Double = { $0 }
     ) -> Target? {
         guard job.demand != nil else { return nil }
         var budget = Placement.exactLimit
-        let others = present.indices.filter { present[$0].record.node != home }
-        if let found = Placement.select(job, among: present, only: others, exactBudget: &budget), found.meetsDeadline {
-            present[found.index].add(job)
-            return .node(present[found.index].record.node)
+        let others = existingNodes.indices.filter { existingNodes[$0].record.node != currentNode }
+        if let found = Placement.select(job, among: existingNodes, only: others, exactBudget: &budget), found.meetsDeadline {
+            existingNodes[found.index].add(job)
+            return .node(existingNodes[found.index].record.node)
         }
         for number in candidates() {
             let wait = wait(for: number)
-            guard var view = view(of: number), let later = job.paused(for: .seconds(saturating: margin(wait))),
-                UnschedulableReason.first(to: later, on: view) == nil, view.meetsDeadline(of: later)
+            guard var view = view(of: number), let delayedJob = job.paused(for: .seconds(saturating: margin(wait))),
+                UnschedulableReason.first(to: delayedJob, on: view) == nil, view.meetsDeadline(of: delayedJob)
             else { continue }
             let isNew = isNew(number)
-            view.add(later)
+            view.add(delayedJob)
             plannedViews[number] = view
             if isNew, !inventory.fleet.machines[number].power.isPaid {
-                allowances[inventory.fleet.machines[number].classIndex] -= 1
+                startableCounts[inventory.fleet.machines[number].classIndex] -= 1
             }
             return .machine(number, wait: wait, isNew: isNew)
         }
@@ -73,13 +73,13 @@ struct DeadlineProvisioner {
 
     /// Seconds until a job would finish on the best existing node, or nil if none can take it.
     func timeWithoutMachines(of job: PlacementCandidate) -> Double? {
-        present.filter { UnschedulableReason.first(to: job, on: $0)?.isTransient ?? true }.compactMap {
+        existingNodes.filter { UnschedulableReason.first(to: job, on: $0)?.isTransient ?? true }.compactMap {
             $0.time(for: job)
         }.min()
     }
 
     /// The booting machine that would finish a job first, and the seconds until then.
-    func soonest(for job: PlacementCandidate) -> (machine: Int, time: Double)? {
+    func fastestBootingMachine(for job: PlacementCandidate) -> (machine: Int, time: Double)? {
         inventory.records.indices.filter { inventory.fleet.machines[$0].power == .booting }.compactMap { number in
             guard let view = view(of: number), UnschedulableReason.first(to: job, on: view) == nil else { return nil }
             return view.time(for: job).map { (machine: number, time: wait(for: number) + $0) }
@@ -114,12 +114,12 @@ struct DeadlineProvisioner {
             }
             // Skip a machine that drains because its budget is spent. The drain would continue, so the job would only
             // wait and keep the machine from stopping.
-            if inventory.records[number].power == .draining, fleet.isSpent(machine.classIndex) { return false }
+            if inventory.records[number].power == .draining, fleet.isBudgetExhausted(machine.classIndex) { return false }
             guard isNew(number) else { return true }
             let settings = fleet.classes[machine.classIndex]
             guard
                 machine.power == .stopping
-                    ? settings.isAvailable && !settings.isFrozen : allowances[machine.classIndex] > 0
+                    ? settings.isAvailable && !settings.isFrozen : startableCounts[machine.classIndex] > 0
             else { return false }
             // New machines of a class are identical, so one of them is enough to try.
             return !inventory.classes[machine.classIndex].nodes.isEmpty
@@ -140,14 +140,14 @@ struct DeadlineProvisioner {
     private func wait(for number: Int) -> Double {
         let machine = inventory.fleet.machines[number]
         let now = inventory.now.seconds
-        let left = max(0, inventory.fleet.readyTime(of: number, now: now) - now)
-        let pause = max(0, inventory.fleet.backoffEnd(of: machine.classIndex) - now)
+        let bootTime = max(0, inventory.fleet.readyTime(of: number, now: now) - now)
+        let backoff = max(0, inventory.fleet.backoffEnd(of: machine.classIndex) - now)
         return switch machine.power {
         case .on, .draining: 0
-        case .booting: left
+        case .booting: bootTime
         // Stopping is assumed to take as long as starting.
-        case .stopping: left + max(left, pause)
-        case .off, .suspended: left + pause
+        case .stopping: bootTime + max(bootTime, backoff)
+        case .off, .suspended: bootTime + backoff
         }
     }
 }

@@ -41,19 +41,19 @@ struct MachineInventory {
         for (number, record) in records.enumerated() {
             let node = state.node(record.name)
             let mustStop = forcedReason(toStop: number) != nil
-            var shown = record
-            if record.power == .on || record.power == .draining { shown.power = mustStop ? .draining : .on }
+            var effectiveRecord = record
+            if record.power == .on || record.power == .draining { effectiveRecord.power = mustStop ? .draining : .on }
             let isRenewing =
                 node?.renewal.map { $0 <= now && now < record.since + settings(of: number).effectiveBootLimit } ?? false
-            let isTaken = record.power == .off && settings(of: number).nodes.isEmpty && node?.state.isLive == true
+            let isNameInUse = record.power == .off && settings(of: number).nodes.isEmpty && node?.state.isLive == true
             fleet.restore(
-                shown,
+                effectiveRecord,
                 as: number,
                 lastUsed: (lastUsed[record.name] ?? now).seconds,
-                isScaleDownDisabled: mustStop || record.manualOverride == .started || isCordonedByHand(number)
+                isScaleDownDisabled: mustStop || record.manualOverride == .started || isManuallyCordoned(number)
                     || isRenewing
                     || observation.voters.contains(record.name),
-                isScaleUpDisabled: record.manualOverride == .stopped || isSurplus(number) || isTaken
+                isScaleUpDisabled: record.manualOverride == .stopped || isSurplus(number) || isNameInUse
             )
             // A node may get jobs before a pass notices that its machine is on.
             guard node?.state.isLive == true else { continue }
@@ -82,15 +82,15 @@ struct MachineInventory {
         guard !classes[classIndex].nodes.isEmpty else { return number - numbers.lowerBound >= maximum }
         // If a class lists its nodes by name, any of them may be running. Keep manually started machines first, then
         // those with the lowest indices.
-        func runs(_ one: Int) -> Bool {
-            [.on, .draining].contains(records[one].power) && records[one].manualOverride != .stopped
+        func runs(_ machine: Int) -> Bool {
+            [.on, .draining].contains(records[machine].power) && records[machine].manualOverride != .stopped
         }
         guard numbers.count > maximum, runs(number), records[number].manualOverride == nil else { return false }
         return numbers.count { runs($0) && ($0 < number || records[$0].manualOverride == .started) } >= maximum
     }
 
     /// Whether an administrator has cordoned a machine, which is then kept for inspection until its node is removed.
-    func isCordonedByHand(_ number: Int) -> Bool {
+    func isManuallyCordoned(_ number: Int) -> Bool {
         guard let node = state.node(records[number].name), node.state != .left else { return false }
         return records[number].power == .on && node.isCordoned
     }
@@ -119,31 +119,31 @@ struct MachineInventory {
         let networks = classes.map { settings in
             state.nodes.first { $0.state == .active && $0.site == settings.site && $0.network != nil }?.network
         }
-        let samples = classes.indices.map(lastNode)
+        let templates = classes.indices.map(lastNode)
         let hypothetical = records.indices.filter(isHypothetical).map { number in
             let classIndex = fleet.machines[number].classIndex
             let settings = classes[classIndex]
             let capacity = fleet.classes[classIndex].capacity
             // A machine that has run before has reported its real resources.
-            let known = state.node(records[number].name).flatMap { $0.state == .left ? nil : $0 }
-            let template = known ?? samples[classIndex]
+            let previousNode = state.node(records[number].name).flatMap { $0.state == .left ? nil : $0 }
+            let template = previousNode ?? templates[classIndex]
             var node = NodeRegistration(
                 node: records[number].name,
                 member: .max,
-                site: known?.site ?? settings.site,
+                site: previousNode?.site ?? settings.site,
                 address: "",
                 vcpus: VCPUCount(Double(capacity.milliCPUs) / 1000),
-                memory: ByteCount(rawValue: min(capacity.memoryBytes, known?.memory.rawValue ?? .max)),
-                deviceCount: min(capacity.wholeGPUs, known?.deviceCount ?? .max),
+                memory: ByteCount(rawValue: min(capacity.memoryBytes, previousNode?.memory.rawValue ?? .max)),
+                deviceCount: min(capacity.wholeGPUs, previousNode?.deviceCount ?? .max),
                 takesJobs: template?.takesJobs ?? true,
-                network: known?.network ?? networks[classIndex],
+                network: previousNode?.network ?? networks[classIndex],
                 platform: template?.platform,
-                labels: known?.labels ?? template?.labels.filter {
+                labels: previousNode?.labels ?? template?.labels.filter {
                     [LinuxCapability.labelKey, HostAccess.labelKey, NodeFeature.labelKey].contains($0.key)
                 } ?? [],
                 time: .epoch
             )
-            if known == nil, let limit = settings.timeLimit {
+            if previousNode == nil, let limit = settings.timeLimit {
                 node.labels.append(PilotAllocation.label(planned: limit))
             }
             if let owner = settings.owner { node = node.owned(by: state.owner(owner), through: settings.via[0]) }
@@ -158,7 +158,7 @@ struct MachineInventory {
                 node.gpuDevices = devices?.prefix(node.deviceCount).map { device in
                     var device = device
                     // Do not copy another machine's GPU fault to a new machine.
-                    if known == nil { device.fault = nil }
+                    if previousNode == nil { device.fault = nil }
                     return device
                 }
             }

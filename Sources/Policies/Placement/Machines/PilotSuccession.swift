@@ -33,10 +33,10 @@ struct PilotSuccession {
             let record = inventory.records[number]
             let classIndex = inventory.fleet.machines[number].classIndex
             var isDue = drain <= now || pass.observation.reports[MachineStep(record)] == .reclaimed
-            let lead = MachineInventory.withSafetyMargin(
+            let leadTime = MachineInventory.withSafetyMargin(
                 inventory.fleet.startupTime(of: classIndex, isSuspended: false)
             )
-            if isDue || drain - now <= .seconds(saturating: lead), let node = inventory.state.node(record.name) {
+            if isDue || drain - now <= .seconds(saturating: leadTime), let node = inventory.state.node(record.name) {
                 let jobs = inventory.state.jobsLeft(on: record.name).filter {
                     $0.migration == nil && !$0.role.isReplacedByParent
                         && PilotAllocation.canLeave($0.specification, node)
@@ -48,8 +48,8 @@ struct PilotSuccession {
                     succession?.findDestination($0, leaving: number, at: drain, &pass, hypothetical) ?? .missing
                 }
                 // Drain early if the successor is already running, because it wastes core hours while it idles.
-                let isWaiting = destinations.contains(.idleMachine) && !destinations.contains(.missing)
-                if isWaiting, (drain - now).inSeconds > inventory.fleet.idleTime(of: classIndex) { isDue = true }
+                let isSuccessorIdle = destinations.contains(.idleMachine) && !destinations.contains(.missing)
+                if isSuccessorIdle, (drain - now).inSeconds > inventory.fleet.idleTime(of: classIndex) { isDue = true }
             }
             if isDue, record.reclaimed == nil { due.append(record.name) }
         }
@@ -81,7 +81,7 @@ struct PilotSuccession {
             return UnschedulableReason.first(to: job, on: view) == nil
                 && (view.jobCount == 0 || used + job.parallelism <= view.record.vcpus.rawValue + 1e-9)
         }
-        var index = targets.firstIndex { $0.machine != source && $0.drain ?? .distant > drain && accepts($0.view) }
+        var index = targets.firstIndex { $0.machine != source && $0.drain ?? .distantFuture > drain && accepts($0.view) }
         if index == nil {
             for number in candidates(pass.inventory, like: source) {
                 guard let node = hypothetical.node(pass.inventory.records[number].name), accepts(NodeView(node)) else {
@@ -111,11 +111,11 @@ struct PilotSuccession {
     private func candidates(_ inventory: MachineInventory, like source: Int) -> [Int] {
         let fleet = inventory.fleet
         let classIndex = inventory.fleet.machines[source].classIndex
-        let counted = Set(targets.compactMap(\.machine))
+        let claimedMachines = Set(targets.compactMap(\.machine))
         let queued = fleet.machines(of: classIndex).filter {
-            fleet.machines[$0].power == .booting && !counted.contains($0)
+            fleet.machines[$0].power == .booting && !claimedMachines.contains($0)
         }
-        guard fleet.allowance(of: classIndex) > 0, !fleet.isBackingOff(classIndex, now: inventory.now.seconds) else {
+        guard fleet.startableCount(of: classIndex) > 0, !fleet.isBackingOff(classIndex, now: inventory.now.seconds) else {
             return queued
         }
         return queued
@@ -127,7 +127,7 @@ struct PilotSuccession {
 }
 
 extension Timestamp {
-    fileprivate static let distant = Timestamp(rawValue: .max)
+    fileprivate static let distantFuture = Timestamp(rawValue: .max)
 }
 
 extension MachineInventory {

@@ -8,7 +8,7 @@ import Elasticity
 /// no last copy of a needed checkpoint or data set, and after an attempt to fetch its jobs' output.
 struct ScalingPass {
     /// A node is reachable if it renewed its lease within this time; it renews once a second.
-    private static let silenceLimit = Duration.seconds(4)
+    private static let heartbeatTimeout = Duration.seconds(4)
     /// The seconds between writes of a class's spending while nothing else changes.
     ///
     /// A new price applies from the last write.
@@ -43,10 +43,10 @@ struct ScalingPass {
     mutating func applyObservations(of number: Int) {
         let record = inventory.records[number]
         let node = state.node(inventory.records[number].name)
-        let silence = node?.state == .active ? observation.silences[record.name] : nil
-        let isReachable = silence.map { $0 < Self.silenceLimit } ?? false
+        let timeSinceHeartbeat = node?.state == .active ? observation.silences[record.name] : nil
+        let isReachable = timeSinceHeartbeat.map { $0 < Self.heartbeatTimeout } ?? false
         switch (record.power, observation.reports[MachineStep(record)]) {
-        case (.booting, _) where isReachable && silence ?? .zero < now - record.since:
+        case (.booting, _) where isReachable && timeSinceHeartbeat ?? .zero < now - record.since:
             let classIndex = inventory.fleet.machines[number].classIndex
             histories[classIndex].vcpus = node?.vcpus
             histories[classIndex].memory = node?.memory
@@ -71,11 +71,11 @@ struct ScalingPass {
         case (.on, let report), (.draining, let report):
             // Do not destroy a machine that an administrator cordoned, or whose site is partitioned and may still run
             // jobs.
-            let isExcused =
+            let mayBeUnreachable =
                 report != .gone
-                && (inventory.isCordonedByHand(number)
+                && (inventory.isManuallyCordoned(number)
                     || state.sites[inventory.settings(of: number).site].cutOffSince != nil)
-            guard node?.state.isLive != true, !isExcused else { return }
+            guard node?.state.isLive != true, !mayBeUnreachable else { return }
             failures[record.name] = "Machine \(record.name) is lost."
             keepers.append(OutputKeeper(machine: record.name, keeper: record.name, until: now))
             if let order = inventory.fleet.receive(.lost, of: number, now: now.seconds) { apply(order) }
@@ -102,8 +102,8 @@ struct ScalingPass {
         transition(number, as: .on, "Machine \(record.name) \(isKnown ? "was started by hand, and stays" : "is") on.")
     }
 
-    private mutating func fail(_ event: Machine.Event, _ number: Int, _ words: String) {
-        let message = words.hasSuffix(".") ? words : words + "."
+    private mutating func fail(_ event: Machine.Event, _ number: Int, _ text: String) {
+        let message = text.hasSuffix(".") ? text : text + "."
         failures[inventory.records[number].name] = message
         histories[inventory.fleet.machines[number].classIndex].complaint = message
         receive(event, of: number, message)
@@ -139,18 +139,18 @@ struct ScalingPass {
     mutating func applyForcedActions(_ number: Int) {
         let record = inventory.records[number]
         let machine = inventory.fleet.machines[number]
-        let moment = now.seconds
+        let nowSeconds = now.seconds
         guard let reason = inventory.forcedReason(toStop: number) else {
             let settings = inventory.fleet.classes[machine.classIndex]
             guard !machine.power.isPaid, !machine.isScaleUpDisabled || record.manualOverride == .started,
                 settings.isAvailable,
-                !inventory.fleet.isBackingOff(machine.classIndex, now: moment),
+                !inventory.fleet.isBackingOff(machine.classIndex, now: nowSeconds),
                 inventory.fleet.isBelowMaximum(machine.classIndex)
             else { return }
             if record.manualOverride == .started {
-                apply(inventory.fleet.start(number, because: .asked, now: moment))
+                apply(inventory.fleet.start(number, because: .asked, now: nowSeconds))
             } else if machine.power == .suspended, !settings.isFrozen, isDueForRenewal(number) {
-                apply(inventory.fleet.start(number, because: .renewal, now: moment))
+                apply(inventory.fleet.start(number, because: .renewal, now: nowSeconds))
             }
             return
         }
@@ -160,7 +160,7 @@ struct ScalingPass {
         case .on, .draining: apply(Order(machine: number, action: keepsDisk ? .suspend : .destroy, reason: reason))
         // A booting machine whose disk is to be kept is suspended after it has joined.
         case .booting where !(keepsDisk && record.suspends), .suspended where reason == .maximum:
-            apply(inventory.fleet.destroy(number, because: reason, now: moment))
+            apply(inventory.fleet.destroy(number, because: reason, now: nowSeconds))
         case .booting, .suspended, .off, .stopping: break
         }
     }
@@ -214,9 +214,9 @@ struct ScalingPass {
         }
         record.reason = inventory.fleet.message(for: order)
         if case .notJoined(let limit) = order.reason {
-            let complaint = "Machine \(record.name) has not joined within \(Duration.seconds(saturating: limit).text)."
-            failures[record.name] = complaint
-            histories[inventory.fleet.machines[number].classIndex].complaint = complaint
+            let failureMessage = "Machine \(record.name) has not joined within \(Duration.seconds(saturating: limit).text)."
+            failures[record.name] = failureMessage
+            histories[inventory.fleet.machines[number].classIndex].complaint = failureMessage
         }
         audit(record, record.reason)
         inventory.records[number] = record
@@ -224,8 +224,8 @@ struct ScalingPass {
 
     /// Whether a draining machine can stop without losing anything; records the obstacle if not.
     private mutating func mayStop(_ record: MachineRecord) -> Bool {
-        func blocked(_ what: String) -> Bool {
-            blockedStops.append("Machine \(record.name) is stopped when \(what).")
+        func blocked(_ condition: String) -> Bool {
+            blockedStops.append("Machine \(record.name) is stopped when \(condition).")
             return false
         }
         if let job = state.jobsLeft(on: record.name).first {

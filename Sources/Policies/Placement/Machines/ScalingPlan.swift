@@ -33,7 +33,7 @@ package struct ScalingPlan: Sendable {
     private var lastUsed: [NodeID: Timestamp] = [:]
     private var overloadedSince: [NodeID: Timestamp] = [:]
     /// The machine that each job waits for, and whether the job was warned that it is late.
-    private var awaited: [JobID: (machine: NodeID, isLate: Bool)] = [:]
+    private var awaitedMachines: [JobID: (machine: NodeID, isLate: Bool)] = [:]
 
     package init() {}
 
@@ -53,7 +53,7 @@ package struct ScalingPlan: Sendable {
         let numbers = pass.inventory.records.indices
         let hypothetical = pass.inventory.stateWithAllMachines()
         let names = pass.inventory.records.map(\.name)
-        let stored = pass.inventory
+        let initialInventory = pass.inventory
         for number in numbers { pass.applyObservations(of: number) }
         for number in numbers { pass.applyForcedActions(number) }
         var limits = Plan()
@@ -62,9 +62,9 @@ package struct ScalingPlan: Sendable {
 
         var outcome = Outcome()
         provisionForDeadlines(&pass, hypothetical: hypothetical, &outcome)
-        let ending = PilotSuccession.plan(&pass, hypothetical: hypothetical)
-        outcome.commands += ending.map { .machine(.reclaim($0, time: now)) }
-        let demand = scheduler.demand(on: stored, hypothetical: hypothetical, suspects: observation.suspects)
+        let expiringPilots = PilotSuccession.plan(&pass, hypothetical: hypothetical)
+        outcome.commands += expiringPilots.map { .machine(.reclaim($0, time: now)) }
+        let demand = scheduler.demand(on: initialInventory, hypothetical: hypothetical, suspects: observation.suspects)
         let plan = pass.inventory.fleet.reconcile(at: demand, now: now.seconds)
         for order in plan.orders { pass.apply(order) }
         outcome.commands += arrays.warnings(for: scheduler.arrays.keys, demand, pass)
@@ -93,8 +93,8 @@ package struct ScalingPlan: Sendable {
         let state = pass.inventory.state
         let now = pass.inventory.now
         let waiting = DeadlineProvisioner.waiting(in: state, now: now)
-        let before = awaited
-        awaited = [:]
+        let before = awaitedMachines
+        awaitedMachines = [:]
         guard !waiting.isEmpty || state.activeJobs.contains(where: { $0.deadline != nil }) else {
             return overloadedSince = [:]
         }
@@ -115,7 +115,7 @@ package struct ScalingPlan: Sendable {
             if case .machine(let number, _, _) = target {
                 let name = pass.inventory.records[number].name
                 let end = now + .seconds(saturating: provisioner.time(of: job, on: number))
-                awaited[record.id] = (name, old?.isLate ?? false)
+                awaitedMachines[record.id] = (name, old?.isLate ?? false)
                 outcome.explanations.append(
                     "Job '\(record.specification.name)' waits for \(name), to meet its deadline."
                 )
@@ -123,16 +123,16 @@ package struct ScalingPlan: Sendable {
             }
             guard target == nil else { continue }
             let timeWithoutMachines = provisioner.timeWithoutMachines(of: job)
-            if let (number, time) = provisioner.soonest(for: job), time < timeWithoutMachines ?? .infinity {
+            if let (number, time) = provisioner.fastestBootingMachine(for: job), time < timeWithoutMachines ?? .infinity {
                 let name = pass.inventory.records[number].name
                 let end = now + .seconds(saturating: time)
-                awaited[record.id] = (name, true)
+                awaitedMachines[record.id] = (name, true)
                 guard old?.isLate != true else { continue }
                 report(.machineTooLate(name, end: end))
             } else {
                 let end = timeWithoutMachines.map { now + .seconds(saturating: $0) }
-                let rest = end.map { "It runs on the existing nodes, until about \($0.secondsText)." }
-                let sentence = [failure, "No machine can be started in time.", rest ?? "It waits for a node."]
+                let fallback = end.map { "It runs on the existing nodes, until about \($0.secondsText)." }
+                let sentence = [failure, "No machine can be started in time.", fallback ?? "It waits for a node."]
                 let text = sentence.compactMap(\.self).joined(separator: " ")
                 outcome.commands.append(.machine(.withdrawPromise(job: record.id, sentence: text, end: end, time: now)))
             }
@@ -146,7 +146,7 @@ package struct ScalingPlan: Sendable {
         let now = pass.inventory.now
         let before = overloadedSince
         overloadedSince = [:]
-        for view in provisioner.present where !view.isSuspect && view.record.state == .active && !view.demands.isEmpty {
+        for view in provisioner.existingNodes where !view.isSuspect && view.record.state == .active && !view.demands.isEmpty {
             let node = view.record.node
             var jobs = state.jobsLeft(on: node).map { ($0, PlacementCandidate($0, now: now).leaving(view.record)) }
             guard RescuePlan.excess(jobs.map(\.1), on: view) > 0 else { continue }
@@ -206,7 +206,7 @@ package struct ScalingPlan: Sendable {
         }
         var lines: [String] = []
         for (number, record) in inventory.records.enumerated() {
-            let end = fleet.idleEnd(of: number)
+            let end = fleet.idleDeadline(of: number)
             let settings = inventory.settings(of: number)
             if record.power == .booting {
                 let limit = text(until: (record.since + settings.effectiveBootLimit).seconds)

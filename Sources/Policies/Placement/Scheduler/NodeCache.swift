@@ -109,11 +109,11 @@ struct NodeCache: Sendable {
             }
             views[number] = view
             present.append(number)
-            var all = ResourceVector(record.amounts)
-            all.jobs = Int64(record.containerLimit)
+            var nodeCapacity = ResourceVector(record.amounts)
+            nodeCapacity.jobs = Int64(record.containerLimit)
             // Nodes that belong to one user are not shared, so they do not count for fair share.
-            if record.state.isLive, record.owner == nil { queue.capacity += all }
-            setQueueNodes(of: number, all, queue: &queue, now: now)
+            if record.state.isLive, record.owner == nil { queue.capacity += nodeCapacity }
+            setQueueNodes(of: number, nodeCapacity, queue: &queue, now: now)
         }
         if !machines.isEmpty { present.sort { [views] in views[$0].record.node < views[$1].record.node } }
         freshUntil = views.map { _ in .epoch }
@@ -127,27 +127,27 @@ struct NodeCache: Sendable {
 
     private mutating func setQueueNodes(
         of view: Int,
-        _ all: ResourceVector,
+        _ nodeCapacity: ResourceVector,
         queue: inout SchedulingQueue,
         now: Timestamp
     ) {
         let reservations = shares.reservations.filter { $0.nodes.contains(views[view].record.node) }
         let site = siteNumbers[views[view].record.site] ?? siteNumbers.count
         siteNumbers[views[view].record.site] = site
-        for own in [nil] + reservations {
-            let queueNode = QueueNode(view: view, reservation: own?.name)
+        for ownReservation in [nil] + reservations {
+            let queueNode = QueueNode(view: view, reservation: ownReservation?.name)
             if queueNodeNumbers[queueNode] == nil {
                 queueNodeNumbers[queueNode] = queueNodes.count
                 queueNodes.append(queueNode)
             }
-            var capacity = own?.each.map(ResourceVector.init) ?? all
+            var capacity = ownReservation?.each.map(ResourceVector.init) ?? nodeCapacity
             // If a reservation does not specify a resource, its jobs may use all that the node has.
-            if capacity.milliCPUs == 0 { capacity.milliCPUs = all.milliCPUs }
-            if capacity.memoryBytes == 0 { capacity.memoryBytes = all.memoryBytes }
-            capacity.jobs = all.jobs
-            let bookings = reservations.filter { $0.start >= own?.end ?? .epoch }.map {
+            if capacity.milliCPUs == 0 { capacity.milliCPUs = nodeCapacity.milliCPUs }
+            if capacity.memoryBytes == 0 { capacity.memoryBytes = nodeCapacity.memoryBytes }
+            capacity.jobs = nodeCapacity.jobs
+            let bookings = reservations.filter { $0.start >= ownReservation?.end ?? .epoch }.map {
                 Booking(
-                    $0.each.map(ResourceVector.init) ?? all,
+                    $0.each.map(ResourceVector.init) ?? nodeCapacity,
                     from: $0.start.seconds,
                     until: $0.end.seconds,
                     isDistant: $0.start - now > ReservationPlan.horizon
@@ -184,7 +184,7 @@ struct NodeCache: Sendable {
         queue: inout SchedulingQueue,
         now: Timestamp
     ) -> Int {
-        let terms = record.specification.scheduling
+        let scheduling = record.specification.scheduling
         let resources = record.specification.resources
         // A running job's pool only shows which jobs it competes with, so its key has fewer details.
         let isWaiting = record.state == .queued
@@ -192,9 +192,9 @@ struct NodeCache: Sendable {
         let key = PoolKey(
             constraints: record.specification.constraints,
             allowedSites: record.specification.allowedSites,
-            queue: terms.queue,
+            queue: scheduling.queue,
             storage: record.specification.volumes.map(\.nodes),
-            reservation: terms.reservation.flatMap { shares.reservation($0)?.name },
+            reservation: scheduling.reservation.flatMap { shares.reservation($0)?.name },
             gpus: isWaiting ? record.gpuRequest : resources.gpuRequest,
             capabilities: record.specification.container.addedCapabilities,
             features: NodeFeature.allCases.filter(record.specification.needs),
@@ -260,8 +260,8 @@ struct NodeCache: Sendable {
         let numbers = nodes.compactMap { viewNumbers[$0] }
         var job = PlacementCandidate(record, in: state, now: now)
         viewsByJob[record.id] = numbers
-        return numbers.enumerated().compactMap { place, view in
-            if let ids = gpus?[place] { job.heldGPUs = [views[view].record.node: job.claims(on: ids)] }
+        return numbers.enumerated().compactMap { position, view in
+            if let ids = gpus?[position] { job.heldGPUs = [views[view].record.node: job.claims(on: ids)] }
             let placed = PlacedJob(job)
             jobs[view].append(placed)
             views[view].add(placed.job)

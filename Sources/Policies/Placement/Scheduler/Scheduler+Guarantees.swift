@@ -56,8 +56,8 @@ extension Scheduler {
     private func running(_ admittedJobs: [JobRecord], lateIn new: ClusterState) -> (JobRecord, NodeID)? {
         func views(of state: ClusterState) -> [NodeView] { NodeView.all(of: state, suspects: [], now: now) }
         for (before, after) in zip(views(of: state), views(of: new)) where after.breaksGuarantees(since: before) {
-            let there = admittedJobs.filter { occupiedNodes($0).contains(after.record.node) }
-            if let admittedJob = there.min(by: { $0.deadline ?? now < $1.deadline ?? now }) {
+            let jobsOnNode = admittedJobs.filter { occupiedNodes($0).contains(after.record.node) }
+            if let admittedJob = jobsOnNode.min(by: { $0.deadline ?? now < $1.deadline ?? now }) {
                 return (admittedJob, after.record.node)
             }
         }
@@ -85,9 +85,9 @@ extension Scheduler {
                 after.assumeRunsIndefinitely(record)
             }
         }
-        let kept = before.nodes(keeping: waiting)
-        let stillKept = after.nodes(keeping: waiting)
-        return waiting.lazy.compactMap { job in stillKept[job.id] == nil ? kept[job.id].map { (job, $0) } : nil }.first
+        let onTimeBefore = before.nodes(keeping: waiting)
+        let onTimeAfter = after.nodes(keeping: waiting)
+        return waiting.lazy.compactMap { job in onTimeAfter[job.id] == nil ? onTimeBefore[job.id].map { (job, $0) } : nil }.first
     }
 
     /// Whether `RescuePlan` would preempt a job for a deadline of this weight; it never preempts to free quota.
@@ -118,24 +118,24 @@ extension Scheduler {
 
     /// Simulates the queue, and returns the node of each given job that ends in time on the unpinned vCPUs.
     private mutating func nodes(keeping admittedJobs: [JobRecord]) -> [JobID: NodeID] {
-        var open = Dictionary(admittedJobs.map { ($0.id, PlacementCandidate($0, now: now)) }) { first, _ in first }
+        var unstartedJobs = Dictionary(admittedJobs.map { ($0.id, PlacementCandidate($0, now: now)) }) { first, _ in first }
         let pinned = state.activeJobs.filter { $0.pinnedAllocation != nil }
         var simulator = makeSimulator()
-        var places = [JobID: NodeID]()
+        var placements = [JobID: NodeID]()
         var count = 0
-        while !open.isEmpty, count < Forecast.simulationLimit, let starts = simulator.step() {
+        while !unstartedJobs.isEmpty, count < Forecast.simulationLimit, let starts = simulator.step() {
             count += starts.count
             for start in starts {
-                guard let job = open.removeValue(forKey: start.entry.id), let work = job.work else { continue }
+                guard let job = unstartedJobs.removeValue(forKey: start.entry.id), let work = job.work else { continue }
                 let node = nodeCache.views[nodeCache.queueNodes[start.node].view].record
                 let held = pinned.filter {
                     $0.id != job.id && simulator.queue.isRunning($0.id) && occupiedNodes($0).contains(node.node)
                 }
                 let free = held.reduce(node.vcpus.rawValue) { $0 - ($1.pinnedAllocation?.rawValue ?? 0) }
                 let time = max(start.entry.expectedDuration, held.isEmpty ? 0 : work.work / max(free, 1e-6))
-                if start.time + time <= start.entry.deadline { places[job.id] = node.node }
+                if start.time + time <= start.entry.deadline { placements[job.id] = node.node }
             }
         }
-        return places
+        return placements
     }
 }

@@ -95,8 +95,8 @@ extension Scheduler {
             // Enqueue the array's next task although it has no record yet, so that no other job overtakes it.
             var entry = offer.entry
             // A task that was updated individually cannot serve as a template for the next one.
-            guard let array = entry.array, let whole = state.job(array),
-                whole.specification.scheduling == record.specification.scheduling, whole.demand == record.demand
+            guard let array = entry.array, let arrayRecord = state.job(array),
+                arrayRecord.specification.scheduling == record.specification.scheduling, arrayRecord.demand == record.demand
             else { continue }
             if upcoming[array]?.isEmpty != false {
                 let taken = upcoming[array]?.endIndex ?? 0
@@ -194,9 +194,9 @@ extension Scheduler {
         }
         // A job stays assigned to a suspect node if no other can take it, and to a node that reports a more precise
         // obstacle itself. It is unassigned if it holds vCPUs, GPUs or quota, which the queue may have given to others.
-        if let place = state.node(node), place.acceptsAssignments, !takesCPUOrQuota(record),
+        if let nodeRecord = state.node(node), nodeRecord.acceptsAssignments, !takesCPUOrQuota(record),
             record.assignment?.gpus == nil,
-            !UnschedulableReason.isDiskFull(place) || record.restoreObstacle != nil
+            !UnschedulableReason.isDiskFull(nodeRecord) || record.restoreObstacle != nil
         {
             return nil
         }
@@ -224,18 +224,18 @@ extension Scheduler {
         return machines().explaining(wait, of: PlacementCandidate(record, now: now))
     }
 
-    private mutating func machines() -> AbsentMachines {
-        let machines = absentMachines ?? AbsentMachines(in: state, now: now)
-        absentMachines = machines
+    private mutating func machines() -> InactiveMachines {
+        let machines = inactiveMachines ?? InactiveMachines(in: state, now: now)
+        inactiveMachines = machines
         return machines
     }
 
     /// Translates the queue's blocker, or else the node filters, into a wait reason.
     private mutating func directReason(for record: JobRecord, _ booked: [SchedulingPass.Booked]) -> WaitReason {
-        let terms = record.specification.scheduling
-        let own = terms.reservation.flatMap(state.shares.reservation).flatMap { $0.end > now ? $0 : nil }
-        if let own, own.start > now { return .reservationPending(own.name, start: own.start) }
-        if let queue = terms.queue, state.shares.queue(queue)?.isStopped == true { return .queueStopped(queue) }
+        let scheduling = record.specification.scheduling
+        let ownReservation = scheduling.reservation.flatMap(state.shares.reservation).flatMap { $0.end > now ? $0 : nil }
+        if let ownReservation, ownReservation.start > now { return .reservationPending(ownReservation.name, start: ownReservation.start) }
+        if let queue = scheduling.queue, state.shares.queue(queue)?.isStopped == true { return .queueStopped(queue) }
         if record.awaitsMachine { return .machineForDeadline }
         if let node = state.exhaustedNodes(for: record).first {
             return .vcpus(needed: state.guarantee(of: record) ?? .zero, free: .zero, on: node)
@@ -263,7 +263,7 @@ extension Scheduler {
                 ? .exclusiveJob(node) : .jobLimit(node)
         case .members(let count, let isPossible):
             let shortage = MemberShortage(record.specification, fitting: count, isPossible: isPossible)
-            return isPossible || own != nil ? .members(shortage) : machines().reason(for: job, lacking: shortage)
+            return isPossible || ownReservation != nil ? .members(shortage) : machines().reason(for: job, lacking: shortage)
         case .reservation(let queueNode, let from):
             let node = nodeCache.node(queueNode)
             let others = state.shares.reservations.filter { $0.nodes.contains(node) && $0.end.seconds > from }
@@ -272,18 +272,18 @@ extension Scheduler {
         case .nodes, .priority: break
         }
         nodeCache.refresh(nodeCache.present, for: job, state, now: now)
-        let views = nodeCache.present.map { nodeCache.views[$0] }.filter { own?.nodes.contains($0.record.node) ?? true }
+        let views = nodeCache.present.map { nodeCache.views[$0] }.filter { ownReservation?.nodes.contains($0.record.node) ?? true }
         guard views.contains(where: { UnschedulableReason.first(to: job, on: $0) == nil }) else {
             if let nodes = IncompatibleNodes(for: job, of: representative(of: record), among: views) {
                 return .incompatibleNodes(nodes)
             }
-            guard own == nil else { return .obstacles(NodeObstacles(to: job, among: views)) }
+            guard ownReservation == nil else { return .obstacles(NodeObstacles(to: job, among: views)) }
             let absent = machines()
             return absent.reason(for: job, beside: views)
                 ?? .obstacles(NodeObstacles(to: job, among: views + absent.pilots(tooShortFor: job, beside: views)))
         }
-        let fit = nodeCache.present.filter { UnschedulableReason.first(to: job, on: nodeCache.views[$0]) == nil }
-        if fit.allSatisfy({ endangersAdmittedDeadlines(job, on: $0, booked) }) { return .guaranteedVCPUs }
+        let fittingNodes = nodeCache.present.filter { UnschedulableReason.first(to: job, on: nodeCache.views[$0]) == nil }
+        if fittingNodes.allSatisfy({ endangersAdmittedDeadlines(job, on: $0, booked) }) { return .guaranteedVCPUs }
         guard case .priority(let nodes) = blocker else { return .reservationFull }
         guard let first = booked.first(where: { nodes.contains($0.node) }), let other = self.record(first.job),
             state.mayName(other, to: record)

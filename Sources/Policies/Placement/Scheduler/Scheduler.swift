@@ -50,7 +50,7 @@ package struct Scheduler: Sendable {
     /// The jobs that await late admission, and whose deadlines no existing node meets.
     var atRiskJobs: Set<JobID> = []
     /// Computed on demand for wait reasons, once per sync.
-    var absentMachines: AbsentMachines?
+    var inactiveMachines: InactiveMachines?
     private var lastReport = Timestamp.epoch
     /// When the cache must be rebuilt, because a reservation becomes imminent or ends.
     private var validUntil = Timestamp.epoch
@@ -68,7 +68,7 @@ package struct Scheduler: Sendable {
         // Pool keys depend on the set of node owners.
         let hasNewOwners = new.nodes != nodeCache.records && NodeCache.owners(among: new.nodes) != nodeCache.owners
         // Waiting fractional GPU requests are measured against the largest GPU.
-        let hasOtherGPUs =
+        let hasLargestGPUChanged =
             new.nodes != nodeCache.records && NodeCache.largestGPUMemory(among: new.nodes) != nodeCache.largestGPUMemory
         // Jobs that have shared a pool may differ in a mount that has just failed.
         let hasNewFaults =
@@ -78,7 +78,7 @@ package struct Scheduler: Sendable {
         let needsRebuild =
             hasNewOwners || mayHavePilots != nodeCache.mayHavePilots || new.shares != state.shares
             || moment >= validUntil
-            || queue.needsRebuild || hasOtherGPUs || hasNewFaults
+            || queue.needsRebuild || hasLargestGPUChanged || hasNewFaults
         if needsRebuild {
             self = Scheduler()
             nodeCache.mayHavePilots = mayHavePilots
@@ -108,7 +108,7 @@ package struct Scheduler: Sendable {
             lastReport = now
         }
         if new.machines.revision != old.machines.revision { unreportedJobs = explainedJobs }
-        absentMachines = nil
+        inactiveMachines = nil
         var deadlineJobs: [JobRecord] = []
         for id in changed {
             let record = new.job(id)
@@ -217,7 +217,7 @@ package struct Scheduler: Sendable {
         guard let node = job.assignedNode, !nodeCache.suspects.contains(node), let record = state.node(node),
             record.acceptsAssignments, !UnschedulableReason.isRefused(job.specification, by: record),
             !UnschedulableReason.isDiskFull(record), record.admits(job),
-            job.resumption == nil || PlacementCandidate(job, now: now).platformObstacle(on: record) == nil
+            job.resumption == nil || PlacementCandidate(job, now: now).platformMismatch(on: record) == nil
         else { return [] }
         return [node]
     }
@@ -248,8 +248,8 @@ package struct Scheduler: Sendable {
         entry.isPreemptible =
             record.specification.scheduling.timeLimit == nil && !entry.holdsCPU && entry.size.gpus == 0
             && (record.specification.checkpoint.recovery == .restore || record.role.isReplacedByParent)
-        if !record.isPaused, let left = record.runTimeLeft(at: now) {
-            entry.duration = max(0.001, left.inSeconds)
+        if !record.isPaused, let remainingTime = record.runTimeLeft(at: now) {
+            entry.duration = max(0.001, remainingTime.inSeconds)
             entry.expectedDuration = entry.duration
         }
         if let array = entry.array, case let average?? = arrays[array] {
@@ -260,8 +260,8 @@ package struct Scheduler: Sendable {
         guard let deadline = record.deadline ?? record.deadlineOfTasks else { return entry }
         entry.deadline = deadline.seconds
         guard !record.isPaused, let demand = PlacementCandidate(record, now: now).work else { return entry }
-        let width = min(demand.limit, record.heldAllocation?.rawValue ?? .infinity, nodeCache.largestVCPUs)
-        entry.expectedDuration = min(entry.duration, demand.work / width)
+        let usableVCPUs = min(demand.limit, record.heldAllocation?.rawValue ?? .infinity, nodeCache.largestVCPUs)
+        entry.expectedDuration = min(entry.duration, demand.work / usableVCPUs)
         entry.hasAdmittedDeadline = record.hasAdmittedDeadline
         entry.isPreemptible = entry.isPreemptible && entry.expectedDuration < ReservationPlan.horizon.inSeconds / 2
         if entry.expectedDuration <= demand.deadline {

@@ -59,10 +59,10 @@ package struct SubmissionForecast: Sendable {
             admission.predictedEnd == nil, !preemptForGPUs(submission, gangs)
         {
             let reason = "No GPU is known to be free in time. `objective.runTime` plans by the time on the GPU."
-            take(AdmissionSummary(verdict: .infeasible, reason: reason, deadline: admission.deadline))
+            replaceVerdict(AdmissionSummary(verdict: .infeasible, reason: reason, deadline: admission.deadline))
         }
         if job.hasFixedCPUs {
-            take(gangs.verdict(on: submission))
+            replaceVerdict(gangs.verdict(on: submission))
             if admission.verdict == .infeasible, !job.type.isCoscheduled { _ = preemptForGPUs(submission, gangs) }
         } else if admission.verdict == .infeasible {
             addMachine(for: job, of: user, in: state, suspects: suspects, now: now)
@@ -71,7 +71,7 @@ package struct SubmissionForecast: Sendable {
         submission.admission = admission
         if admission.verdict.isAdmitted, !job.hasFixedCPUs, gangs.isGangDelayed(by: submission, on: dryRun.start?.node)
         {
-            take(AdmissionSummary(verdict: .infeasible, reason: GangAdmission.conflict, deadline: admission.deadline))
+            replaceVerdict(AdmissionSummary(verdict: .infeasible, reason: GangAdmission.conflict, deadline: admission.deadline))
         }
         guard admission.verdict.isAdmitted, !state.admittedArrays(at: now).isEmpty else { return }
         var after = state
@@ -86,7 +86,7 @@ package struct SubmissionForecast: Sendable {
     }
 
     /// Replaces the node's verdict; the obstacle still comes first in the reason.
-    private mutating func take(_ verdict: AdmissionSummary) {
+    private mutating func replaceVerdict(_ verdict: AdmissionSummary) {
         admission = verdict
         isLate = verdict.verdict == .infeasible
         addendum = " \(verdict.reason)"
@@ -103,7 +103,7 @@ package struct SubmissionForecast: Sendable {
         guard let (node, wait) = RescuePlan.preemption(admitting: record, in: queue.state, suspects: queue.suspects)
         else { return false }
         let reason = "On time on node \(node), after up to \(wait.text) for preempting jobs without a deadline."
-        take(AdmissionSummary(verdict: .feasible, reason: reason, deadline: record.deadline))
+        replaceVerdict(AdmissionSummary(verdict: .feasible, reason: reason, deadline: record.deadline))
         return true
     }
 
@@ -121,7 +121,7 @@ package struct SubmissionForecast: Sendable {
             "On time on node \(node), after up to \(preemption.pause.text) for preempting a job on several nodes."
         let needed = VCPUCount(job.rate)
         let all = state.node(node)?.vcpus ?? .zero
-        take(
+        replaceVerdict(
             AdmissionSummary(
                 verdict: .feasible,
                 reason: reason,
@@ -140,7 +140,7 @@ package struct SubmissionForecast: Sendable {
         now: Timestamp
     ) {
         guard dryRun.start != nil || dryRun.lacksOnlyNodes,
-            let better = Placement.admission(
+            let admissionWithMachine = Placement.admission(
                 withMachineFor: PlacementCandidate(
                     id: JobID(rawValue: "candidate"),
                     specification: job,
@@ -153,7 +153,7 @@ package struct SubmissionForecast: Sendable {
                 now: now
             )
         else { return }
-        admission = better
+        admission = admissionWithMachine
         isLate = false
         node = nil
         obstacle = nil

@@ -284,7 +284,7 @@ struct AccessAddressesGroup: ParsableCommand {
 }
 
 /// The arguments that name an address to which users may forward connections.
-struct OpenAddressArguments: ParsableArguments {
+struct AllowedAddressArguments: ParsableArguments {
     @Argument(
         help: ArgumentHelp("For example 10.1.2.3:5432 or 10.1.0.0/16:80.", valueName: "address:port"),
         transform: { try NamedPort($0) }
@@ -321,7 +321,7 @@ struct AccessAddressAdd: GodwitCommand {
             """
     )
 
-    @OptionGroup var address: OpenAddressArguments
+    @OptionGroup var address: AllowedAddressArguments
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
@@ -337,7 +337,7 @@ struct AccessAddressRemove: GodwitCommand {
         discussion: "Users' open connections to it are closed. Requires the admin role. JSON: AccessReply."
     )
 
-    @OptionGroup var address: OpenAddressArguments
+    @OptionGroup var address: AllowedAddressArguments
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {

@@ -35,13 +35,13 @@ struct AuditFilter: ParsableArguments {
     @Option(help: ArgumentHelp("Only entries before this time.", valueName: "time"), transform: TimeArgument.init)
     var until: TimeArgument?
 
-    /// Passes each page of matching entries to `take`, up to `limit` entries in total.
+    /// Passes each page of matching entries to `handlePage`, up to `limit` entries in total.
     func read(
         limit: Int,
         oldestFirst: Bool,
         from connection: any AgentConnection,
         in context: CommandContext,
-        _ take: (WireAuditSearchReply) throws -> Void
+        _ handlePage: (WireAuditSearchReply) throws -> Void
     ) async throws {
         var request = WireAuditSearchRequest()
         request.user = user ?? ""
@@ -50,10 +50,10 @@ struct AuditFilter: ParsableArguments {
         request.sinceUnixSeconds = since?.seconds(in: context) ?? 0
         request.untilUnixSeconds = until.map { max(1, $0.seconds(in: context)) } ?? 0
         request.oldestFirst = oldestFirst
-        var left = limit
+        var remaining = limit
         var warning = ""
         repeat {
-            request.pageSize = UInt32(min(left, 1000))
+            request.pageSize = UInt32(min(remaining, 1000))
             let reply = try await connection.call(.auditSearch, request)
             if request.pageToken.isEmpty, let unknown = kind.first(where: { !reply.knownKinds.contains($0) }) {
                 let known = oneLine(reply.knownKinds.joined(separator: ", "))
@@ -65,10 +65,10 @@ struct AuditFilter: ParsableArguments {
                 warning = reply.warning
                 context.diagnostics.write("godwit: \(oneLine(warning))\n")
             }
-            try take(reply)
-            left -= reply.events.count
+            try handlePage(reply)
+            remaining -= reply.events.count
             request.pageToken = reply.nextPageToken
-        } while left > 0 && !request.pageToken.isEmpty
+        } while remaining > 0 && !request.pageToken.isEmpty
     }
 }
 

@@ -37,7 +37,7 @@ struct AuthorityFolder: ParsableArguments {
 }
 
 /// Runs `body`, and converts a `TLSError` to a `CommandFailure`.
-func reporting<Result>(_ body: () throws -> Result) throws -> Result {
+func mappingTLSErrors<Result>(_ body: () throws -> Result) throws -> Result {
     do { return try body() } catch let error as TLSError { throw CommandFailure(.failure, error.message) }
 }
 
@@ -52,19 +52,19 @@ struct AuthorityInit: GodwitCommand {
     @Option(help: ArgumentHelp("The cluster's name: a to z, 0 to 9 and -.", valueName: "name"))
     var cluster: String
 
-    @OptionGroup var place: AuthorityFolder
+    @OptionGroup var caFolder: AuthorityFolder
     @OptionGroup(title: "Global options") var options: OutputOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let folder = try place.path(in: context)
+        let folder = try caFolder.path(in: context)
         let now = Timestamp(seconds: context.now())
-        let authority = try reporting {
+        let authority = try mappingTLSErrors {
             let authority = try CertificateAuthority.create(cluster: ClusterID(rawValue: cluster), now: now)
             try authority.save(to: folder)
             return authority
         }
-        let facts = try CertificateFacts(authority.certificate, file: "\(folder)/ca.crt")
-        try facts.print(options, in: context)
+        let fields = try CertificateFields(authority.certificate, file: "\(folder)/ca.crt")
+        try fields.print(options, in: context)
         return .success
     }
 }
@@ -112,7 +112,7 @@ struct AuthorityIssue: GodwitCommand {
     )
     var trust: [String] = []
 
-    @OptionGroup var place: AuthorityFolder
+    @OptionGroup var caFolder: AuthorityFolder
     @OptionGroup(title: "Global options") var options: OutputOptions
 
     func validate() throws {
@@ -129,10 +129,10 @@ struct AuthorityIssue: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let folder = try place.path(in: context)
+        let folder = try caFolder.path(in: context)
         let now = Timestamp(seconds: context.now())
         let file = out ?? "\(node ?? user ?? "identity").pem"
-        let bundle = try reporting {
+        let bundle = try mappingTLSErrors {
             let authority = try CertificateAuthority.load(from: folder)
             let lifetime = lifetime ?? CertificateAuthority.defaultIssuedLifetime
             let bundle =
@@ -157,7 +157,7 @@ struct AuthorityIssue: GodwitCommand {
             try complete.save(to: file)
             return complete
         }
-        try CertificateFacts(bundle.certificate, file: file).print(options, in: context)
+        try CertificateFields(bundle.certificate, file: file).print(options, in: context)
         return .success
     }
 }
@@ -195,13 +195,13 @@ struct AuthorityRenew: GodwitCommand {
     )
     var out: String?
 
-    @OptionGroup var place: AuthorityFolder
+    @OptionGroup var caFolder: AuthorityFolder
     @OptionGroup(title: "Global options") var options: OutputOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let folder = try place.path(in: context)
+        let folder = try caFolder.path(in: context)
         let now = Timestamp(seconds: context.now())
-        let bundle = try reporting {
+        let bundle = try mappingTLSErrors {
             let renewed = try CertificateAuthority.load(from: folder).renew(
                 IdentityBundle.load(file),
                 now: now,
@@ -211,7 +211,7 @@ struct AuthorityRenew: GodwitCommand {
             if let out { try renewed.save(to: out) } else { try renewed.replace(file) }
             return renewed
         }
-        try CertificateFacts(bundle.certificate, file: out ?? file).print(options, in: context)
+        try CertificateFields(bundle.certificate, file: out ?? file).print(options, in: context)
         return .success
     }
 }
@@ -221,7 +221,7 @@ enum IdentityRole: String, ExpressibleByArgument, CaseIterable {
     case worker, gateway, read, submit, admin
 
     var ofNode: NodeRole? { RoleArgument(rawValue: rawValue)?.role }
-    var ofUser: UserRight? { RightArgument(rawValue: rawValue)?.right }
+    var ofUser: UserRight? { UserRoleArgument(rawValue: rawValue)?.right }
 }
 
 /// A node's role on the command line.
@@ -231,7 +231,7 @@ enum RoleArgument: String, ExpressibleByArgument, CaseIterable {
 }
 
 /// A user's role on the command line.
-enum RightArgument: String, ExpressibleByArgument, CaseIterable {
+enum UserRoleArgument: String, ExpressibleByArgument, CaseIterable {
     case admin, submit, read
     var right: UserRight {
         switch self {
@@ -255,56 +255,56 @@ struct AuthorityShow: GodwitCommand {
     @OptionGroup(title: "Global options") var options: OutputOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let certificates = try reporting { try loadCertificates(file) }
+        let certificates = try mappingTLSErrors { try loadCertificates(file) }
         for (index, certificate) in certificates.enumerated() {
             if index > 0, options.output == .table { try context.output.send("\n") }
-            try CertificateFacts(certificate, file: file).print(options, in: context)
+            try CertificateFields(certificate, file: file).print(options, in: context)
         }
         return .success
     }
 }
 
 /// The fields of a certificate that `ca show` prints.
-struct CertificateFacts {
+struct CertificateFields {
     /// The fields in display order, each with its JSON key, its label and its value.
-    private var facts: [(key: String, name: String, value: String)]
+    private var fields: [(key: String, name: String, value: String)]
     private var notAfter: Timestamp
 
     init(_ certificate: Certificate, file: String) throws {
         var kind = "authority"
-        var who: [(key: String, name: String, value: String)] = []
+        var identityFields: [(key: String, name: String, value: String)] = []
         if certificate.isAuthority {
-            who.append(("cluster", "cluster", certificate.authorityCluster?.rawValue ?? ""))
+            identityFields.append(("cluster", "cluster", certificate.authorityCluster?.rawValue ?? ""))
             if let delegation = certificate.delegation {
                 kind = "delegate"
-                who.append(("site", "site", delegation.site?.rawValue ?? "every site"))
+                identityFields.append(("site", "site", delegation.site?.rawValue ?? "every site"))
             }
         } else {
             do {
                 switch try certificate.identity {
                 case .node(let cluster, let site, let node, let role):
                     kind = "node"
-                    who = [
+                    identityFields = [
                         ("cluster", "cluster", cluster.rawValue), ("site", "site", site.rawValue),
                         ("node", "node", node.rawValue), ("role", "role", role.rawValue),
                     ]
                 case .owned(let cluster, let site, let node):
                     kind = "node"
-                    who = [
+                    identityFields = [
                         ("cluster", "cluster", cluster.rawValue), ("site", "site", site.rawValue),
                         ("node", "node", node.rawValue), ("role", "role", NodeRole.worker.rawValue),
                         ("owner", "owner", node.owner?.rawValue ?? ""),
                     ]
                 case .newcomer(let cluster, let site, let node, _):
                     kind = "newcomer"
-                    who = [
+                    identityFields = [
                         ("cluster", "cluster", cluster.rawValue), ("site", "site", site.rawValue),
                         ("node", "node", node.rawValue),
                     ]
                 case .invitee: kind = "other"
                 case .user(let cluster, let user, let right):
                     kind = "user"
-                    who = [
+                    identityFields = [
                         ("cluster", "cluster", cluster.rawValue), ("user", "user", user.rawValue),
                         ("right", "role", right.rawValue),
                     ]
@@ -314,8 +314,8 @@ struct CertificateFacts {
                 kind = "other"
             }
         }
-        facts = [("file", "file", file), ("kind", "kind", kind)] + who
-        facts += [
+        fields = [("file", "file", file), ("kind", "kind", kind)] + identityFields
+        fields += [
             ("subject", "subject", certificate.subject), ("issuer", "issuer", certificate.issuer),
             ("notBefore", "valid from", certificate.notBefore.description),
             ("notAfter", "valid until", certificate.notAfter.description),
@@ -327,24 +327,24 @@ struct CertificateFacts {
     /// Prints the fields as a list, or as one JSON object with string values.
     func print(_ options: OutputOptions, in context: CommandContext) throws {
         if options.output == .json {
-            let pairs = facts.filter { !$0.value.isEmpty }.map { "\(jsonString($0.key)):\(jsonString($0.value))" }
+            let pairs = fields.filter { !$0.value.isEmpty }.map { "\(jsonString($0.key)):\(jsonString($0.value))" }
             let line = "{\(pairs.joined(separator: ","))}"
             try context.output.send((context.output.isTerminal ? indentedJSON(line) : line) + "\n")
             return
         }
         let style = options.presentation(on: context.output, in: context)
         var list = FieldList()
-        for fact in facts {
-            guard fact.key == "notAfter" else {
-                let isIntermediate = fact.key == "kind" && fact.value == "delegate"
-                list.add(fact.name, isIntermediate ? "intermediate CA" : style.calendar.localized(fact.value))
+        for field in fields {
+            guard field.key == "notAfter" else {
+                let isIntermediate = field.key == "kind" && field.value == "delegate"
+                list.add(field.name, isIntermediate ? "intermediate CA" : style.calendar.localized(field.value))
                 continue
             }
-            let isPast = notAfter.seconds <= style.now
+            let isExpired = notAfter.seconds <= style.now
             list.add(
-                fact.name,
-                "\(style.clock(notAfter.seconds)) (\(isPast ? "expired " : "")\(style.distance(to: notAfter.seconds)))",
-                isPast ? .bad : .plain
+                field.name,
+                "\(style.clock(notAfter.seconds)) (\(isExpired ? "expired " : "")\(style.distance(to: notAfter.seconds)))",
+                isExpired ? .bad : .plain
             )
         }
         try context.output.send(list.lines(style).joined(separator: "\n") + "\n")

@@ -21,7 +21,7 @@ struct CheckpointExport: GodwitCommand {
     )
 
     @OptionGroup var job: JobArgument
-    @OptionGroup var which: GenerationOption
+    @OptionGroup var selection: GenerationOption
 
     @Option(
         name: [.customShort("f"), .long],
@@ -48,7 +48,7 @@ struct CheckpointExport: GodwitCommand {
         }
         var request = WireCheckpointExportRequest()
         request.job = job.reference
-        request.generation = which.generation ?? 0
+        request.generation = selection.generation ?? 0
         let finalRequest = request
         var result = WireCheckpointExportReply()
         var target: ArchiveFile?
@@ -163,7 +163,7 @@ struct CheckpointImport: GodwitCommand {
     }
 
     /// The size of an upload chunk, small enough that its request fits in one protocol frame.
-    private static let pieceBytes = 1 << 20
+    private static let chunkBytes = 1 << 20
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let descriptor = file == "-" ? STDIN_FILENO : unsafe open(file, O_RDONLY | O_CLOEXEC)
@@ -177,15 +177,15 @@ struct CheckpointImport: GodwitCommand {
         try await options.withConnection(in: context) { connection in
             reply = try await options.withProgress("importing \(file)", in: context) {
                 var offset: UInt64 = 0
-                // Read one piece ahead, so that the last one can be marked as such.
-                var piece = try Self.read(descriptor, name: file)
-                if piece.isEmpty { throw CommandFailure(.failure, "\(file) is empty") }
+                // Read one chunk ahead, so that the last one can be marked as such.
+                var chunk = try Self.read(descriptor, name: file)
+                if chunk.isEmpty { throw CommandFailure(.failure, "\(file) is empty") }
                 while true {
                     let next = try Self.read(descriptor, name: file)
                     var request = WireCheckpointImportRequest()
                     request.upload = upload
                     request.offset = offset
-                    request.data = Data(piece)
+                    request.data = Data(chunk)
                     if next.isEmpty {
                         request.isLast = true
                         request.name = name ?? ""
@@ -193,8 +193,8 @@ struct CheckpointImport: GodwitCommand {
                     }
                     let answer = try await connection.call(.checkpointImport, request)
                     if next.isEmpty { return answer }
-                    offset += UInt64(piece.count)
-                    piece = next
+                    offset += UInt64(chunk.count)
+                    chunk = next
                 }
             }
         }
@@ -210,20 +210,20 @@ struct CheckpointImport: GodwitCommand {
     }
 
     private static func read(_ descriptor: Int32, name: String) throws -> [UInt8] {
-        var piece = [UInt8](repeating: 0, count: pieceBytes)
+        var chunk = [UInt8](repeating: 0, count: chunkBytes)
         var count = 0
-        while count < piece.count {
+        while count < chunk.count {
             let done = count
-            let more = unsafe piece.withUnsafeMutableBytes {
+            let bytesRead = unsafe chunk.withUnsafeMutableBytes {
                 unsafe Glibc.read(descriptor, $0.baseAddress?.advanced(by: done), $0.count - done)
             }
-            if more < 0 {
+            if bytesRead < 0 {
                 if errno == EINTR { continue }
                 throw CommandFailure(.failure, "cannot read \(name): \(unsafe String(cString: strerror(errno)))")
             }
-            if more == 0 { break }
-            count += more
+            if bytesRead == 0 { break }
+            count += bytesRead
         }
-        return Array(piece.prefix(count))
+        return Array(chunk.prefix(count))
     }
 }

@@ -70,13 +70,13 @@ struct CheckpointShow: GodwitCommand {
     )
 
     @OptionGroup var job: JobArgument
-    @OptionGroup var which: GenerationOption
+    @OptionGroup var selection: GenerationOption
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireCheckpointShowRequest()
         request.job = job.reference
-        request.generation = which.generation ?? 0
+        request.generation = selection.generation ?? 0
         let finalRequest = request
         let reply = try await options.withConnection(in: context) { try await $0.call(.checkpointShow, finalRequest) }
         try options.print(reply, in: context) { $0.checkpointDetails(reply) }
@@ -96,13 +96,13 @@ struct CheckpointVerify: GodwitCommand {
     )
 
     @OptionGroup var job: JobArgument
-    @OptionGroup var which: GenerationOption
+    @OptionGroup var selection: GenerationOption
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireCheckpointVerifyRequest()
         request.job = job.reference
-        request.generation = which.generation ?? 0
+        request.generation = selection.generation ?? 0
         let finalRequest = request
         let isLive = context.output.isTerminal && options.outputOptions.output == .table
         let style = options.outputOptions.presentation(on: context.output, in: context)

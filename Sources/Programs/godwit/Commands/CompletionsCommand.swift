@@ -35,10 +35,10 @@ struct CompletionsCommand: GodwitCommand {
             try context.output.send(script)
             return .success
         }
-        var asking = options
+        var queryOptions = options
         // The user's shell blocks on this call, so time out quickly even if that yields no names.
-        asking.timeout = asking.timeout ?? .milliseconds(500)
-        let found = try await asking.withConnection(in: context) { connection in
+        queryOptions.timeout = queryOptions.timeout ?? .milliseconds(500)
+        let found = try await queryOptions.withConnection(in: context) { connection in
             guard kind != .nodes else {
                 return try await connection.call(.nodeList).nodes.map(\.name)
             }

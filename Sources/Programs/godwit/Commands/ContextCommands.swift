@@ -37,7 +37,7 @@ extension CommandFailure {
 }
 
 /// Runs `body`, and converts any error to a `CommandFailure`.
-func explaining<Result>(_ body: () throws -> Result) throws -> Result {
+func mappingLocalErrors<Result>(_ body: () throws -> Result) throws -> Result {
     do { return try body() } catch { throw CommandFailure(local: error) }
 }
 
@@ -70,7 +70,7 @@ struct JoinCommand: GodwitCommand {
     var replace = false
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let token = try explaining {
+        let token = try mappingLocalErrors {
             try InvitationToken.read(argument: self.token, file: tokenFile, standardInput: context.readStandardInput)
         }
         guard case .user(let user, let role) = token.holder else {
@@ -78,7 +78,7 @@ struct JoinCommand: GodwitCommand {
         }
         let contexts = try context.contexts()
         let name = contextName ?? token.cluster.rawValue
-        try explaining { try Contexts.check(name: name) }
+        try mappingLocalErrors { try Contexts.check(name: name) }
         guard replace || !contexts.contains(name) else {
             throw CommandFailure(.failure, "the context \(name) exists; add --replace, or name another with --context")
         }
@@ -134,7 +134,7 @@ struct ContextList: GodwitCommand {
         let bundle: IdentityBundle?
         let agents: [String]
 
-        var facts: [(key: String, value: String)] {
+        var fields: [(key: String, value: String)] {
             guard let identity = bundle?.identity else { return [("cluster", ""), ("user", ""), ("role", "")] }
             return [
                 ("cluster", identity.cluster.rawValue), ("user", identity.commonName),
@@ -143,7 +143,7 @@ struct ContextList: GodwitCommand {
         }
 
         var json: String {
-            let texts = [("name", name)] + facts + [("expires", bundle?.certificate.notAfter.description ?? "")]
+            let texts = [("name", name)] + fields + [("expires", bundle?.certificate.notAfter.description ?? "")]
             let pairs = texts.map { "\(jsonString($0.0)):\(jsonString($0.1))" }.joined(separator: ",")
             let list = agents.map { jsonString($0) }.joined(separator: ",")
             return "{\(pairs),\"current\":\(isCurrent),\"agents\":[\(list)]}"
@@ -169,7 +169,7 @@ struct ContextList: GodwitCommand {
         var table = Table(columns: ["NAME", "CLUSTER", "USER", "ROLE", "EXPIRES", "AGENTS"].map { .init(title: $0) })
         table.rows = rows.map { row in
             let expires = row.bundle.map { style.moment($0.certificate.notAfter.seconds) } ?? "unreadable"
-            let cells = row.facts.map(\.value) + [expires, row.agents.joined(separator: ", ")]
+            let cells = row.fields.map(\.value) + [expires, row.agents.joined(separator: ", ")]
             return [.init((row.isCurrent ? "* " : "  ") + row.name, .strong)] + cells.map { .init($0) }
         }
         let lines =
@@ -192,7 +192,7 @@ struct ContextUse: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let contexts = try context.contexts()
-        try explaining { try contexts.use(name) }
+        try mappingLocalErrors { try contexts.use(name) }
         try context.announce(name)
         return .success
     }
@@ -227,7 +227,7 @@ struct ContextAdd: GodwitCommand {
         guard replace || !contexts.contains(name) else {
             throw CommandFailure(.failure, "the context \(name) exists; add --replace, or choose another name")
         }
-        try explaining {
+        try mappingLocalErrors {
             let agents = try agent.flatMap { $0.split(separator: ",") }.map { try AgentAddress($0, place: "--agent") }
             try contexts.save(name, identity: IdentityBundle.load(identity), agents: agents.map(\.description))
         }
@@ -253,7 +253,7 @@ struct ContextRemove: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let contexts = try context.contexts()
-        try explaining { try contexts.remove(name) }
+        try mappingLocalErrors { try contexts.remove(name) }
         try context.output.send("the context \(name) is removed\n")
         return .success
     }

@@ -48,10 +48,10 @@ struct DatasetSourceOptions: ParsableArguments {
             reply = try await transfer.upload(source)
             verb = "sent"
         } else if let source {
-            var referred = WireDatasetSource()
-            referred.place = shared ? absolute(source, from: "/") : source
-            referred.login = login ?? ""
-            reply = try await transfer.scan(referred)
+            var externalSource = WireDatasetSource()
+            externalSource.place = shared ? absolute(source, from: "/") : source
+            externalSource.login = login ?? ""
+            reply = try await transfer.scan(externalSource)
             verb = "read"
         } else {
             reply = try await request.create ? transfer.create() : transfer.scan(nil)
@@ -67,9 +67,9 @@ struct DatasetSourceOptions: ParsableArguments {
 extension WireDatasetTransferReply {
     fileprivate func line(_ outcome: String, _ verb: String) -> String {
         let size = ByteCount.bytes(Int64(clamping: sizeBytes))
-        let moved = ByteCount.bytes(Int64(clamping: transferredBytes))
+        let transferred = ByteCount.bytes(Int64(clamping: transferredBytes))
         let files = fileCount == 1 ? "1 file" : "\(fileCount) files"
-        return printable("data set \(name)@\(version) \(outcome): \(files), \(size) (\(moved) \(verb))")
+        return printable("data set \(name)@\(version) \(outcome): \(files), \(size) (\(transferred) \(verb))")
     }
 }
 

@@ -42,8 +42,8 @@ struct FirewallAdd: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireSiteRule.with {
-            $0.from = RuleEnd.stored(from)
-            $0.to = RuleEnd.stored(to)
+            $0.from = RuleEndpoint.stored(from)
+            $0.to = RuleEndpoint.stored(to)
             $0.ports = port
             $0.denies = deny
         }
@@ -102,7 +102,7 @@ struct FirewallRemove: GodwitCommand {
 }
 
 /// Translates the source or destination of a rule: `vpn` and `vpn:NAME` are stored as `guests` and `guest:NAME`.
-private enum RuleEnd {
+private enum RuleEndpoint {
     static func stored(_ text: String) -> String {
         text == "vpn" ? "guests" : text.hasPrefix("vpn:") ? "guest:\(text.dropFirst("vpn:".count))" : text
     }
@@ -118,7 +118,7 @@ extension Presentation {
         table.rows = rules.map { rule in
             [
                 .init("\(rule.number)", .strong), rule.denies ? .init("deny", .bad) : .init("allow", .good),
-                .init(RuleEnd.shown(rule.from)), .init(RuleEnd.shown(rule.to)),
+                .init(RuleEndpoint.shown(rule.from)), .init(RuleEndpoint.shown(rule.to)),
                 .init(rule.ports.isEmpty ? "all" : rule.ports.joined(separator: ", ")),
             ]
         }

@@ -27,8 +27,8 @@ struct InviteOptions: ParsableArguments {
         in context: CommandContext
     ) async throws -> ExitStatus {
         guard address.count <= 8 else { throw CommandFailure(.usage, "give --address at most 8 times") }
-        let addresses = try explaining { try address.map { try AgentAddress($0, place: "--address").description } }
-        let key = try reporting { try TokenKey.random() }
+        let addresses = try mappingLocalErrors { try address.map { try AgentAddress($0, place: "--address").description } }
+        let key = try mappingTLSErrors { try TokenKey.random() }
         var request = request
         request.keyHash = key.hash
         var reply = try await options.withConnection(in: context) { [request] in try await $0.call(.invite, request) }

@@ -42,7 +42,7 @@ struct TrustAdd: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         // Send only CA certificates, since the file may also contain a private key.
-        let pem = try reporting { try loadCertificates(file).filter(\.isAuthority).map { try $0.pem }.joined() }
+        let pem = try mappingTLSErrors { try loadCertificates(file).filter(\.isAuthority).map { try $0.pem }.joined() }
         var request = WireAuthorityAddRequest()
         request.pem = pem
         request.site = site ?? ""
@@ -150,7 +150,7 @@ struct AuthorityIntermediate: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         let folder = try place.path(in: context)
         let now = Timestamp(seconds: context.now())
-        let delegate = try reporting {
+        let delegate = try mappingTLSErrors {
             let delegate = try CertificateAuthority.load(from: folder).delegate(
                 site: site.map { SiteID(rawValue: $0) },
                 now: now,
@@ -159,7 +159,7 @@ struct AuthorityIntermediate: GodwitCommand {
             try delegate.save(to: out)
             return delegate
         }
-        try CertificateFacts(delegate.certificate, file: "\(out)/ca.crt").print(options, in: context)
+        try CertificateFields(delegate.certificate, file: "\(out)/ca.crt").print(options, in: context)
         return .success
     }
 }

@@ -13,7 +13,7 @@ extension MigrationSimulation {
         var state = ClusterState()
         for command in log[..<applied] { _ = state.apply(command) }
         machines[machine].agent = SimulatedMigrationAgent(state: state, applied: applied)
-        tell("agent \(machine) starts with \(applied) of \(log.count) entries")
+        reportFailure("agent \(machine) starts with \(applied) of \(log.count) entries")
         adopt(machine)
         reconcile(machine)
     }
@@ -150,9 +150,9 @@ extension MigrationSimulation {
             machines[machine].agent?.source = operation
         case .await, .receive:
             guard machines[machine].container(record.incarnation) == nil || !migration.isHandedOver else { return }
-            var limits = MigrationDestinationLimits()
+            var limits = MigrationDestinationTimeouts()
             // Simulated time advances faster than state updates arrive, so the timeout would expire without any fault.
-            if !hasFaults { limits.takeFrames = .seconds(1000) }
+            if !hasFaults { limits.fetchPackets = .seconds(1000) }
             let operation = MigrationDestinationOperation(
                 isHandedOver: migration.isHandedOver,
                 isLazy: migration.handover?.isLazy ?? false,
@@ -267,8 +267,8 @@ extension MigrationSimulation {
                 .handOver(job: Self.job, number: request.number, handover: handover, time: now)
             )
             propose(machine, command, .handOver)
-        case .settle:
-            propose(machine, .job(.adopted(job: Self.job, incarnation: request.incarnation, time: now)), .settle)
+        case .resolveOwner:
+            propose(machine, .job(.adopted(job: Self.job, incarnation: request.incarnation, time: now)), .resolveOwner)
         case .giveUp(let reason):
             let abort = Command.migration(
                 .abortMigration(
@@ -287,7 +287,7 @@ extension MigrationSimulation {
             machines[machine].agent?.heldMemory.remove(request.number)
             if machines[machine].mark?.number == request.number { machines[machine].mark = nil }
         case .finished(let outcome):
-            tell("source \(machine): \(outcome)")
+            reportFailure("source \(machine): \(outcome)")
             // The real agent awaits its pending steps, so a late thaw never affects the next migration.
             machines[machine].agent?.steps.removeAll { if case .source = $0 { true } else { false } }
             machines[machine].agent?.source = nil
@@ -309,7 +309,7 @@ extension MigrationSimulation {
         let number = machines[machine].agent?.destinationMove ?? 0
         let record = machines[machine].agent?.state.job(Self.job)
         switch effect {
-        case .fetch, .restore, .takeFrames, .connect, .stop:
+        case .fetch, .restore, .fetchPackets, .connect, .stop:
             machines[machine].agent?.steps.append(.destination(effect))
         case .cleanUp:
             // Cancel any pending restore before cleaning up.
@@ -321,7 +321,7 @@ extension MigrationSimulation {
         case .conclude:
             let drained = Command.migration(.migrationDrained(job: Self.job, number: number, sent: .zero, time: now))
             propose(machine, drained, .conclude)
-        case .tell(let reason):
+        case .reportFailure(let reason):
             let isHandedOver = record?.migration?.number == number && record?.migration?.isHandedOver == true
             let node = machines[machine].node
             if machines[machine].agent?.hasRun == true, mistake != .saysThatItNeverRan,
@@ -331,7 +331,7 @@ extension MigrationSimulation {
                 return propose(
                     machine,
                     .job(.exited(job: Self.job, incarnation: incarnation, exit: .lost, consumed: nil, time: now)),
-                    .tell
+                    .reportFailure
                 )
             }
             propose(
@@ -341,14 +341,14 @@ extension MigrationSimulation {
                     : .migration(
                         .abortMigration(job: Self.job, number: number, reason: reason, declinedBy: node, time: now)
                     ),
-                .tell
+                .reportFailure
             )
-        case .hangUp:
+        case .cancelFetch:
             machines[machine].agent?.steps.removeAll {
-                [.destination(.fetch), .destination(.takeFrames)].contains($0)
+                [.destination(.fetch), .destination(.fetchPackets)].contains($0)
             }
         case .finished(let outcome):
-            tell("destination \(machine): \(outcome)")
+            reportFailure("destination \(machine): \(outcome)")
             machines[machine].agent?.steps.removeAll { if case .destination = $0 { true } else { false } }
             machines[machine].agent?.destination = nil
         case .restoreQuota, .removeWorkFiles, .warn: break

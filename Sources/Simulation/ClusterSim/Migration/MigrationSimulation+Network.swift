@@ -49,7 +49,7 @@ extension MigrationSimulation {
     }
 
     /// Fetches the source's buffered packets for the destination, and returns whether that succeeded.
-    mutating func takeFrames(_ machine: Int, _ record: JobRecord?) -> Bool {
+    mutating func fetchPackets(_ machine: Int, _ record: JobRecord?) -> Bool {
         guard let migration = record?.migration, machines[machine].isReached,
             let source = machines.firstIndex(where: { $0.node == migration.source }), machines[source].isReached,
             let offer = machines[source].agent?.offer, offer.number == machines[machine].agent?.destinationMove,

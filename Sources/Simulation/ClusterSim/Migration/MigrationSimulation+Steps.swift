@@ -50,7 +50,7 @@ extension MigrationSimulation {
             report.filled += 1
         } else if pageServer(of: number, to: machine, isReached: false) == nil || chance(30) {
             // The source's agent is gone, or the transfer has timed out.
-            tell("\(incarnation) on \(machine) does not get its memory")
+            reportFailure("\(incarnation) on \(machine) does not get its memory")
             machines[machine].kill(incarnation)
             report.emptied += 1
         }
@@ -156,13 +156,13 @@ extension MigrationSimulation {
                 machines[machine].containers.append(container)
             }
             if mayRun, !fails { event = .restored }
-        case .takeFrames:
+        case .fetchPackets:
             // The request waits until the source has learned of the hand-over.
             if !fails, isFrameSourceComing(machine, record) {
-                machines[machine].agent?.steps.append(.destination(.takeFrames))
+                machines[machine].agent?.steps.append(.destination(.fetchPackets))
                 return
             }
-            if !fails, takeFrames(machine, record) { event = .framesTaken }
+            if !fails, fetchPackets(machine, record) { event = .packetsFetched }
         case .connect:
             if !fails, let incarnation = restoredIncarnation(machine, record),
                 let index = machines[machine].container(incarnation)
@@ -220,7 +220,7 @@ extension MigrationSimulation {
         switch proposal.purpose {
         case .ordinary: machines[machine].agent?.isReporting = false
         case .exit(let incarnation): machines[machine].agent?.ended.removeAll { $0 == incarnation }
-        case .handOver, .settle:
+        case .handOver, .resolveOwner:
             guard let request = machines[machine].agent?.source?.request else { break }
             switch record.verdict(on: request.incarnation, at: machines[machine].node, migration: request.number) {
             case .handedOver: tellSource(machine, .handedOver)
@@ -244,14 +244,14 @@ extension MigrationSimulation {
             let isKnown = record.state == .running && record.migration?.phase == .running
             tellDestination(machine, outcome.acceptance != nil || isKnown ? .accepted : .refused)
         case .conclude: tellDestination(machine, .accepted)
-        case .tell:
+        case .reportFailure:
             let number = machines[machine].agent?.destinationMove ?? 0
             if let migration = record.migration, migration.number == number, migration.phase == .handedOver {
                 // The job was handed over between the failure and its report.
                 let failed = Command.migration(
                     .migrationFailed(job: Self.job, number: number, reason: "It broke", time: now)
                 )
-                propose(machine, failed, .tell)
+                propose(machine, failed, .reportFailure)
             } else {
                 tellDestination(machine, .accepted)
             }

@@ -138,7 +138,7 @@ package struct MigrationSimulation {
     mutating func below(_ bound: Int) -> Int { Int(generator.next() % UInt64(max(1, bound))) }
     mutating func chance(_ percent: Int) -> Bool { below(100) < percent }
 
-    mutating func tell(_ what: String) {
+    mutating func reportFailure(_ what: String) {
         report.trace.append("\(clock): \(what)")
         if report.trace.count > 60 { report.trace.removeFirst() }
     }
@@ -234,7 +234,7 @@ package struct MigrationSimulation {
         for machine in machines.indices {
             let record = truth.node(machines[machine].node)
             if record?.state == .active, clock - contacts[machine] > lossTime {
-                tell("node \(machines[machine].node) is declared lost")
+                reportFailure("node \(machines[machine].node) is declared lost")
                 commit(.node(.nodeLost(node: machines[machine].node, reason: "silent", time: now)))
             } else if record?.state == .lost, machines[machine].isReached, machines[machine].agent != nil,
                 clock >= machines[machine].lease
@@ -257,10 +257,10 @@ package struct MigrationSimulation {
                 reason: "Somebody asked.",
                 time: now
             )
-            if commit(.migration(.beginMigration(order))).acceptance != nil { tell("moves to \(order.to)") }
+            if commit(.migration(.beginMigration(order))).acceptance != nil { reportFailure("moves to \(order.to)") }
         }
         if let migration = record.migration, !migration.isHandedOver, chance(isCalm || !hasFaults ? 0 : 8) {
-            tell("the leader gives the move up")
+            reportFailure("the leader gives the move up")
             commit(
                 .migration(
                     .abortMigration(
@@ -281,7 +281,7 @@ package struct MigrationSimulation {
         switch below(18) {
         case 0...2:
             if machines[machine].agent != nil {
-                tell("agent \(machine) is killed")
+                reportFailure("agent \(machine) is killed")
                 stopAgent(machine)
             }
         case 3...5, 12...14:
@@ -289,7 +289,7 @@ package struct MigrationSimulation {
                 startAgent(machine)
             }
         case 6:
-            tell("machine \(machine) crashes")
+            reportFailure("machine \(machine) crashes")
             machines[machine].crash()
             stopAgent(machine)
         case 7, 15:
@@ -298,11 +298,11 @@ package struct MigrationSimulation {
                 startAgent(machine)
             }
         case 8:
-            tell("line of \(machine) is cut")
+            reportFailure("line of \(machine) is cut")
             machines[machine].isLinked = false
         case 9...10, 16...17: for machine in machines.indices { machines[machine].isLinked = true }
         default:
-            tell("the leader crashes")
+            reportFailure("the leader crashes")
             contacts = contacts.map { _ in clock }
             // Pending proposals now have an unknown outcome: applied, lost or still in flight.
             for proposal in proposals where chance(50) { lateProposals.append(proposal.command) }
@@ -315,7 +315,7 @@ package struct MigrationSimulation {
     private mutating func deliverLateProposal() {
         guard !lateProposals.isEmpty else { return }
         let lateProposal = lateProposals.remove(at: below(lateProposals.count))
-        if commit(lateProposal).acceptance != nil { tell("a late proposal is applied: \(lateProposal.shortName)") }
+        if commit(lateProposal).acceptance != nil { reportFailure("a late proposal is applied: \(lateProposal.shortName)") }
     }
 
     private mutating func deliverProposal() {

@@ -162,9 +162,9 @@ struct SimulatedProposal: Sendable {
     enum Purpose: Sendable, Equatable {
         case ordinary
         /// Proposals of the source.
-        case handOver, settle, giveUp
+        case handOver, resolveOwner, giveUp
         /// Proposals of the destination.
-        case announce, conclude, tell
+        case announce, conclude, reportFailure
         case exit(Incarnation)
     }
 

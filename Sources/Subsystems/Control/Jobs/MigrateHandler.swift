@@ -131,7 +131,7 @@ struct MigrateHandler: Sendable {
         for node in [from, to] where plan.isBusy(node, state) {
             throw RPCFailure(
                 .exhausted,
-                "'\(name)' was not migrated: node \(node) takes part in \(plan.limitForNode) migrations already; try again when one has ended"
+                "'\(name)' was not migrated: node \(node) takes part in \(plan.perNodeLimit) migrations already; try again when one has ended"
             )
         }
         let reason = to.rawValue == requestedNode ? "Asked for by \(user)." : "Asked for by \(user). \(choice.reason)"

@@ -34,7 +34,7 @@ extension ContentService {
         while !Task.isCancelled {
             try? await Task.sleep(for: min(max(period / 10, .seconds(1)), .seconds(60)))
             let entries = await onThread { [store] in store.entries().filter(\.hasTree) }
-            plan.follow(entries.map(\.path), now: .now)
+            plan.update(entries.map(\.path), now: .now)
             let moment = ContinuousClock.now
             while !Task.isCancelled, let path = plan.next(now: moment) {
                 guard let entry = entries.first(where: { $0.path == path }),

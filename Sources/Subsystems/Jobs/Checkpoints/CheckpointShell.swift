@@ -47,7 +47,7 @@ actor CheckpointShell {
     init(
         _ request: CheckpointRequest,
         of subject: CheckpointSubject,
-        limits: CheckpointLimits,
+        limits: CheckpointTimeouts,
         host: any CheckpointHost,
         images: any CheckpointStore,
         logger: Logger,

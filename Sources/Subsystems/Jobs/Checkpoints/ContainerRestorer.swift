@@ -40,11 +40,11 @@ import Telemetry
                 case .failed(let reason, _) where code == .mountUnavailable || code == .mountMissing:
                     if await runner.driver(ofContainer: key).declineStart(key, code, because: reason) { return }
                     return await restoreFailed(key, generation, Self.sentence(reason), outside: .restoreBlocked)
-                case .startOver(let passedOver)
-                where await canRetryWithAnotherCopy(key, generation, passedOver, tries: otherCopies):
+                case .startOver(let skippedCheckpoints)
+                where await canRetryWithAnotherCopy(key, generation, skippedCheckpoints, tries: otherCopies):
                     otherCopies -= 1
-                case .failed(_, let passedOver)
-                where await canRetryWithAnotherCopy(key, generation, passedOver, tries: otherCopies):
+                case .failed(_, let skippedCheckpoints)
+                where await canRetryWithAnotherCopy(key, generation, skippedCheckpoints, tries: otherCopies):
                     otherCopies -= 1
                 case .running:
                     metrics.restores.increment()
@@ -53,14 +53,14 @@ import Telemetry
                     let duration = began.duration(to: .now)
                     await ContainerDriver(runner: runner).reportStart(plan, of: record, isRestored: true)
                     return await reportRestore(key, candidate, awaited, obstacle, after: duration)
-                case .startOver(let passedOver):
-                    return await restoreFailed(key, generation, passedOver.last?.reason ?? "it failed")
-                case .failed(let reason, let passedOver):
+                case .startOver(let skippedCheckpoints):
+                    return await restoreFailed(key, generation, skippedCheckpoints.last?.reason ?? "it failed")
+                case .failed(let reason, let skippedCheckpoints):
                     // The checkpoint itself may be good, so a temporary failure must not discard it. If the agent is
                     // stopping, the next agent repeats the restore.
                     if controller.isStopping { return }
-                    guard passedOver.isEmpty, await isStillWanted(key), !Task.isCancelled else {
-                        return await restoreFailed(key, generation, passedOver.last?.reason ?? reason)
+                    guard skippedCheckpoints.isEmpty, await isStillWanted(key), !Task.isCancelled else {
+                        return await restoreFailed(key, generation, skippedCheckpoints.last?.reason ?? reason)
                     }
                     if await newestState.keepsWaitingRestores {
                         return await restoreFailed(key, generation, Self.sentence(reason), outside: code)
@@ -78,10 +78,10 @@ import Telemetry
     private func canRetryWithAnotherCopy(
         _ key: ContainerKey,
         _ generation: CheckpointGeneration,
-        _ passedOver: [RestoreOutcome.PassedOver],
+        _ skippedCheckpoints: [RestoreOutcome.SkippedCheckpoint],
         tries: Int
     ) async -> Bool {
-        guard tries > 0, !passedOver.isEmpty, !controller.isStopping, await isStillWanted(key),
+        guard tries > 0, !skippedCheckpoints.isEmpty, !controller.isStopping, await isStillWanted(key),
             let entry = await newestState.job(key.job)?.checkpoint(generation)
         else { return false }
         return entry.state == .complete && exchange(&runner.hasDamagedCopy, with: false)
@@ -107,31 +107,31 @@ import Telemetry
         // Nothing is wrong with the checkpoint, so the job keeps it and waits.
         guard let host = host.checkpoints, plan.network == nil || host.network != nil else {
             let missing: MissingAbility = self.host.checkpoints == nil ? .checkpoints : .network
-            return (.failed(reason: "\(missing)", passedOver: []), nil, nil, .restoreUnsupported)
+            return (.failed(reason: "\(missing)", skippedCheckpoints: []), nil, nil, .restoreUnsupported)
         }
         do { try await runner.checkMounts(of: record) } catch {
             return (
-                .failed(reason: "\(error)", passedOver: []), nil, nil, (error as? MountFault)?.code ?? .restoreBlocked
+                .failed(reason: "\(error)", skippedCheckpoints: []), nil, nil, (error as? MountFault)?.code ?? .restoreBlocked
             )
         }
         do { try await copies.obtain(candidate.job, candidate.generation) } catch let problem as RestoreProblem {
             if case .unavailable(let reason) = problem {
-                return (.failed(reason: reason, passedOver: []), nil, nil, .checkpointUnavailable)
+                return (.failed(reason: reason, skippedCheckpoints: []), nil, nil, .checkpointUnavailable)
             }
             if await isLostEverywhere(candidate) {
                 await noteDamage(candidate.generation, problem.reason)
             }
-            let passedOver = RestoreOutcome.PassedOver(generation: candidate.generation, reason: problem.reason)
-            return (.failed(reason: problem.reason, passedOver: [passedOver]), nil, nil, .checkpointUnavailable)
+            let skippedCheckpoints = RestoreOutcome.SkippedCheckpoint(generation: candidate.generation, reason: problem.reason)
+            return (.failed(reason: problem.reason, skippedCheckpoints: [skippedCheckpoints]), nil, nil, .checkpointUnavailable)
         } catch {
-            return (.failed(reason: "\(error)", passedOver: []), nil, nil, .checkpointUnavailable)
+            return (.failed(reason: "\(error)", skippedCheckpoints: []), nil, nil, .checkpointUnavailable)
         }
         // Roll back before the gang's barrier, so that no member runs while another is still rolling back files.
         if let (outcome, code) = await putBackFiles(to: candidate.generation, plan, of: record, on: host) {
             return (outcome, nil, nil, code)
         }
         if plan.specification.type.isCoscheduled, await !runner.waitToRestoreWithGang(candidate.generation, plan.key) {
-            return (.failed(reason: "its attempt has ended", passedOver: []), nil, nil, .restoreBlocked)
+            return (.failed(reason: "its attempt has ended", skippedCheckpoints: []), nil, nil, .restoreBlocked)
         }
         // There is only one candidate, because the replicated state chooses the fallback generation.
         let shell = RestoreShell(
@@ -165,8 +165,8 @@ import Telemetry
         do {
             switch try await recovery.prepareRestore(from: entry, on: host) {
             case .proceed: return nil
-            case .restart(let reason): return (.failed(reason: reason, passedOver: []), .checkpointOutdated)
-            case .wait(let reason): return (.failed(reason: reason, passedOver: []), .filesChanged)
+            case .restart(let reason): return (.failed(reason: reason, skippedCheckpoints: []), .checkpointOutdated)
+            case .wait(let reason): return (.failed(reason: reason, skippedCheckpoints: []), .filesChanged)
             }
         } catch RestoreProblem.damaged(let reason) {
             await bestEffort("mark a checkpoint as damaged", of: job) {
@@ -174,10 +174,10 @@ import Telemetry
             }
             await noteDamage(generation, reason)
             return (
-                .failed(reason: reason, passedOver: [.init(generation: generation, reason: reason)]), .restoreBlocked
+                .failed(reason: reason, skippedCheckpoints: [.init(generation: generation, reason: reason)]), .restoreBlocked
             )
         } catch {
-            return (.failed(reason: (error as? RestoreProblem)?.reason ?? "\(error)", passedOver: []), .restoreBlocked)
+            return (.failed(reason: (error as? RestoreProblem)?.reason ?? "\(error)", skippedCheckpoints: []), .restoreBlocked)
         }
     }
 
@@ -369,7 +369,7 @@ import Telemetry
                 await note(.cloned(from: source, generation: entry.generation))
                 return true
             case .failed(let reason, _): failure = reason
-            case .startOver(let passedOver): failure = passedOver.last?.reason ?? "the restore failed"
+            case .startOver(let skippedCheckpoints): failure = skippedCheckpoints.last?.reason ?? "the restore failed"
             }
         } catch { failure = (error as? RestoreProblem)?.reason ?? "\(error)" }
         await note(.cloneFailed(failure))

@@ -57,7 +57,7 @@ actor RestoreShell {
     /// Runs the restore to its end.
     func run() async -> RestoreOutcome {
         await events.drive(deadline: { await self.core.deadline }) { event in await self.advance(event) }
-        return outcome ?? .failed(reason: "the agent stops", passedOver: [])
+        return outcome ?? .failed(reason: "the agent stops", skippedCheckpoints: [])
     }
 
     private func advance(_ event: RestoreEvent?) async -> Bool {

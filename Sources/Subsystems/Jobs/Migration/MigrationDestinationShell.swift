@@ -107,14 +107,14 @@ actor MigrationDestinationShell {
         logger.debug("migration.destination", metadata: ["container": "\(plan.key)", "does": "\(effect)"])
         switch effect {
         case .fetch: fetch()
-        case .hangUp:
+        case .cancelFetch:
             step?.cancel()
             await step?.value
         case .restore:
             begin(.restoring, then: .restored) { [self] in try await restore() }
-        case .takeFrames where ownDump != nil: events.send(.framesTaken)
-        case .takeFrames:
-            begin(.connecting, then: .framesTaken) { [self] in
+        case .fetchPackets where ownDump != nil: events.send(.packetsFetched)
+        case .fetchPackets:
+            begin(.connecting, then: .packetsFetched) { [self] in
                 let request = MigrationRequest(job: plan.key.job, number: number)
                 try await link.fetchFrames(request, from: source) { [host, logger, key = plan.key] held in
                     try await host.network?.inject(held, into: key)
@@ -143,7 +143,7 @@ actor MigrationDestinationShell {
                 await $0.conclude(sent)
                 return .accepted
             }
-        case .tell(let reason):
+        case .reportFailure(let reason):
             let hasRun = hasRun
             propose {
                 await $0.reportFailure(reason, hasRun)

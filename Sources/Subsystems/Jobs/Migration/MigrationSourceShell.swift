@@ -210,7 +210,7 @@ actor MigrationSourceShell {
                 consumed: consumed
             )
             propose("it was refused") { await $0.handOver(handover) }
-        case .settle: propose("the agent was restarted") { await $0.settle() }
+        case .resolveOwner: propose("the agent was restarted") { await $0.settle() }
         case .giveUp(let reason):
             let proposals = proposals
             step = Task(name: "migration.give-up") { [events, step] in

@@ -82,12 +82,12 @@ struct ObstacleSearch {
     /// Finds a TCP connection that could not be restored.
     private func connection(_ sockets: [UInt64: Int32]) -> CheckpointObstacle? {
         let all = Self.tcpSockets(among: sockets)
-        let inner = TCPSocket.inner(of: all.map(\.socket), hasOwnNetwork: specification.hasOwnNetwork)
+        let inner = TCPSocket.selfContained(of: all.map(\.socket), hasOwnNetwork: specification.hasOwnNetwork)
         // In a portable container CRIU is unprivileged, so it cannot preserve even internal connections.
         guard let found = all.first(where: { specification.isPortable || !inner.contains($0.socket) }) else {
             return nil
         }
-        let isPaired = TCPSocket.inner(of: all.map(\.socket), hasOwnNetwork: true).contains(found.socket)
+        let isPaired = TCPSocket.selfContained(of: all.map(\.socket), hasOwnNetwork: true).contains(found.socket)
         let usesNodeAddress = isPaired && !specification.isPortable
         return CheckpointObstacle(
             kind: .establishedTCP,

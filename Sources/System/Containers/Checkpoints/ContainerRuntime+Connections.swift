@@ -25,7 +25,7 @@ extension ContainerRuntime {
     /// If runc created the namespace, the bridge buffers frames instead, but it cannot block connections within the
     /// container.
     func needsCRIULock(_ id: ContainerID, _ specification: RuntimeSpecification) -> Bool {
-        !specification.makesNetwork || !TCPSocket.inner(of: tcpSockets(of: id), hasOwnNetwork: true).isEmpty
+        !specification.makesNetwork || !TCPSocket.selfContained(of: tcpSockets(of: id), hasOwnNetwork: true).isEmpty
     }
 
     /// Removes the iptables rules that a lazy dump leaves, and rejects a dump with a connection that cannot be
@@ -40,7 +40,7 @@ extension ContainerRuntime {
         guard !options.tcpEstablished else { return }
         let sockets = Self.tcpSockets(in: "\(options.folder)/images")
         if options.frozenMemory != nil, !specification.hasOwnNetwork { await unlock(sockets) }
-        let kept = wasLocked ? TCPSocket.inner(of: sockets, hasOwnNetwork: specification.hasOwnNetwork) : []
+        let kept = wasLocked ? TCPSocket.selfContained(of: sockets, hasOwnNetwork: specification.hasOwnNetwork) : []
         guard !kept.isSuperset(of: sockets) else { return }
         throw ContainerError(
             .checkpointObstructed,
@@ -57,7 +57,7 @@ extension ContainerRuntime {
         during restore: () async throws -> RunningContainer
     ) async throws -> RunningContainer {
         if specification.hasOwnNetwork { return try await restore() }
-        let sockets = Array(TCPSocket.inner(of: Self.tcpSockets(in: images), hasOwnNetwork: false))
+        let sockets = Array(TCPSocket.selfContained(of: Self.tcpSockets(in: images), hasOwnNetwork: false))
         // Remove the rules of an interrupted attempt, because CRIU deletes each rule only once.
         await unlock(sockets)
         do {

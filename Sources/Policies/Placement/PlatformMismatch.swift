@@ -4,7 +4,7 @@ package import JobModel
 ///
 /// A program may have detected any CPU feature, so the destination must have all of them. An older kernel usually
 /// works, so it rules a node out only for a job that is still running elsewhere.
-package enum PlatformObstacle: Sendable, Equatable {
+package enum PlatformMismatch: Sendable, Equatable {
     /// The CPU architecture differs.
     case architecture(String, wanted: String)
     /// The page size differs.
@@ -60,7 +60,7 @@ package enum PlatformObstacle: Sendable, Equatable {
     }
 
     /// Whether two obstacles have the same `summary`.
-    func isLike(_ other: PlatformObstacle) -> Bool {
+    func hasSameSummary(_ other: PlatformMismatch) -> Bool {
         switch (self, other) {
         case (.architecture, .architecture), (.pages, .pages), (.processor, .processor), (.state, .state),
             (.criu, .criu),
@@ -73,14 +73,14 @@ package enum PlatformObstacle: Sendable, Equatable {
     /// The first incompatibility between the source platform `wanted` and the destination platform `found`.
     ///
     /// An older kernel counts only with `isStrict`. Returns nil if the platforms are compatible or either is unknown.
-    static func first(from wanted: NodePlatform?, to found: NodePlatform?, isStrict: Bool) -> PlatformObstacle? {
+    static func first(from wanted: NodePlatform?, to found: NodePlatform?, isStrict: Bool) -> PlatformMismatch? {
         guard let wanted, let found else { return nil }
         guard found.architecture == wanted.architecture else {
             return .architecture(found.architecture, wanted: wanted.architecture)
         }
         guard found.pageBytes == wanted.pageBytes else { return .pages(found.pageBytes, wanted: wanted.pageBytes) }
         guard let criu = found.criu else { return .criu(nil, wanted: wanted.criu) }
-        if let least = wanted.criu, criu < least { return .criu(criu, wanted: least) }
+        if let minimum = wanted.criu, criu < minimum { return .criu(criu, wanted: minimum) }
         // Skip the comparison if the node reports no CPU features.
         if !found.features.isEmpty {
             let missing = wanted.features.subtracting(found.features)
@@ -89,8 +89,8 @@ package enum PlatformObstacle: Sendable, Equatable {
         if found.stateSize > 0, found.stateSize < wanted.stateSize {
             return .state(found.stateSize, wanted: wanted.stateSize)
         }
-        if isStrict, let kernel = found.kernel, let least = wanted.kernel, kernel < least {
-            return .kernel(kernel, wanted: least)
+        if isStrict, let kernel = found.kernel, let minimum = wanted.kernel, kernel < minimum {
+            return .kernel(kernel, wanted: minimum)
         }
         return nil
     }

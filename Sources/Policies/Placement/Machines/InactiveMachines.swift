@@ -3,7 +3,7 @@ package import ClusterState
 import Elasticity
 
 /// The machines that are not running, used to explain which machine class a job waits for, and why.
-struct AbsentMachines: Sendable {
+struct InactiveMachines: Sendable {
     private var machines: [(view: NodeView, className: String)] = []
     private var status: [String: ClassStatus] = [:]
 
@@ -21,12 +21,12 @@ struct AbsentMachines: Sendable {
     }
 
     /// The classes that a job waits for, or nil if none suits it or an existing node will have capacity later.
-    func reason(for job: PlacementCandidate, beside present: [NodeView]) -> WaitReason? {
+    func reason(for job: PlacementCandidate, beside existingNodes: [NodeView]) -> WaitReason? {
         let classes = classes(for: job)
-        let isOnlyFull = { (view: NodeView) in
+        let isTemporarilyFull = { (view: NodeView) in
             UnschedulableReason.first(to: job, on: view).flatMap { Shortage($0, on: view.record.node)?.isTransient }
         }
-        guard !classes.isEmpty, !present.contains(where: { isOnlyFull($0) == true }) else { return nil }
+        guard !classes.isEmpty, !existingNodes.contains(where: { isTemporarilyFull($0) == true }) else { return nil }
         return .machine(classes: classes, status: Array(classes.compactMap { status[$0] }.prefix(3)))
     }
 
@@ -39,11 +39,11 @@ struct AbsentMachines: Sendable {
     /// Returns a planned pilot (a node that runs as a batch job) whose allocation would be too short for the job.
     ///
     /// Returns none if a running pilot already provides that explanation.
-    func pilots(tooShortFor job: PlacementCandidate, beside present: [NodeView]) -> [NodeView] {
+    func pilots(tooShortFor job: PlacementCandidate, beside existingNodes: [NodeView]) -> [NodeView] {
         let isTooShort = { (view: NodeView) in
             view.capacity.isPilot && UnschedulableReason.first(to: job, on: view) == .allocationEnds
         }
-        return present.contains(where: isTooShort) ? [] : Array(machines.lazy.map(\.view).filter(isTooShort).prefix(1))
+        return existingNodes.contains(where: isTooShort) ? [] : Array(machines.lazy.map(\.view).filter(isTooShort).prefix(1))
     }
 
     /// Extends a wait reason with why autoscaling cannot help, if every class that suits the job is blocked.
@@ -79,8 +79,8 @@ extension MachineInventory {
         let name = classes[classIndex].name
         let error = state.machines.histories[name]?.complaint
         if let booting = fleet.machines(of: classIndex).first(where: { records[$0].power == .booting }) {
-            let before = error.map { " The previous start failed: \($0)" } ?? ""
-            let message = "Machine \(records[booting].name) is booting.\(before)"
+            let previousFailure = error.map { " The previous start failed: \($0)" } ?? ""
+            let message = "Machine \(records[booting].name) is booting.\(previousFailure)"
             return ClassStatus(kind: .booting, message: message, error: error)
         }
         if settings.isPaused {

@@ -18,7 +18,7 @@ package struct DamagedRegion: Sendable, Equatable {
 }
 
 /// The result of verifying every byte of a checkpoint.
-package struct ImageExamination: Sendable, Equatable {
+package struct ImageVerification: Sendable, Equatable {
     /// The first damaged regions, by file and number; at most `listed`.
     package var damaged: [DamagedRegion]
     /// The total number of damaged regions.
@@ -37,7 +37,7 @@ package struct ImageExamination: Sendable, Equatable {
 }
 
 /// The progress of verifying a checkpoint.
-package struct ReadingProgress: Sendable, Equatable {
+package struct VerificationProgress: Sendable, Equatable {
     /// The stored bytes verified so far.
     package var checked: UInt64
     /// The stored bytes in total.
