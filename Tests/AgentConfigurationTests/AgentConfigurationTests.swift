@@ -7,15 +7,15 @@ private func mapping(_ pairs: [(String, DocumentNode)]) -> DocumentNode {
     DocumentNode(
         content: .mapping(
             pairs.enumerated().map {
-                (key: DocumentKey(text: $1.0, place: DocumentPlace(line: $0 + 1, column: 1)), value: $1.1)
+                (key: DocumentKey(text: $1.0, place: SourcePosition(line: $0 + 1, column: 1)), value: $1.1)
             }
         ),
-        place: DocumentPlace(line: 1, column: 1)
+        place: SourcePosition(line: 1, column: 1)
     )
 }
 
 private func scalar(_ text: String, line: Int = 7, isQuoted: Bool = false) -> DocumentNode {
-    DocumentNode(content: .scalar(text: text, isQuoted: isQuoted), place: DocumentPlace(line: line, column: 9))
+    DocumentNode(content: .scalar(text: text, isQuoted: isQuoted), place: SourcePosition(line: line, column: 9))
 }
 
 private func problems(
@@ -108,7 +108,7 @@ struct AgentConfigurationTests {
         #expect(Set(fields.map(\.path)).count == fields.count)
         #expect(Set(fields.map(\.variable)).count == fields.count)
         for field in fields {
-            #expect(!field.effect.isEmpty && !field.unit.isEmpty, "\(field.path)")
+            #expect(!field.helpText.isEmpty && !field.unit.isEmpty, "\(field.path)")
         }
         for section in ConfigurationSection.allCases {
             #expect(fields.contains { $0.section == section }, "\(section)")
@@ -160,7 +160,7 @@ struct AgentConfigurationTests {
 
     @Test func agentsToJoinAreAListOrATextWithCommas() throws {
         let nodes = [scalar("10.0.0.1"), scalar("knot.coast:7500"), scalar("[fe80::1]:7420"), scalar("fe80::2")]
-        let list = DocumentNode(content: .sequence(nodes), place: DocumentPlace(line: 3, column: 3))
+        let list = DocumentNode(content: .sequence(nodes), place: SourcePosition(line: 3, column: 3))
         let file = mapping([("cluster", mapping([("join", list)]))])
         let fromFile = try AgentConfiguration.read(file, role: .worker).cluster.join
         #expect(
@@ -178,7 +178,7 @@ struct AgentConfigurationTests {
             scalar("0.0.0.0:7420", line: 5), scalar("[10.0.0.1]:1", line: 6), scalar("knot:99999", line: 7),
             scalar("spiffe://x", line: 8), scalar("", line: 9), scalar("good", line: 10),
         ]
-        let list = DocumentNode(content: .sequence(nodes), place: DocumentPlace(line: 3, column: 3))
+        let list = DocumentNode(content: .sequence(nodes), place: SourcePosition(line: 3, column: 3))
         let found = problems(
             mapping([("cluster", mapping([("join", list), ("advertise", scalar("0.0.0.0", line: 11))]))])
         )
@@ -186,7 +186,7 @@ struct AgentConfigurationTests {
         #expect(found.prefix(9).allSatisfy { $0.path == "cluster.join" } && found.last?.path == "cluster.advertise")
         #expect(found.allSatisfy { $0.message.contains("write ") })
         let many = Array(repeating: scalar("10.0.0.1"), count: 65)
-        let long = DocumentNode(content: .sequence(many), place: DocumentPlace(line: 3, column: 3))
+        let long = DocumentNode(content: .sequence(many), place: SourcePosition(line: 3, column: 3))
         #expect(problems(mapping([("cluster", mapping([("join", long)]))])).map(\.path) == ["cluster.join"])
     }
 

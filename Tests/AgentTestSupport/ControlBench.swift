@@ -27,7 +27,7 @@ final class ControlBench: Sendable {
     private let port: Int
     private static let wallClock = Timestamp(seconds: Double(Int(Date().timeIntervalSince1970)))
 
-    private init(_ bench: Bench, capabilities: [CapabilityReport]) async throws {
+    private init(_ bench: Bench, capabilities: [PrerequisiteReport]) async throws {
         self.bench = bench
         let cluster = ClusterID(rawValue: "flock")
         authority = try CertificateAuthority.create(cluster: cluster, now: Self.wallClock)
@@ -111,7 +111,7 @@ final class ControlBench: Sendable {
 
     /// Runs an agent with its control plane for the length of a test.
     static func with(
-        capabilities: [CapabilityReport] = [],
+        capabilities: [PrerequisiteReport] = [],
         _ change: (inout NodeControllerSettings) -> Void = { _ in },
         _ body: (ControlBench) async throws -> Void
     ) async throws {

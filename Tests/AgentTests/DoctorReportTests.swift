@@ -6,7 +6,7 @@ import Testing
 
 /// What `godwitd doctor` tells people and programs.
 struct DoctorReportTests {
-    private static let reports: [CapabilityReport] = [
+    private static let reports: [PrerequisiteReport] = [
         .present("runc", "1.1.15 at /usr/bin/runc", isRequired: true),
         .absent(
             "criu",

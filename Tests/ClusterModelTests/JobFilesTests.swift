@@ -86,7 +86,7 @@ struct JobFilesTests {
             return String(decoding: try InputFile.filled(Array(text.utf8), with: variables), as: UTF8.self)
         }
         #expect(try filled("${A} $A $${A} ${A:-x} ${} $$ ${A") == "${B} $A ${A} ${A:-x} ${} $$ ${A")
-        #expect(#expect(throws: UnsetVariable.self) { try filled("${B}") }?.description.contains("variable B") == true)
-        #expect(throws: UnsetVariable.self) { try filled(String(repeating: "${LONG}", count: 17)) }
+        #expect(#expect(throws: TemplateError.self) { try filled("${B}") }?.description.contains("variable B") == true)
+        #expect(throws: TemplateError.self) { try filled(String(repeating: "${LONG}", count: 17)) }
     }
 }

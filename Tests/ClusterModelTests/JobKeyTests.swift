@@ -223,12 +223,12 @@ struct JobKeyTests {
     @Test func everyKeySaysWhatItDoes() {
         #expect(Set(JobKey.all.map(\.path)).count == JobKey.all.count)
         for key in JobKey.all {
-            #expect(!key.value.isEmpty && !key.effect.isEmpty && !key.effect.hasSuffix("."), "\(key.path)")
+            #expect(!key.value.isEmpty && !key.helpText.isEmpty && !key.helpText.hasSuffix("."), "\(key.path)")
         }
     }
 
     @Test func wordsOfOtherSystemsLeadToKeys() {
-        for (word, key) in JobKey.otherWords {
+        for (word, key) in JobKey.synonyms {
             #expect(JobKey.all.contains { $0.path == key || $0.path.hasPrefix("\(key).") }, "\(word): \(key)")
         }
     }

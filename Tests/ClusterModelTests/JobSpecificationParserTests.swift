@@ -25,7 +25,7 @@ indirect enum Sketch: Sendable, ExpressibleByStringLiteral, ExpressibleByArrayLi
 
     private func node(_ line: inout Int) -> DocumentNode {
         line += 1
-        let place = DocumentPlace(line: line, column: 1)
+        let place = SourcePosition(line: line, column: 1)
         switch self {
         case .scalar(let text, let isQuoted):
             return DocumentNode(content: .scalar(text: text, isQuoted: isQuoted), place: place)
@@ -33,7 +33,7 @@ indirect enum Sketch: Sendable, ExpressibleByStringLiteral, ExpressibleByArrayLi
             return DocumentNode(content: .sequence(elements.map { $0.node(&line) }), place: place)
         case .mapping(let pairs):
             let pairs = pairs.map { key, value in
-                (key: DocumentKey(text: key, place: DocumentPlace(line: line + 1, column: 1)), value: value.node(&line))
+                (key: DocumentKey(text: key, place: SourcePosition(line: line + 1, column: 1)), value: value.node(&line))
             }
             return DocumentNode(content: .mapping(pairs), place: place)
         }
@@ -168,7 +168,7 @@ struct JobSpecificationParserTests {
 
     @Test func problemsNameTheirPlace() {
         let found = problems(["name": "job", "image": "./i", "resources": ["cpus": "many"]])
-        #expect(found.map(\.place) == [DocumentPlace(line: 5, column: 1)])
+        #expect(found.map(\.place) == [SourcePosition(line: 5, column: 1)])
         #expect(found[0].description.hasPrefix("line 5, column 1: resources.cpus: 'many' is not a number of vCPUs"))
     }
 

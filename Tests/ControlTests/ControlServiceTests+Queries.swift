@@ -120,14 +120,14 @@ extension ControlServiceTests {
     }
 
     @Test func theStatusNamesWhatIsWrongAndTheRemedy() async throws {
-        let missing = CapabilityReport.absent(
+        let missing = PrerequisiteReport.absent(
             "runc",
             "not found",
             cost: "Containers cannot run.",
             remedy: "Install it with apt-get install runc.",
             isRequired: true
         )
-        let optional = CapabilityReport.absent("tun", "not there", cost: "No overlay.", remedy: "Load tun.")
+        let optional = PrerequisiteReport.absent("tun", "not there", cost: "No overlay.", remedy: "Load tun.")
         try await ControlBench.with(capabilities: [missing, optional]) { control in
             try await control.running()
             try await control.bench.store.failNextWrite(of: control.bench.replica)
@@ -148,7 +148,7 @@ extension ControlServiceTests {
     }
 
     @Test func aNodeShowsItsFactsAndItsJobs() async throws {
-        let criu = CapabilityReport.present("criu", "4.2")
+        let criu = PrerequisiteReport.present("criu", "4.2")
         try await ControlBench.with(capabilities: [criu]) { control in
             try await control.running()
             await control.bench.advance(2)

@@ -31,7 +31,7 @@ struct ClusterTests {
                 ($0.health.voterCount, $0.health.votersAnswering) = (count, answering)
                 $0.health.silentVoters = (answering..<count).map { "n\($0)" }
             }
-            return ClusterVerdict(reply, .reader()).summary
+            return HealthSummary(reply, .reader()).summary
         }
         #expect(verdict(1, of: 1) == "healthy")
         #expect(verdict(1, of: 2) == "no quorum")
@@ -43,20 +43,20 @@ struct ClusterTests {
 
     @Test func `A partitioned agent reports the partition`() throws {
         let reply = Scene.status { $0.health.leaderlessSeconds = 12 }
-        let verdict = ClusterVerdict(reply, .reader())
+        let verdict = HealthSummary(reply, .reader())
         #expect(verdict.summary == "no leader")
         #expect(verdict.problems.count == 1 && verdict.problems[0].message.contains("in 18 s it freezes its jobs"))
         let late = Scene.status { $0.health.leaderlessSeconds = 40 }
-        #expect(ClusterVerdict(late, .reader()).problems.map(\.message)[0].contains("it has frozen its jobs"))
+        #expect(HealthSummary(late, .reader()).problems.map(\.message)[0].contains("it has frozen its jobs"))
         let electing = Scene.status { $0.leader = "" }
-        #expect(ClusterVerdict(electing, .reader()).problems.map(\.message)[0].contains("an election is under way"))
+        #expect(HealthSummary(electing, .reader()).problems.map(\.message)[0].contains("an election is under way"))
     }
 
     @Test func everyProblemSaysWhatToDo() {
         let remedies = ["Start the agent", "check the", "Ask another", "renew it", "job explain"]
         let cut = Scene.status { $0.health.leaderlessSeconds = 12 }
         for reply in [Scene.withoutQuorum, Scene.degraded, cut, Scene.status { $0.leader = "" }] {
-            for problem in ClusterVerdict(reply, .reader()).problems.map(\.message) {
+            for problem in HealthSummary(reply, .reader()).problems.map(\.message) {
                 #expect(remedies.contains { problem.contains($0) }, "\(problem)")
                 #expect(problem.hasSuffix("."))
             }
@@ -68,11 +68,11 @@ struct ClusterTests {
             ($0.health.lostNodes, $0.health.suspectNodes) = (["knot", "ruff"], ["stint"])
             $0.health.revokedNodes = ["ruff", "stint"]
         }
-        let problems = ClusterVerdict(reply, .reader()).problems.map(\.message)
+        let problems = HealthSummary(reply, .reader()).problems.map(\.message)
         #expect(problems.count == 2 && problems[1].hasPrefix("knot is lost"), "\(problems)")
         #expect(problems[0].hasPrefix("ruff and stint are excluded because their certificates were revoked"))
         #expect(problems[0].contains("'godwit node remove'") && problems[0].contains("'godwit ca issue'"))
-        #expect(ClusterVerdict(reply, .reader()).summary == "degraded")
+        #expect(HealthSummary(reply, .reader()).summary == "degraded")
     }
 
     @Test func `The remedy for an expired certificate is not to start the agent`() {
@@ -83,7 +83,7 @@ struct ClusterTests {
                 .with { ($0.node, $0.notAfterUnixSeconds) = ("ruff", noon - 3600) }, .with { $0.node = "stint" },
             ]
         }
-        let problems = ClusterVerdict(reply, .reader()).problems.map(\.message)
+        let problems = HealthSummary(reply, .reader()).problems.map(\.message)
         #expect(problems.count == 2, "\(problems)")
         #expect(
             problems[0].hasPrefix(
@@ -99,7 +99,7 @@ struct ClusterTests {
                 ($0.health.voterCount, $0.health.votersAnswering) = (voters, voters)
                 $0.health.futureVoters = waiting
             }
-            return ClusterVerdict(reply, .reader()).problems.map(\.message)
+            return HealthSummary(reply, .reader()).problems.map(\.message)
         }
         #expect(
             problems(1, "n2", "n3")[0].hasPrefix(
@@ -116,7 +116,7 @@ struct ClusterTests {
 
     @Test func manyNamesAreCounted() {
         let reply = Scene.status { $0.health.lostNodes = (1...9).map { "n\($0)" } }
-        let problems = ClusterVerdict(reply, .reader()).problems.map(\.message)
+        let problems = HealthSummary(reply, .reader()).problems.map(\.message)
         #expect(problems[0].hasPrefix("n1, n2, n3, n4, n5 and 4 others are lost"))
     }
 

@@ -51,7 +51,7 @@ enum FuzzTarget: String, CaseIterable, Sendable {
             submitter.defaultImage = .named("alpine")
             (submitter.folder, submitter.fileFolder, submitter.bytes) = ("/work", "/work", bytes)
             submitter.environment = { "/" + $0 }
-            guard let text = ForeignJob.text(ofScript: bytes) ?? (try? SavedText.read(bytes)),
+            guard let text = ForeignJob.text(ofScript: bytes) ?? (try? TextDecoder.read(bytes)),
                 let job = try? ForeignJob(text: text, by: submitter, reader: Self.yaml)
             else { return false }
             // What was converted is submitted as this text.

@@ -42,7 +42,7 @@ struct JobFileTests {
             tables[topic.rawValue] =
                 ["| key | value | default | effect |", "|---|---|---|---|"]
                 + keys.map {
-                    "| `\($0.path)` | \($0.value) | \($0.standard.isEmpty ? "-" : $0.standard) | \($0.effect) |"
+                    "| `\($0.path)` | \($0.value) | \($0.defaultText.isEmpty ? "-" : $0.defaultText) | \($0.helpText) |"
                 }
         }
         var result: [String] = []

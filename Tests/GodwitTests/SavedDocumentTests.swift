@@ -75,25 +75,25 @@ struct SavedDocumentTests {
     private static func berlin(_ moment: Double) -> Int { (1_774_746_000..<1_792_890_000).contains(moment) ? 120 : 60 }
 
     @Test(arguments: [
-        (1_774_742_400.0, LocalCalendar.ClockReading.once(offsetMinutes: 60)),
+        (1_774_742_400.0, LocalCalendar.LocalTimeOccurrence.once(offsetMinutes: 60)),
         (1_774_749_540, .once(offsetMinutes: 60)), (1_774_749_600, .never(before: 60, after: 120)),
         (1_774_753_140, .never(before: 60, after: 120)), (1_774_753_200, .once(offsetMinutes: 120)),
         (1_782_864_000, .once(offsetMinutes: 120)), (1_792_893_540, .once(offsetMinutes: 120)),
         (1_792_893_600, .twice(first: 120, second: 60)), (1_792_897_140, .twice(first: 120, second: 60)),
         (1_792_897_200, .once(offsetMinutes: 60)),
     ])
-    func clocksThatAreSetAreRead(clock: Double, reading: LocalCalendar.ClockReading) {
+    func clocksThatAreSetAreRead(clock: Double, reading: LocalCalendar.LocalTimeOccurrence) {
         #expect(LocalCalendar.reading(ofClock: clock, offset: Self.berlin) == reading)
     }
 
     @Test func `An ambiguous local time gets a warning`() throws {
-        let autumn = try #require(WrittenMoment(text: "2026-10-25 02:30"))
+        let autumn = try #require(ParsedDateTime(text: "2026-10-25 02:30"))
         let (first, twice) = offset(of: autumn, .twice(first: 120, second: 60))
         #expect(first == 120 && twice.hasPrefix("2026-10-25 02:30:00 occurs twice"))
         #expect(twice.contains("write +01:00 after it"))
         // Who does that gets the second.
-        #expect(WrittenMoment(text: "2026-10-25 02:30 +01:00")?.offset == 3600)
-        let spring = try #require(WrittenMoment(text: "2026-03-29 02:30"))
+        #expect(ParsedDateTime(text: "2026-10-25 02:30 +01:00")?.offset == 3600)
+        let spring = try #require(ParsedDateTime(text: "2026-03-29 02:30"))
         let (after, never) = offset(of: spring, .never(before: 60, after: 120))
         #expect(after == 60 && never.contains("skip 2026-03-29 02:30:00; using 2026-03-29 03:30:00"))
     }

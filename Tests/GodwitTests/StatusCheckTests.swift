@@ -29,8 +29,8 @@ struct StatusCheckTests {
             Scene.status { $0.health.futureVoters = ["n4", "n5"] }, reporting(.outputKept, "Output is kept."),
             Scene.status { $0.problems = ["Something that a 0.4.0 agent says."] },
         ]
-        for reply in replies { #expect(ClusterVerdict(reply, .reader()).summary == "degraded") }
-        #expect(ClusterVerdict(reporting(.storageFailed, "The disk is full."), .reader()).summary == "critical")
+        for reply in replies { #expect(HealthSummary(reply, .reader()).summary == "degraded") }
+        #expect(HealthSummary(reporting(.storageFailed, "The disk is full."), .reader()).summary == "critical")
     }
 
     @Test func problemsOfTheHealthFiguresAreListedOnce() {
@@ -38,7 +38,7 @@ struct StatusCheckTests {
         reply.report([Problem(Reason(.outputKept), message: "Output is kept.")], now: Timestamp(seconds: noon))
         #expect(reply.problems == ["Output is kept."] && reply.verdict == "critical")
         #expect(reply.problemDetails.map(\.reason.code) == ["noQuorum", "outputKept"])
-        #expect(ClusterVerdict(reply, .reader()).problems.map(\.reason.code) == [.noQuorum, .outputKept])
+        #expect(HealthSummary(reply, .reader()).problems.map(\.reason.code) == [.noQuorum, .outputKept])
     }
 
     @Test func theExitStatusIsThatOfAPlugIn() async {

@@ -90,7 +90,7 @@ struct SealedImageTests {
         try scratch.write(marker + text(9000), to: "images/d.img")
         let store = try store("store")
         let record = try await store.store(source(1, images: scratch("images")))
-        #expect(record.seal?.isPlausible == true)
+        #expect(record.seal?.isWellFormed == true)
         #expect(try await store.generations(of: job) == [record])
         try await store.extract(job, generation(1), to: scratch("out"), layerArchive: nil)
         #expect(try Tree(scratch("out")) == Tree(scratch("images")))

@@ -15,7 +15,7 @@ struct NoSupplier: JobSupplier, DatasetSupplier {
         throw UnexpectedCall()
     }
     func sharedFiles(of job: JobID) throws -> [ContainerFile] { throw UnexpectedCall() }
-    func store(_ folder: String, at place: StoragePlace, for job: JobID) throws -> [String] { throw UnexpectedCall() }
+    func store(_ folder: String, at place: S3Location, for job: JobID) throws -> [String] { throw UnexpectedCall() }
     func stageOut(_ matches: [OutputPlan.Match], from folder: String, for job: JobID) throws -> StagingReport {
         throw UnexpectedCall()
     }

@@ -81,12 +81,12 @@ func readSettings<Value>(
     _ make: (DocumentMapping, inout DocumentReader) -> Value?
 ) -> (value: Value?, problems: [String]) {
     let entries = zip(1..., pairs).map { line, pair in
-        let place = DocumentPlace(line: line, column: 1)
+        let place = SourcePosition(line: line, column: 1)
         let value = DocumentNode(content: .scalar(text: pair.value, isQuoted: false), place: place)
         return (key: DocumentKey(text: pair.key, place: place), value: value)
     }
     var reader = DocumentReader(keys: ["kind"] + keys)
-    let root = DocumentNode(content: .mapping(entries), place: DocumentPlace(line: 1, column: 1))
+    let root = DocumentNode(content: .mapping(entries), place: SourcePosition(line: 1, column: 1))
     let value = reader.mapping(root, path: "").flatMap { make($0, &reader) }
     return (value, reader.problems.map(\.description))
 }

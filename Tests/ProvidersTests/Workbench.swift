@@ -34,13 +34,13 @@ struct Workbench {
         _ read: (DocumentMapping, inout DocumentReader) -> (any Provider)?
     ) throws -> [String] {
         let entries = pairs.enumerated().map { line, pair in
-            let place = DocumentPlace(line: line + 1, column: 1)
+            let place = SourcePosition(line: line + 1, column: 1)
             let nodes = pair.value.map { DocumentNode(content: .scalar(text: $0, isQuoted: false), place: place) }
             let value = nodes.count == 1 ? nodes[0] : DocumentNode(content: .sequence(nodes), place: place)
             return (key: DocumentKey(text: pair.key, place: place), value: value)
         }
         var reader = DocumentReader(keys: keys)
-        let root = DocumentNode(content: .mapping(entries), place: DocumentPlace(line: 0, column: 1))
+        let root = DocumentNode(content: .mapping(entries), place: SourcePosition(line: 0, column: 1))
         let mapping = reader.mapping(root, path: "")
         let provider = read(try #require(mapping), &reader)
         #expect((provider == nil) == !reader.problems.isEmpty)

@@ -71,7 +71,7 @@ struct PeersRoutingTests {
                 .invalid,
                 "the document has 1 problem",
                 problems: [
-                    DocumentProblem(place: DocumentPlace(line: 3, column: 5), path: "resources.cpu", message: "no")
+                    DocumentProblem(place: SourcePosition(line: 3, column: 5), path: "resources.cpu", message: "no")
                 ]
             )
             agents[0].local.answer { call in

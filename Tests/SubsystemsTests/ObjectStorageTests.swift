@@ -23,11 +23,11 @@ struct ObjectStorageTests {
     }
 
     private let scratch = ScratchStore()
-    private let place: StoragePlace
+    private let place: S3Location
     private let tries = TransferRetries(pauses: [.zero, .zero])
     private let moved = HTTPAnswer(status: 301, headers: ["x-amz-bucket-region": "eu-west-1"])
 
-    init() throws { place = try #require(StoragePlace(text: "s3://b/k")) }
+    init() throws { place = try #require(S3Location(text: "s3://b/k")) }
 
     private func storage(_ more: String = "") throws -> ObjectStorage {
         try ObjectStorage(secret: Array("AWS_ACCESS_KEY_ID=K\nAWS_SECRET_ACCESS_KEY=S\n\(more)".utf8), named: "s3")

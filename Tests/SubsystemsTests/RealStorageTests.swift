@@ -17,7 +17,7 @@ struct RealStorageTests {
         login = try FileSystem.read("\(folder)/s3-login")
     }
 
-    private func put(_ bytes: [UInt8], at place: StoragePlace, with storage: ObjectStorage) async throws -> [Int64] {
+    private func put(_ bytes: [UInt8], at place: S3Location, with storage: ObjectStorage) async throws -> [Int64] {
         var pieces: [Int64] = []
         try await storage.put(scratch.add(bytes).content, at: place, through: http, TransferRetries(pauses: [])) {
             if $0 > 0 { pieces.append($0) }
@@ -25,7 +25,7 @@ struct RealStorageTests {
         return pieces
     }
 
-    private func get(_ place: StoragePlace, with storage: ObjectStorage) async throws -> [UInt8] {
+    private func get(_ place: S3Location, with storage: ObjectStorage) async throws -> [UInt8] {
         let download = Download(store: scratch.store, http: http, retries: TransferRetries(pauses: []))
         let digest = try await download.fetch("\(place)", for: ScratchStore.owner, expecting: nil, Progress()) {
             storage.request("GET", place)
@@ -37,7 +37,7 @@ struct RealStorageTests {
     func `An uploaded object downloads unchanged`(key: String, size: Int, parts: Int) async throws {
         var storage = try ObjectStorage(secret: login, named: "s3")
         storage.partBytes = 5 << 20
-        let place = try #require(StoragePlace(text: "s3://results/\(key)"))
+        let place = try #require(S3Location(text: "s3://results/\(key)"))
         let bytes = Array(String(repeating: "a prime: 11", count: size / 11).utf8)
         #expect(try await put(bytes, at: place, with: storage).count == parts)
         for _ in 0..<2 { #expect(try await get(place, with: storage).elementsEqual(bytes) as Bool) }
@@ -47,7 +47,7 @@ struct RealStorageTests {
 
     @Test func `A probe leaves neither an object nor an upload`() async throws {
         let storage = try ObjectStorage(secret: login, named: "s3")
-        let bucket = try #require(StoragePlace(text: "s3://results"))
+        let bucket = try #require(S3Location(text: "s3://results"))
         try await storage.probe(bucket.appending("probed"), through: http, TransferRetries(pauses: []))
         for query in ["list-type=2", "uploads="] {
             let answer = try await http.send(storage.request("GET", bucket, query: query))
@@ -61,7 +61,7 @@ struct RealStorageTests {
             ("", "s3://absent/a", "NoSuchBucket"),
         ] {
             let storage = try ObjectStorage(secret: login + line.utf8, named: "s3")
-            let place = try #require(StoragePlace(text: text))
+            let place = try #require(S3Location(text: text))
             let problem = await #expect(throws: FileProblem.self) { try await put([1], at: place, with: storage) }
             #expect(problem?.description.contains(code) == true)
             let early = await #expect(throws: FileProblem.self) {

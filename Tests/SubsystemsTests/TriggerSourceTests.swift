@@ -86,7 +86,7 @@ struct TriggerSourceTests {
 
     @Test func `A bucket is listed in pages, without folders and keys that would leave the input folder`() async throws
     {
-        let bucket = FunctionTrigger.Source.storage(try #require(StoragePlace(text: "s3://inbox/in")))
+        let bucket = FunctionTrigger.Source.storage(try #require(S3Location(text: "s3://inbox/in")))
         let server = Server(
             Self.page(["in/", "in/a+b%2Bc", "in/d/", "in/.uploads/1"], next: "t/1="),
             Self.page(["in/../up", "in//x", "in/%FF", "other", "in/d/e"])

@@ -13,12 +13,12 @@ struct RevocationListTests {
         client: [Revocation] = [],
         server: [Revocation] = []
     ) throws -> Pair {
-        let (ofClient, ofServer) = (RevocationList(), RevocationList())
+        let (ofClient, forServer) = (RevocationList(), RevocationList())
         ofClient.replace(with: client)
-        ofServer.replace(with: server)
+        forServer.replace(with: server)
         return try connect(
             TLSContext(.client, user ?? cluster.user, revocations: ofClient),
-            TLSContext(.server, cluster.node, revocations: ofServer)
+            TLSContext(.server, cluster.node, revocations: forServer)
         )
     }
 
@@ -26,9 +26,9 @@ struct RevocationListTests {
         let cluster = try Cluster()
         let pair = try handshake(cluster, server: [try serial(cluster.user.certificate.serial)])
         #expect(pair.server.witness.peers.isEmpty)
-        let ofServer = try #require(pair.server.witness.errors.first as? TLSError)
-        #expect(ofServer.code == .certificateRevoked)
-        #expect(ofServer.message.contains("CN=ada,OU=submit,O=flock") && ofServer.message.contains("was revoked"))
+        let forServer = try #require(pair.server.witness.errors.first as? TLSError)
+        #expect(forServer.code == .certificateRevoked)
+        #expect(forServer.message.contains("CN=ada,OU=submit,O=flock") && forServer.message.contains("was revoked"))
         let ofClient = try #require(pair.client.witness.errors.first as? TLSError)
         #expect(ofClient.code == .certificateRevoked && ofClient.message.contains("an administrator can issue"))
     }

@@ -47,7 +47,7 @@ struct TESTests {
         #expect(job.objective == .cpuTime(amount: .seconds(60), frame: .seconds(3600)))
         #expect(job.resources.gpus == 2 && job.resources.gpuKind?.model == "A100")
         #expect(job.resources.memory == .mebibytes(512) && job.container.disk == nil)
-        let bucket = try #require(StoragePlace(text: "s3://bucket/c"))
+        let bucket = try #require(S3Location(text: "s3://bucket/c"))
         let sources: [InputFile.Source] = [
             .folder, .folder, .text("hunter2"), .url("https://example.org/b?hunter2"), .storageFolder(bucket),
             .node(path: "/srv/d e"),

@@ -36,13 +36,13 @@ struct WorkspaceProxyTests {
         ("Set-Cookie: godwit-login=x; Domain=example.org", true), ("X-Accel-Redirect: /internal", true),
         ("Content-Disposition: attachment", false), ("Content-Encoding: gzip", false),
     ])
-    func `Only pages get the script, and no header reaches beyond the origin`(header: String, getsScript: Bool) throws {
+    func `Only pages get the script, and no header reaches beyond the origin`(header: String, injectsScript: Bool) throws {
         let reply = try ProxyRules.reply(
             "HTTP/1.0 200 OK\r\nContent-Type: text/html\r\nContent-Length: 5\r\n" + header,
             to: navigation
         )
         let passed = ["set-cookie", "x-accel-redirect", "content-length"].filter(reply.headers.contains(name:))
-        #expect(reply.getsScript == getsScript && passed == (getsScript ? [] : ["content-length"]))
+        #expect(reply.injectsScript == injectsScript && passed == (injectsScript ? [] : ["content-length"]))
     }
 
     @Test(arguments: [("a", 59, true), ("b", 0, false), ("a", 61, false)])

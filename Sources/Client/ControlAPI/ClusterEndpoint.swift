@@ -56,7 +56,7 @@ package struct ClusterEndpoint: Sendable {
         {
             throw RPCFailure(.forbidden, "this link has been used or has expired; ask for a new one")
         }
-        return try await confirmed(reply, key: key, software: software)
+        return try await waitUntilAccepted(reply, key: key, software: software)
     }
 
     /// Calls one method on a connection of its own.
@@ -80,7 +80,7 @@ package struct ClusterEndpoint: Sendable {
     /// Adds the token's text to a reply, once the first agent that answers accepts the new key.
     ///
     /// It waits up to five seconds for an agent that lags behind the leader.
-    package func confirmed(_ reply: WireTokenReply, key: TokenKey, software: String) async throws -> WireTokenReply {
+    package func waitUntilAccepted(_ reply: WireTokenReply, key: TokenKey, software: String) async throws -> WireTokenReply {
         let token = AccessToken(key, registered: reply.token)
         let credentials = try credentials(for: token)
         var backoff = Backoff(first: .milliseconds(10), maximum: .seconds(3))

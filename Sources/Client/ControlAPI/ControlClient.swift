@@ -26,7 +26,7 @@ package final class ControlClient: Sendable {
     }
 
     /// Does the slow set-up of a process's first connection in advance; it blocks its thread.
-    package static func warmUp(_ identity: EarlyIdentity) {
+    package static func warmUp(_ identity: PreloadedIdentity) {
         identity.read()
         RPCClient.warmUp(on: sharedLoop)
     }
@@ -52,7 +52,7 @@ package final class ControlClient: Sendable {
         // A follower learns of a new token a moment after the leader has answered.
         func isUnknownKey(_ error: any Error) -> Bool { (error as? RPCFailure)?.reason.code == .keyUnknown }
         return try await withRetries(.constant(.milliseconds(50)), attempts: 2, if: isUnknownKey) {
-            ControlClient(try await firstAnswer(credentials, tls, configuration, group ?? sharedLoop), tls)
+            ControlClient(try await connectToFirstAvailable(credentials, tls, configuration, group ?? sharedLoop), tls)
         }
     }
 
@@ -68,7 +68,7 @@ package final class ControlClient: Sendable {
         )
     }
 
-    private static func firstAnswer(
+    private static func connectToFirstAvailable(
         _ credentials: Credentials,
         _ tls: TLSContext,
         _ configuration: RPCClientConfiguration,
@@ -76,7 +76,7 @@ package final class ControlClient: Sendable {
     ) async throws -> RPCClient {
         var failures: [RPCFailure] = []
         // If this fallback is not used, its connection closes when it is released.
-        var starting: RPCClient?
+        var startingAgent: RPCClient?
         for agent in credentials.agents {
             do {
                 let client = try await RPCClient.connect(
@@ -86,18 +86,18 @@ package final class ControlClient: Sendable {
                     configuration: configuration,
                     group: group
                 )
-                guard let objection = await credentials.revocations?.objection(to: client) else {
+                guard let revocationError = await credentials.revocations?.revocationError(to: client) else {
                     guard client.isAgentStarting else { return client }
-                    starting = starting ?? client
+                    startingAgent = startingAgent ?? client
                     continue
                 }
                 await client.close()
-                failures.append(objection)
+                failures.append(revocationError)
             } catch let failure as RPCFailure where failure.code == .unavailable {
                 failures.append(failure)
             }
         }
-        if let starting { return starting }
+        if let startingAgent { return startingAgent }
         if failures.count == 1 { throw failures[0] }
         guard !failures.isEmpty else {
             throw RPCFailure(.invalid, "no agent's address is known: name one with --agent or in $GODWIT_AGENT")

@@ -29,7 +29,7 @@ package struct Credentials: Sendable {
     package static func load(
         identityPath: String? = nil,
         agents: [String] = [],
-        early: EarlyIdentity? = nil,
+        early: PreloadedIdentity? = nil,
         environment: (String) -> String? = environmentVariable
     ) throws -> Credentials {
         let contexts = Contexts(environment: environment)
@@ -38,18 +38,18 @@ package struct Credentials: Sendable {
             || agents.isEmpty && environment("GODWIT_AGENT") == nil
         // A mistyped name must not send a request to another cluster.
         if needsContext, let contexts, contexts.current != Contexts.defaultName { try contexts.require(contexts.current) }
-        guard let path = identityPath ?? usualIdentityPath(environment) else {
+        guard let path = identityPath ?? defaultIdentityPath(environment) else {
             throw RPCFailure(
                 .invalid,
                 "no identity file: $HOME is not set; name the file with --identity or in $GODWIT_IDENTITY"
             )
         }
-        let ready = early?.take(path)
+        let preloaded = early?.take(path)
         var credentials = Credentials(
-            identity: try ready?.bundle ?? IdentityBundle.load(path),
+            identity: try preloaded?.bundle ?? IdentityBundle.load(path),
             agents: try addresses(agents, environment, contexts)
         )
-        credentials.tls = ready?.tls
+        credentials.tls = preloaded?.tls
         credentials.revocations = .of(
             identity: path,
             cluster: credentials.identity.identity.cluster,
@@ -58,16 +58,16 @@ package struct Credentials: Sendable {
         return credentials
     }
 
-    static func usualIdentityPath(_ environment: (String) -> String?) -> String? {
+    static func defaultIdentityPath(_ environment: (String) -> String?) -> String? {
         environment("GODWIT_IDENTITY") ?? Contexts(environment: environment).map { $0.identityFile(of: $0.current) }
     }
 
     private static func addresses(
-        _ named: [String],
+        _ explicitAgents: [String],
         _ environment: (String) -> String?,
         _ contexts: Contexts?
     ) throws -> [AgentAddress] {
-        if !named.isEmpty { return try named.flatMap { try split($0, place: "--agent") } }
+        if !explicitAgents.isEmpty { return try explicitAgents.flatMap { try split($0, place: "--agent") } }
         if let text = environment("GODWIT_AGENT") { return try split(text, place: "$GODWIT_AGENT") }
         if let contexts {
             let name = contexts.current

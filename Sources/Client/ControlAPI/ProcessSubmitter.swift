@@ -5,7 +5,7 @@ package import Reports
 
 extension SubmitterContext {
     /// The user, folder, umask, time zone and files of this process, with the given environment.
-    package static func ofThisProcess(environment: @escaping @Sendable (String) -> String?, names: [String]) -> Self {
+    package static func currentProcess(environment: @escaping @Sendable (String) -> String?, names: [String]) -> Self {
         let name = environment("USER") ?? loginName() ?? "\(getuid())"
         var submitter = Self(user: "\(getuid()):\(getgid())", userName: name, files: LocalFiles())
         submitter.environment = environment

@@ -21,10 +21,10 @@ package struct RevocationFile: Sendable {
 
     /// Places the file beside the identity file if the user owns that folder, and otherwise in `folder`, if given.
     static func of(identity path: String, cluster: ClusterID, else folder: String?) -> RevocationFile? {
-        let beside = Self.folder(of: path)
+        let identityFolder = Self.folder(of: path)
         var status = stat()
-        if unsafe stat(beside, &status) == 0, status.st_uid == geteuid(), status.st_mode & S_IWOTH == 0,
-            unsafe access(beside, W_OK) == 0
+        if unsafe stat(identityFolder, &status) == 0, status.st_uid == geteuid(), status.st_mode & S_IWOTH == 0,
+            unsafe access(identityFolder, W_OK) == 0
         {
             return RevocationFile(path: path + ".revoked")
         }
@@ -32,37 +32,37 @@ package struct RevocationFile: Sendable {
     }
 
     /// The file for a server without an identity: in its systemd state folder, else in the user's configuration.
-    package static func ofServer(in cluster: ClusterID) -> RevocationFile? {
+    package static func forServer(in cluster: ClusterID) -> RevocationFile? {
         let folder = environmentVariable("STATE_DIRECTORY") ?? Contexts(environment: environmentVariable)?.folder
         return folder.map { RevocationFile(path: "\($0)/\(cluster).revoked") }
     }
 
     /// The connections to agents that are known to be revoked.
     package func revoked(among agents: [RPCClient]) -> [RPCClient] {
-        let heard = HeardRevocations(read())
-        return agents.filter { $0.certificate.map(heard.witnesses)?.isEmpty == false }
+        let knownRevocations = ReportedRevocations(read())
+        return agents.filter { $0.certificate.map(knownRevocations.reporters)?.isEmpty == false }
     }
 
     /// Returns an error for a revoked agent; from any other agent it fetches new revocations and returns nil.
-    func objection(to agent: RPCClient) async -> RPCFailure? {
+    func revocationError(to agent: RPCClient) async -> RPCFailure? {
         guard let certificate = agent.certificate, let node = agent.peer.node else { return nil }
-        let heard = HeardRevocations(read())
-        let witnesses = heard.witnesses(against: certificate)
-        if let first = witnesses.first {
+        let knownRevocations = ReportedRevocations(read())
+        let reporters = knownRevocations.reporters(of: certificate)
+        if let first = reporters.first {
             return RPCFailure(
                 .forbidden,
                 "the certificate of node \(node) was revoked, according to "
-                    + "\(witnesses.map(\.rawValue).joined(separator: " and ")) (kept in \(path)): ask another agent, "
+                    + "\(reporters.map(\.rawValue).joined(separator: " and ")) (kept in \(path)): ask another agent, "
                     + "or have an administrator give it a new one with `godwit ca issue`; if that report is false, "
                     + "ignore it with `godwit ca revocations --distrust \(first)`"
             )
         }
-        if heard.isNews(agent.revocationsDigest, from: node) { await learn(from: agent) }
+        if knownRevocations.needsFetch(agent.revocationsDigest, from: node) { await fetchRevocations(from: agent) }
         return nil
     }
 
     /// Asks an agent for the revocations and remembers them; when that fails, the next connection tries again.
-    package func learn(from agent: RPCClient) async {
+    package func fetchRevocations(from agent: RPCClient) async {
         guard let node = agent.peer.node,
             let reply: WireRevocationListReply = try? await agent.call(
                 .revocationList,
@@ -82,7 +82,7 @@ package struct RevocationFile: Sendable {
         // The other half is reserved for the longest possible list, and for lines that distrust agents.
         guard text.count < Self.limitBytes / 2 else { return }
         // The file is only a cache, and may be read-only. Without the digest, the next connection asks again.
-        try? append(HeardRevocations(text).lines(for: reported, digest: agent.revocationsDigest, from: node))
+        try? append(ReportedRevocations(text).lines(for: reported, digest: agent.revocationsDigest, from: node))
         compact()
     }
 
@@ -90,16 +90,16 @@ package struct RevocationFile: Sendable {
     private func compact() {
         let folder = unsafe open(Self.folder(of: path), O_RDONLY | O_CLOEXEC)
         defer { if folder >= 0 { close(folder) } }
-        guard flock(folder, LOCK_EX | LOCK_NB) == 0, let lines = HeardRevocations(read()).shortened else { return }
-        let next = path + ".new"
-        unsafe unlink(next)
-        guard (try? Self.append(lines, to: next)) != nil else { return }
-        unsafe rename(next, path)
+        guard flock(folder, LOCK_EX | LOCK_NB) == 0, let lines = ReportedRevocations(read()).compactedLines else { return }
+        let temporaryPath = path + ".new"
+        unsafe unlink(temporaryPath)
+        guard (try? Self.append(lines, to: temporaryPath)) != nil else { return }
+        unsafe rename(temporaryPath, path)
     }
 
     /// Distrusts an agent's past and future reports.
-    package func disbelieve(_ node: NodeID) throws(RPCFailure) {
-        try append([HeardRevocations.line(disbelieving: node)])
+    package func distrust(_ node: NodeID) throws(RPCFailure) {
+        try append([ReportedRevocations.line(distrusting: node)])
     }
 
     private func read() -> [UInt8] {

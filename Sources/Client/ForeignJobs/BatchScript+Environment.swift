@@ -19,9 +19,9 @@ extension BatchScript {
     func inheritEnvironment() {
         let submitter = draft.submitter
         let excluded = Self.machineVariables + (draft.runsOnNodeFiles ? [] : Self.softwareVariables)
-        let words = Set(lines.flatMap { $0.split { !$0.isOfName } }.map(String.init))
+        let words = Set(lines.flatMap { $0.split { !$0.isIdentifierCharacter } }.map(String.init))
         for name in submitter.environmentNames.sorted()
-        where isVariableName(name) && draft.variable(name) == nil && !lateVariables.contains(name) {
+        where isVariableName(name) && draft.variable(name) == nil && !launchVariables.contains(name) {
             guard !excluded.contains(where: { $0.last == "*" ? name.hasPrefix($0.dropLast()) : name == $0 }),
                 !submitter.isPrinted || words.contains(name), let value = submitter.environment(name)
             else { continue }

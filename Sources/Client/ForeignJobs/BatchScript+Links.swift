@@ -8,9 +8,9 @@ extension BatchScript {
     private static let mountLimit = 32
 
     /// Mounts the targets of links in the paths that the script names, and of links to folders directly in its folder.
-    func followLinks(in named: [(line: Int, path: String)]) {
+    func followLinks(in namedPaths: [(line: Int, path: String)]) {
         var reported: Set<String> = []
-        for (line, path) in named { follow(path, line: line, isNamed: true, reported: &reported) }
+        for (line, path) in namedPaths { follow(path, line: line, isNamed: true, reported: &reported) }
         let files = draft.submitter.files
         let links = files.names(folder).sorted().map { absolute($0, from: folder) }.filter { files.link($0) != nil }
         for link in links.filter(files.isFolder) {
@@ -23,20 +23,20 @@ extension BatchScript {
 
     /// Walks along a path as the container will, up to the first link whose target the container lacks.
     private func follow(_ path: String, line: Int, isNamed: Bool, reported: inout Set<String>) {
-        var place = "/"
+        var currentPath = "/"
         var rest = path.split(separator: "/").map(String.init)[...]
         var hops = 0
         while let name = rest.popFirst(), hops < Self.hopLimit {
-            let parent = place
-            place = absolute(name, from: parent)
+            let parent = currentPath
+            currentPath = absolute(name, from: parent)
             // A path that is itself a mount point is not a link in the container.
-            guard draft.isMounted(parent), let link = draft.submitter.files.link(place) else { continue }
+            guard draft.isMounted(parent), let link = draft.submitter.files.link(currentPath) else { continue }
             let target = absolute(link.text, from: parent)
             if !draft.isMounted(target) {
-                guard reported.insert(place).inserted, mount(link.destination, at: target, for: place, line, isNamed)
+                guard reported.insert(currentPath).inserted, mount(link.destination, at: target, for: currentPath, line, isNamed)
                 else { return }
             }
-            place = "/"
+            currentPath = "/"
             rest = (target.split(separator: "/").map(String.init) + rest)[...]
             hops += 1
         }
@@ -45,9 +45,9 @@ extension BatchScript {
     /// Mounts the target of a link, and returns false if that is not allowed.
     private func mount(_ source: String, at target: String, for link: String, _ line: Int, _ isNamed: Bool) -> Bool {
         let subject = link.lies(in: folder) ? String(link.dropFirst(folder.count + 1)) : link
-        let system = Draft.programFolders + ["/dev", "/proc", "/sys"]
+        let systemFolders = Draft.programFolders + ["/dev", "/proc", "/sys"]
         // A mount there would replace the container's own files.
-        guard !system.contains(where: { target.lies(in: $0) }), !["/", "/tmp", "/var", "/run"].contains(target) else {
+        guard !systemFolders.contains(where: { target.lies(in: $0) }), !["/", "/tmp", "/var", "/run"].contains(target) else {
             return false
         }
         draft.needsAllowedFolders = true

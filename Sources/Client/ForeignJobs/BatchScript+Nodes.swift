@@ -6,14 +6,14 @@ struct TaskLayout {
     var tasks: Int
 
     /// The number of tasks on the first node, which has the most.
-    var most: Int { perNode(tasks) }
+    var maxTasksPerNode: Int { perNode(tasks) }
 
     /// A node's share of something that is asked for the whole job, rounded up.
     func perNode(_ total: Int) -> Int { (total + nodes - 1) / nodes }
 
     /// The tasks per node in Slurm's notation, such as `3(x2),2`.
     var text: String {
-        [(most, tasks % nodes), (tasks / nodes, nodes - tasks % nodes)].filter { $0.1 > 0 }
+        [(maxTasksPerNode, tasks % nodes), (tasks / nodes, nodes - tasks % nodes)].filter { $0.1 > 0 }
             .map { Self.text($0.0, times: $0.1) }.joined(separator: ",")
     }
 
@@ -23,7 +23,7 @@ struct TaskLayout {
 // Scripts with several nodes or tasks.
 extension BatchScript {
     /// Makes the job a gang if it has several nodes, and tells `mpirun` of its tasks.
-    func spread(_ layout: TaskLayout, at place: DocumentPlace) {
+    func spread(_ layout: TaskLayout, at place: SourcePosition) {
         guard layout.nodes > 1 else {
             guard layout.tasks > 1 else { return }
             for (name, value) in GangLaunch.mpiVariables.sorted(by: <) where draft.variable(name) == nil {
@@ -32,7 +32,7 @@ extension BatchScript {
             return writeHostFiles(layout, host: "localhost")
         }
         draft.set("nodes.count", .bare("\(layout.nodes)", at: place))
-        draft.set("nodes.ranks", .bare("\(layout.most)", at: place))
+        draft.set("nodes.ranks", .bare("\(layout.maxTasksPerNode)", at: place))
         draft.set("launch", .bare("mpi"), because: "the script runs on the first node")
         // The default host files give every node the same number of tasks.
         if !layout.tasks.isMultiple(of: layout.nodes) { writeHostFiles(layout, host: Self.hostOfMember) }
@@ -41,7 +41,7 @@ extension BatchScript {
     /// Writes the file that has a line with the host name for each task.
     func writeNodeFile(_ layout: TaskLayout, named variable: String) {
         let line = layout.nodes > 1 ? Self.hostOfMember : "$HOSTNAME"
-        write(variable, layout, "i=0; while [ $((i += 1)) -le \(layout.most) ]; do echo \"\(line)\"; done")
+        write(variable, layout, "i=0; while [ $((i += 1)) -le \(layout.maxTasksPerNode) ]; do echo \"\(line)\"; done")
     }
 
     private static let hostOfMember = "\(GangLaunch.hostname(of: 0).dropLast())$n"
@@ -55,10 +55,10 @@ extension BatchScript {
 
     /// Writes a temporary file by running `command` for each node `$n`, and sets `variables` to its path.
     private func write(_ variables: String, _ layout: TaskLayout, _ command: String) {
-        preparations += [
+        setupCommands += [
             "godwit_hosts=$(mktemp)",
             "(n=-1; while [ $((n += 1)) -lt \(layout.nodes) ]; do \(command); done) >\"$godwit_hosts\"",
         ]
-        setLate(variables, to: "\"$godwit_hosts\"")
+        setAtLaunch(variables, to: "\"$godwit_hosts\"")
     }
 }

@@ -13,9 +13,9 @@ final class BatchScript {
         /// The name, quoted for the shell.
         var word: String
         /// The absolute path shown to users, with `$GODWIT_TASK_INDEX` for the index and `*` for other run-time values.
-        var shown: String
+        var displayPath: String
         /// Whether all tasks of an array use the same file.
-        var isFixed: Bool
+        var isSharedByTasks: Bool
     }
 
     /// Linux takes no argument longer than 128 KiB.
@@ -26,7 +26,7 @@ final class BatchScript {
     /// The script's working directory.
     var folder: String
     /// Shell commands that the launcher runs before the script.
-    var preparations: [String] = []
+    var setupCommands: [String] = []
     /// Helper programs, such as `srun`, that are added to the script's `PATH`.
     var programs: [(name: String, text: String)] = []
     /// Lines of shell that point the standard streams to their files.
@@ -34,7 +34,7 @@ final class BatchScript {
     /// The absolute paths of those files, as far as they are known before the start.
     private var streamPaths: [String] = []
     /// The variables that the preparations set.
-    var lateVariables: Set<String> = []
+    var launchVariables: Set<String> = []
     /// The interpreter for a script without a `#!` line.
     var interpreter = "/bin/bash"
 
@@ -49,36 +49,36 @@ final class BatchScript {
     var shell: String { lines[0].fields.last { !$0.hasPrefix("-") }?.parts(between: "/").last ?? "" }
 
     /// The lines that begin with the mark, up to the first command.
-    func directives(marked mark: String) -> [Directive] {
+    func directives(marked marker: String) -> [Directive] {
         var found: [Directive] = []
-        var hasBegun = false
+        var isAfterFirstCommand = false
         for (number, line) in zip(1..., lines) {
             let first = line.fields.first ?? "#"
-            hasBegun = hasBegun || !first.hasPrefix("#")
+            isAfterFirstCommand = isAfterFirstCommand || !first.hasPrefix("#")
             guard ["#SBATCH", "#PBS", "#BSUB"].contains(where: { first.hasPrefix($0) }) else { continue }
-            if hasBegun || !line.hasPrefix("#") {
+            if isAfterFirstCommand || !line.hasPrefix("#") {
                 draft.remark(
                     number,
                     first,
                     nil,
                     "after the first command or a space it is a comment, as in the original system"
                 )
-            } else if first != mark, draft.submitter.sbatch != nil {
+            } else if first != marker, draft.submitter.sbatch != nil {
                 draft.refuse(
-                    DocumentPlace(line: number, column: 1),
+                    SourcePosition(line: number, column: 1),
                     first,
-                    "write it as a line that begins with \(mark) and a space"
+                    "write it as a line that begins with \(marker) and a space"
                 )
-            } else if first != mark {
-                draft.remark(number, line, .unknown, "only lines that begin with \(mark) and a space are read")
-            } else if let words = splitWords(String(line.dropFirst(mark.count)), isDirective: true) {
+            } else if first != marker {
+                draft.remark(number, line, .unknown, "only lines that begin with \(marker) and a space are read")
+            } else if let words = splitWords(String(line.dropFirst(marker.count)), isDirective: true) {
                 if words.contains(where: { $0.unicodeScalars.contains("\u{FFFD}") }) {
-                    let place = DocumentPlace(line: number, column: 1)
-                    draft.refuse(place, mark, "an option is not UTF-8; save this line as UTF-8")
+                    let place = SourcePosition(line: number, column: 1)
+                    draft.refuse(place, marker, "an option is not UTF-8; save this line as UTF-8")
                 }
                 found.append((number, words))
             } else {
-                draft.refuse(DocumentPlace(line: number, column: 1), mark, "the quotes are not closed; close them")
+                draft.refuse(SourcePosition(line: number, column: 1), marker, "the quotes are not closed; close them")
             }
         }
         return found
@@ -113,28 +113,28 @@ final class BatchScript {
     func redirect(output: StreamFile, errors: StreamFile, input: StreamFile? = nil, appends: Bool = false) {
         let isJoined = errors.word == output.word
         for file in isJoined ? [output] : [output, errors] {
-            streamPaths.append(file.shown)
-            let parent = absolute("..", from: file.shown)
+            streamPaths.append(file.displayPath)
+            let parent = absolute("..", from: file.displayPath)
             if !parent.contains(where: "*$".contains), !draft.submitter.files.isFolder(parent) {
                 draft.remark(0, parent, nil, "the job fails unless this folder for its output is made before it starts")
             }
             guard !appends else { continue }
-            if !draft.has("array") || !file.isFixed {
+            if !draft.has("array") || !file.isSharedByTasks {
                 redirections.append(": >" + file.word)
-            } else if let stamp = draft.submitter.files.stamp(file.shown) {
+            } else if let stamp = draft.submitter.files.stamp(file.displayPath) {
                 // Truncate only if the file is unchanged since the submission, so that earlier tasks' lines stay.
                 redirections.append("[ \"$(stat -Lc %Y.%s -- \(file.word))\" != \(stamp) ] || : >\(file.word)")
             }
         }
-        if let input { streamPaths.append(input.shown) }
+        if let input { streamPaths.append(input.displayPath) }
         let streams = [input.map { "<" + $0.word }, ">>" + output.word, isJoined ? "2>&1" : "2>>" + errors.word]
         redirections.append("exec " + streams.compactMap(\.self).joined(separator: " "))
-        let kept = [errors, output].first { $0.shown != "/dev/null" }
-        if let path = kept?.shown, !path.unicodeScalars.contains(where: \.isControl) {
+        let logFile = [errors, output].first { $0.displayPath != "/dev/null" }
+        if let path = logFile?.displayPath, !path.unicodeScalars.contains(where: \.isControl) {
             draft.set("logFile", .text(path))
         }
-        let places = output.shown + (isJoined ? "" : " and its errors to " + errors.shown)
-        draft.remark(0, "", nil, "the output goes to \(places), not to 'godwit job logs'")
+        let destinations = output.displayPath + (isJoined ? "" : " and its errors to " + errors.displayPath)
+        draft.remark(0, "", nil, "the output goes to \(destinations), not to 'godwit job logs'")
     }
 
     // MARK: Variables
@@ -149,9 +149,9 @@ final class BatchScript {
     }
 
     /// Makes the launcher set the variables to a shell expression, which is evaluated when the job starts.
-    func setLate(_ names: String, to word: String) {
-        lateVariables.formUnion(names.fields)
-        preparations.append("export " + names.fields.map { "\($0)=\(word)" }.joined(separator: " "))
+    func setAtLaunch(_ names: String, to word: String) {
+        launchVariables.formUnion(names.fields)
+        setupCommands.append("export " + names.fields.map { "\($0)=\(word)" }.joined(separator: " "))
     }
 
     /// Sets variables that all have one value.
@@ -170,9 +170,9 @@ final class BatchScript {
         if let home = submitter.environment("HOME") { set("HOME", to: home) }
         if draft.variable("TMPDIR") == nil { set("TMPDIR", to: "/tmp") }
         if exportsAll { inheritEnvironment() }
-        let survey = ScriptSurvey(script: self)
-        followLinks(in: streamPaths.map { (0, $0) } + [(0, folder)] + survey.namedPaths)
-        survey.remark()
+        let scanner = ScriptScanner(script: self)
+        followLinks(in: streamPaths.map { (0, $0) } + [(0, folder)] + scanner.namedPaths)
+        scanner.remark()
         let (text, format) = argument(of: content)
         if text.utf8.count > Self.byteLimit {
             draft.refuse(.nowhere, "", "the script is larger than 120 KiB; move a part into a file that it calls")
@@ -182,7 +182,7 @@ final class BatchScript {
         }
         let files = [("script", text)] + programs
         // Exit code 125 distinguishes a failure of the launcher from one of the script.
-        var launcher = ["set -e", "trap 'exit 125' EXIT"] + preparations + ["godwit_files=$(mktemp -d)"]
+        var launcher = ["set -e", "trap 'exit 125' EXIT"] + setupCommands + ["godwit_files=$(mktemp -d)"]
         launcher += zip(1..., files).map {
             // Without braces a shell reads $10 as $1 and a zero.
             "printf \($0 == 1 ? format : "%s") \"${\($0)}\" >\"$godwit_files/\($1.0)\""
@@ -229,8 +229,8 @@ final class BatchScript {
         let escaped = bytes.map { byte in
             let scalar = Unicode.Scalar(byte)
             let digits = String(byte, radix: 8)
-            let isKept = byte < 0x80 && scalar != "\\" && Self.isPlain(scalar)
-            return isKept ? String(scalar) : "\\" + String(repeating: "0", count: 4 - digits.count) + digits
+            let isLiteral = byte < 0x80 && scalar != "\\" && Self.isPlain(scalar)
+            return isLiteral ? String(scalar) : "\\" + String(repeating: "0", count: 4 - digits.count) + digits
         }
         return (escaped.joined(), "%b")
     }

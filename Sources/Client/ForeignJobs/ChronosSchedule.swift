@@ -25,15 +25,15 @@ enum ChronosSchedule {
         {
             start = start[..<sign] + offset
         }
-        let moment = WrittenMoment(text: start) ?? WrittenMoment(text: start + "T00:00")
+        let moment = ParsedDateTime(text: start) ?? ParsedDateTime(text: start + "T00:00")
         var reason: String?
         if let zone = root["scheduleTimeZone"], let name = zone.text, !name.isEmpty {
-            let fixed = name.hasPrefix("GMT") ? offset(name.dropFirst(3)) : nil
-            if fixed == nil {
+            let fixedOffset = name.hasPrefix("GMT") ? offset(name.dropFirst(3)) : nil
+            if fixedOffset == nil {
                 draft.set("schedule.zone", .text(zones.first { $0.head == name }?.tail ?? name, at: zone.place))
             }
             if let moment {
-                start = moment.text + (fixed ?? "")
+                start = moment.text + (fixedOffset ?? "")
                 reason = "as in Chronos, the start is a time of day in scheduleTimeZone"
             }
         }
@@ -51,10 +51,10 @@ enum ChronosSchedule {
     /// Normalizes a UTC offset such as `+8`, `+08`, `+0800` or `+8:00` to `+08:00`.
     private static func offset(_ text: Substring) -> String? {
         let (digits, rest) = String(text.dropFirst()).cut(at: ":")
-        let isJoined = rest == nil && digits.count > 2
+        let lacksColon = rest == nil && digits.count > 2
         guard let sign = text.first, "+-".contains(sign),
-            let hours = UInt8(isJoined ? String(digits.dropLast(2)) : digits),
-            let minutes = UInt8(rest ?? (isJoined ? String(digits.suffix(2)) : "0")), hours < 24, minutes < 60
+            let hours = UInt8(lacksColon ? String(digits.dropLast(2)) : digits),
+            let minutes = UInt8(rest ?? (lacksColon ? String(digits.suffix(2)) : "0")), hours < 24, minutes < 60
         else { return nil }
         return "\(sign)\(hours < 10 ? "0" : "")\(hours):\(minutes < 10 ? "0" : "")\(minutes)"
     }

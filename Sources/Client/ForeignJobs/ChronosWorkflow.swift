@@ -21,17 +21,17 @@ struct ChronosWorkflow {
         var jobs = [DocumentNode]()
         var schedule = DocumentNode?.none
         for node in nodes {
-            let own = Draft(draft.submitter)
-            let root = Field(node, draft: own)
+            let jobDraft = Draft(draft.submitter)
+            let root = Field(node, draft: jobDraft)
             let parents = root["parents"]?.texts ?? []
             root["parents"]?.markHandled()
-            MesosJob(draft: own).readChronos(root)
-            let job = try own.finish()
-            for remark in own.remarks {
-                let subject = remark.subject.isEmpty ? own.name : "\(own.name): \(remark.subject)"
+            MesosJob(draft: jobDraft).readChronos(root)
+            let job = try jobDraft.finish()
+            for remark in jobDraft.remarks {
+                let subject = remark.subject.isEmpty ? jobDraft.name : "\(jobDraft.name): \(remark.subject)"
                 draft.remark(remark.line, subject, remark.difference, remark.reason)
             }
-            draft.needsSecretNames = draft.needsSecretNames || own.needsSecretNames
+            draft.needsSecretNames = draft.needsSecretNames || jobDraft.needsSecretNames
             if let missing = parents.first(where: { !names.contains($0) }) {
                 draft.refuse(node.place, "parents", "'\(missing)' is not among these jobs; submit its file with them")
             }
@@ -42,7 +42,7 @@ struct ChronosWorkflow {
                 draft.refuse(node.place, "schedule", message)
             } else if schedule == nil, parents.isEmpty {
                 schedule = job["schedule"]
-                draft.name = own.name
+                draft.name = jobDraft.name
             }
             let pairs = job.pairs.filter { $0.key.text != "schedule" }.map { ($0.text, $1) }
             let after = DocumentNode.list(parents.map { .text(label(from: $0)) }, at: node.place)
@@ -72,19 +72,19 @@ extension ForeignJob {
             node.flatMap { ChronosWorkflow.isJob($0) ? (position: position, node: $0) : nil }
         }
         let positions = Dictionary(jobs.map { ($0.node["name"]?.scalar, $0.position) }) { first, _ in first }
-        var links = Array(documents.indices)
+        var unionFindParents = Array(documents.indices)
         func first(of position: Int) -> Int {
             var found = position
-            while links[found] != found { found = links[found] }
-            links[position] = found
+            while unionFindParents[found] != found { found = unionFindParents[found] }
+            unionFindParents[position] = found
             return found
         }
         for job in jobs {
             guard case .sequence(let parents) = job.node["parents"]?.content else { continue }
             for parent in parents.compactMap({ positions[$0.scalar] }) {
-                let one = first(of: job.position)
+                let jobGroup = first(of: job.position)
                 let other = first(of: parent)
-                links[max(one, other)] = min(one, other)
+                unionFindParents[max(jobGroup, other)] = min(jobGroup, other)
             }
         }
         return Dictionary(grouping: jobs.map(\.position), by: first).values.filter { $0.count > 1 }.sorted {

@@ -5,8 +5,8 @@ extension ComposeService {
     func readFiles(of service: Field, root: Field) {
         for (key, folder) in [("secrets", "/run/secrets"), ("configs", "/")] {
             for use in service[key]?.elements ?? [] {
-                let isShort = use.node.scalar != nil
-                guard let name = (isShort ? use : use["source"]).flatMap(text) ?? use.reportInvalid("a source") else {
+                let isShortSyntax = use.node.scalar != nil
+                guard let name = (isShortSyntax ? use : use["source"]).flatMap(text) ?? use.reportInvalid("a source") else {
                     continue
                 }
                 root[key]?.markHandled()
@@ -15,9 +15,9 @@ extension ComposeService {
                     continue
                 }
                 guard let source = source(of: definition, isSecret: key == "secrets") else { continue }
-                let target = (isShort ? nil : use["target"]).flatMap(text) ?? name
+                let target = (isShortSyntax ? nil : use["target"]).flatMap(text) ?? name
                 var placement = PlacedFile(source, at: absolute(target, from: folder), for: use)
-                if !isShort, let mode = use["mode"], isExecutable(mode: text(mode)) {
+                if !isShortSyntax, let mode = use["mode"], isExecutable(mode: text(mode)) {
                     if case .secret = source {
                         mode.remark(.privileges, "the file of a secret cannot be run")
                     } else {
@@ -26,7 +26,7 @@ extension ComposeService {
                 }
                 placement.isReadableByAll = draft.isService && isReadableByAll(mode: use.node["mode"]?.scalar)
                 draft.place(placement)
-                definition.remarkOnRest([Omission("name labels", nil, Reason.bookkeeping)])
+                definition.remarkOnUnreadFields([Omission("name labels", nil, Reason.bookkeeping)])
             }
         }
     }
@@ -38,12 +38,12 @@ extension ComposeService {
             path = absolute(path, from: draft.submitter.fileFolder)
             // An untrusted compose file could name the user's private keys, so uploads from outside its folder need
             // consent.
-            let isBeside = path.hasPrefix(draft.submitter.fileFolder + "/")
-            let seal = isSecret ? ", not encrypted as an external secret is" : ""
-            file.remark(isBeside ? nil : .files, "\(path) is sent to the cluster\(seal)")
+            let isInProjectFolder = path.hasPrefix(draft.submitter.fileFolder + "/")
+            let encryptionNote = isSecret ? ", not encrypted as an external secret is" : ""
+            file.remark(isInProjectFolder ? nil : .files, "\(path) is sent to the cluster\(encryptionNote)")
             return .from(path)
         }
-        if !isSecret, let content = definition["content"].flatMap(pieces)?.text { return .text(content) }
+        if !isSecret, let content = definition["content"].flatMap(segments)?.text { return .text(content) }
         var name: String?
         if let field = definition["environment"], let variable = text(field) {
             if !isSecret, let value = draft.submitter.environment(variable) { return .text(value) }

@@ -15,7 +15,7 @@ extension ComposeService {
     /// The name that Compose gives the project.
     func projectName(of root: Field) -> String {
         let names = [
-            draft.submitter.environment("COMPOSE_PROJECT_NAME"), root["name"].flatMap(pieces)?.text,
+            draft.submitter.environment("COMPOSE_PROJECT_NAME"), root["name"].flatMap(segments)?.text,
             absolute(draft.submitter.fileFolder, from: "/").parts(between: "/").last,
         ]
         return names.compactMap(\.self).first { !$0.isEmpty }?.lowercased() ?? "default"
@@ -37,7 +37,7 @@ extension ComposeService {
         }
         for port in service["ports"]?.elements ?? [] { read(port: port) }
         for field in service["expose"]?.elements ?? [] {
-            if let port = text(field).flatMap(wholeNumber) { draft.claimPort(port, at: field.place) }
+            if let port = text(field).flatMap(nonNegativeInteger) { draft.claimPort(port, at: field.place) }
         }
         if let check = service["healthcheck"] { read(check: check) }
         if let others = service["depends_on"] { read(dependencies: others) }
@@ -59,18 +59,18 @@ extension ComposeService {
             parts = written.head.parts(between: ":")
             kind = written.tail
         }
-        guard kind ?? "tcp" == "tcp", let target = parts.popLast().flatMap(wholeNumber) else {
+        guard kind ?? "tcp" == "tcp", let target = parts.popLast().flatMap(nonNegativeInteger) else {
             return field.remark(.ports, "only single TCP ports have routes; this one is left out")
         }
-        let isFirst = draft.claimPort(target, at: field.place)
-        guard let published = parts.popLast().flatMap(wholeNumber), published > 0 else {
+        let isServicePort = draft.claimPort(target, at: field.place)
+        guard let published = parts.popLast().flatMap(nonNegativeInteger), published > 0 else {
             return field.remark(nil, "no port is published; convert the file and add a route")
         }
         // A port that was published on one address, usually the loopback, must not become public.
         guard parts.isEmpty || parts == ["0.0.0.0"] else {
             return field.remark(.ports, "a route would listen on all addresses, so none is added; use 'godwit forward'")
         }
-        if isFirst { draft.route(tcp: published, for: field) } else { field.remark(.ports, Reason.onePort) }
+        if isServicePort { draft.route(tcp: published, for: field) } else { field.remark(.ports, Reason.onePort) }
     }
 
     private func read(check: Field) {

@@ -63,13 +63,13 @@ struct ComposeService {
         if draft.isService { read(service: service) } else { read(job: service) }
         readResources(service)
         readContainer(service)
-        root.remarkOnRest(Self.omissions + (draft.isService ? Self.serviceOmissions : []))
+        root.remarkOnUnreadFields(Self.omissions + (draft.isService ? Self.serviceOmissions : []))
     }
 
     private func read(job service: Field) {
         if let restart = service["restart"], let (policy, count) = text(restart)?.cut(at: ":") {
             if policy == "on-failure" {
-                draft.retry(count.flatMap(wholeNumber) ?? .max, at: restart.place.line)
+                draft.retry(count.flatMap(nonNegativeInteger) ?? .max, at: restart.place.line)
             } else if policy != "no" {
                 restart.remark(.service, Reason.service)
             }
@@ -82,19 +82,19 @@ struct ComposeService {
 
     private func read(environment: Field) {
         for entry in environment.isList ? environment.elements : environment.entries {
-            guard let text = pieces(entry)?.text else { continue }
+            guard let text = segments(entry)?.text else { continue }
             let (name, value) = environment.isList ? text.cut(at: "=") : (entry.key, entry.node.isNull ? nil : text)
             if let value = value ?? variable(name, of: entry) { draft.setVariable(name, value) }
         }
     }
 
     private func read(environmentFile field: Field) {
-        let isShort = field.node.scalar != nil
-        guard let path = (isShort ? field : field["path"]).flatMap(text) ?? field.reportInvalid("a path") else {
+        let isShortSyntax = field.node.scalar != nil
+        guard let path = (isShortSyntax ? field : field["path"]).flatMap(text) ?? field.reportInvalid("a path") else {
             return
         }
-        let isRequired = isShort || field["required"]?.flag != false
-        let isRaw = !isShort && field["format"]?.text == "raw"
+        let isRequired = isShortSyntax || field["required"]?.flag != false
+        let isRaw = !isShortSyntax && field["format"]?.text == "raw"
         guard let bytes = draft.submitter.file(absolute(path, from: draft.submitter.fileFolder)) else {
             return field.remark(isRequired ? .files : nil, "the file cannot be read, so its variables are not set")
         }
@@ -214,7 +214,7 @@ struct ComposeService {
                 continue
             }
             device["driver"]?.markHandled()
-            let count = device["count"]?.text.flatMap(wholeNumber)
+            let count = device["count"]?.text.flatMap(nonNegativeInteger)
             draft.set("resources.gpus", .bare("\(count ?? 1)", at: device.place))
             if count == nil { device.remark(.limits, "the job gets one GPU; write count for more") }
         }
@@ -222,57 +222,57 @@ struct ComposeService {
 
     private func words(_ field: Field?) -> [String] {
         guard let field else { return [] }
-        if field.isList { return field.elements.compactMap(pieces).map(draft.word) }
-        guard let line = pieces(field),
+        if field.isList { return field.elements.compactMap(segments).map(draft.word) }
+        guard let line = segments(field),
             let words = splitWords(line.text, isDirective: false) ?? field.reportInvalid("quotes that are closed")
         else { return [] }
         // Variables are expanded before the line is split, so any word that contains a variable's value is hidden
         // entirely.
-        let plain = Set(
+        let literalWords = Set(
             splitWords(line.map { $0.variable == nil ? $0.content : "\0" }.joined(), isDirective: false) ?? []
         )
         let names = Dictionary(line.map { ($0.content, $0.variable ?? "") }) { first, _ in first }
-        return words.map { plain.contains($0) ? $0 : draft.word(of: [.value($0, of: names[$0] ?? "")]) }
+        return words.map { literalWords.contains($0) ? $0 : draft.word(of: [.value($0, of: names[$0] ?? "")]) }
     }
 
     /// Expands a field whose value other users will see, and records which variables it exposes.
     func text(_ field: Field) -> String? {
-        let all = pieces(field)
-        draft.show(all ?? [], in: field)
+        let all = segments(field)
+        draft.recordExposure(all ?? [], in: field)
         return all?.text
     }
 
     /// Interpolates the submitter's environment variables into a field, following Compose's rules.
-    func pieces(_ field: Field) -> [Piece]? {
+    func segments(_ field: Field) -> [TextSegment]? {
         guard var rest = field.text?[...] else { return nil }
-        var pieces = [Piece]()
+        var segments = [TextSegment]()
         var result = ""
         while let character = rest.popFirst() {
-            guard character == "$", let next = rest.first, next == "{" || next.isOfName && !next.isNumber else {
+            guard character == "$", let next = rest.first, next == "{" || next.isIdentifierCharacter && !next.isNumber else {
                 if character == "$", rest.first == "$" { rest.removeFirst() }
                 result.append(character)
                 continue
             }
-            let inner = next == "{" ? rest.dropFirst().prefix { $0 != "}" } : rest.prefix(while: \.isOfName)
-            let name = String(inner.prefix(while: \.isOfName))
-            let form = inner.dropFirst(name.count)
-            let sign = form.trimmingPrefix(":").first
-            let other = String(form.trimmingPrefix(":").dropFirst())
+            let inner = next == "{" ? rest.dropFirst().prefix { $0 != "}" } : rest.prefix(while: \.isIdentifierCharacter)
+            let name = String(inner.prefix(while: \.isIdentifierCharacter))
+            let modifier = inner.dropFirst(name.count)
+            let operatorSign = modifier.trimmingPrefix(":").first
+            let other = String(modifier.trimmingPrefix(":").dropFirst())
             guard next != "{" || inner.endIndex < rest.endIndex, !name.isEmpty, !other.contains("$"),
-                "-?+".contains(sign ?? "-")
+                "-?+".contains(operatorSign ?? "-")
             else { return field.reportInvalid("$$, ${NAME} or ${NAME:-text} without another variable inside") }
             rest = rest.dropFirst(inner.count + (next == "{" ? 2 : 0))
-            var value = variable(name, of: field, isNeeded: sign == nil)
-            if form.first == ":", value == "" { value = nil }
-            if sign == "?", value == nil { draft.refuse(field.place, field.path, "\(name) is not set; set it") }
-            let chosen = sign == "+" ? value.map { _ in other } : value ?? (sign == "-" ? other : nil)
-            guard draft.count(chosen ?? "") else { break }
-            pieces += [
-                .text(result), sign == "+" || value == nil ? .text(chosen ?? "") : .value(chosen ?? "", of: name),
+            var value = variable(name, of: field, isNeeded: operatorSign == nil)
+            if modifier.first == ":", value == "" { value = nil }
+            if operatorSign == "?", value == nil { draft.refuse(field.place, field.path, "\(name) is not set; set it") }
+            let expansion = operatorSign == "+" ? value.map { _ in other } : value ?? (operatorSign == "-" ? other : nil)
+            guard draft.count(expansion ?? "") else { break }
+            segments += [
+                .text(result), operatorSign == "+" || value == nil ? .text(expansion ?? "") : .value(expansion ?? "", of: name),
             ]
             result = ""
         }
-        return pieces + [.text(result)]
+        return segments + [.text(result)]
     }
 
     private func variable(_ name: String, of field: Field, isNeeded: Bool = false) -> String? {

@@ -15,7 +15,7 @@ enum CronDialect {
     private static let stepLimits = [60, 24, 31, 12, 8]
     private static let day = 2
     private static let weekday = 4
-    private static let wholeNames = """
+    private static let fullNames = """
         january february march april june july august september october november december sunday monday tuesday \
         wednesday thursday friday saturday
         """.fields
@@ -49,7 +49,7 @@ enum CronDialect {
         let line = fields.joined(separator: " ")
         let reason = line == written.lowercased() || line == written ? nil : "what '\(written.prefix(80))' means there"
         draft.set("schedule.when", .text(reason == nil ? written : line, at: field.place), because: reason)
-        if let zone = draft.text(of: "schedule.zone"), !zone.hasSuffix("UTC"), fields.count == 5, isAtNight(fields) {
+        if let zone = draft.text(of: "schedule.zone"), !zone.hasSuffix("UTC"), fields.count == 5, isInClockChangeHours(fields) {
             field.remark(
                 nil,
                 "a time that daylight saving skips or repeats runs once; in the original system never or twice"
@@ -75,27 +75,27 @@ enum CronDialect {
     /// Invalid items are left for Godwit's parser to reject.
     private func item(_ text: String, at position: Int, of field: Field) -> String {
         let (range, step) = text.cut(at: "/")
-        var ends = range.parts(between: "-").map { end in
-            end == "?" ? "*" : Self.wholeNames.contains(end) ? String(end.prefix(3)) : end
+        var bounds = range.parts(between: "-").map { end in
+            end == "?" ? "*" : Self.fullNames.contains(end) ? String(end.prefix(3)) : end
         }
-        if position == Self.weekday, ends[0] != "*" {
-            if step != nil, ends.count == 1 { ends.append("6") }
-            if self == .nomad, ends.count == 2 {
-                if ends[0] == "7" { ends[0] = "0" }
-                if ["0", "7", "sun"].contains(ends[1]) {
-                    ends[1] = "6"
-                    if !["0", "sun"].contains(ends[0]) {
+        if position == Self.weekday, bounds[0] != "*" {
+            if step != nil, bounds.count == 1 { bounds.append("6") }
+            if self == .nomad, bounds.count == 2 {
+                if bounds[0] == "7" { bounds[0] = "0" }
+                if ["0", "7", "sun"].contains(bounds[1]) {
+                    bounds[1] = "6"
+                    if !["0", "sun"].contains(bounds[0]) {
                         field.remark(nil, "as in Nomad, \(range.prefix(20)) leaves Sunday out; add ,0 to include it")
                     }
                 }
             }
         }
-        let bounded = step.map { "/" + (Int($0).map { String(min($0, Self.stepLimits[position])) } ?? $0) }
-        return ends.joined(separator: "-") + (bounded ?? "")
+        let clampedStep = step.map { "/" + (Int($0).map { String(min($0, Self.stepLimits[position])) } ?? $0) }
+        return bounds.joined(separator: "-") + (clampedStep ?? "")
     }
 
     /// Whether the line names a fixed time in the hours in which clocks are changed.
-    private func isAtNight(_ fields: [String]) -> Bool {
+    private func isInClockChangeHours(_ fields: [String]) -> Bool {
         fields[0].first != "*"
             && fields[1].split(separator: ",").contains { Int($0.prefix(while: \.isNumber)).map { $0 < 4 } ?? false }
     }

@@ -19,13 +19,13 @@ extension Draft {
 
     func setStopGrace(_ grace: Duration?, from field: Field) {
         guard let grace = grace ?? field.reportInvalid("a duration") else { return }
-        let longest = ContainerSetup.graces.upperBound
-        if grace > longest { field.remark(.signal, "the grace period is at most \(longest.documentText)") }
-        set("stop.grace", .bare(min(grace, longest).documentText, at: field.place))
+        let maximumGrace = ContainerSetup.gracePeriodRange.upperBound
+        if grace > maximumGrace { field.remark(.signal, "the grace period is at most \(maximumGrace.documentText)") }
+        set("stop.grace", .bare(min(grace, maximumGrace).documentText, at: field.place))
     }
 
     /// Sets CPUs that the other system guarantees: the job runs only on a node that has them free.
-    func requireCPUs(_ count: Double, at place: DocumentPlace, because reason: String? = nil) {
+    func requireCPUs(_ count: Double, at place: SourcePosition, because reason: String? = nil) {
         set("resources.cpus", .cpus(count, at: place), because: reason)
         set("resources.requireCpus", .bare("true"))
     }
@@ -36,7 +36,7 @@ extension Draft {
     }
 
     /// Adds to the list `capabilities.add` or `capabilities.drop`.
-    func listCapability(_ field: Field, under key: String) {
+    func appendCapability(_ field: Field, under key: String) {
         guard let text = field.text else { return }
         let isAll = key == "drop" && text.uppercased() == "ALL"
         guard let name = isAll ? "ALL" : LinuxCapability.name(text) else {
@@ -44,15 +44,15 @@ extension Draft {
         }
         capabilities[key, default: []].insert(name)
         let names = capabilities[key, default: []].sorted()
-        let isFurther = key == "add" && !LinuxCapability.beyondStandard(names).isEmpty
+        let exceedsDefaults = key == "add" && !LinuxCapability.beyondDefaults(names).isEmpty
         let list = DocumentNode.list(names.map { .bare($0) }, at: field.place)
-        set("capabilities.\(key)", list, because: isFurther ? "the node must allow these" : nil)
+        set("capabilities.\(key)", list, because: exceedsDefaults ? "the node must allow these" : nil)
     }
 
     /// Reads `cap_add` and `cap_drop`.
     func readCapabilities(of parent: Field?) {
         for key in ["add", "drop"] {
-            for field in parent?["cap_" + key]?.elements ?? [] { listCapability(field, under: key) }
+            for field in parent?["cap_" + key]?.elements ?? [] { appendCapability(field, under: key) }
         }
     }
 }

@@ -43,14 +43,14 @@ struct PlacedFile {
         for case (let key, let text?) in [("sha256", digest), ("login", login)] { pairs.append((key, .text(text))) }
         if isReadableByAll, secret != nil { pairs.append(("mode", .text("0444"))) }
         if unpacks || isExecutable { pairs.append((unpacks ? "unpack" : "executable", .bare("true"))) }
-        return .mapping(pairs, at: DocumentPlace(line: origin.line, column: 1))
+        return .mapping(pairs, at: SourcePosition(line: origin.line, column: 1))
     }
 }
 
 // Settings for files, secrets, disk space and mail that several formats share.
 extension Draft {
     /// The file extensions that `unpack` supports.
-    static let archiveEndings = "tar tar.gz tgz tar.bz2 tbz2 tar.xz txz tar.zst tzst zip".fields
+    static let archiveExtensions = "tar tar.gz tgz tar.bz2 tbz2 tar.xz txz tar.zst tzst zip".fields
 
     /// Adds a file to the container, replacing an earlier one at the same path.
     func place(_ new: PlacedFile) {
@@ -58,7 +58,7 @@ extension Draft {
             return remark(new.origin.line, new.origin.subject, .files, "it is longer than 64 KiB, and is not written")
         }
         // A file may name one large volume at thousands of paths.
-        guard placedFiles.count < 4 * JobFiles.entryLimit else { return remarkOnExcess() }
+        guard placedFiles.count < 4 * JobFiles.entryLimit else { return remarkOnTooManyFiles() }
         guard !new.unpacks, let old = placedFiles.firstIndex(where: { $0.target == new.target && !$0.unpacks }) else {
             return placedFiles.append(new)
         }
@@ -97,7 +97,7 @@ extension Draft {
             return nil
         }
         var placement = PlacedFile(.from(url), at: target, for: field)
-        if let place = StoragePlace(text: url), !place.key.isEmpty, !url.hasSuffix("/") {
+        if let place = S3Location(text: url), !place.key.isEmpty, !url.hasSuffix("/") {
             placement.login = secret("s3." + place.bucket, holding: "the key of the storage", for: field)
             return placement.login == nil ? nil : placement
         }
@@ -120,7 +120,7 @@ extension Draft {
 
     /// Returns the Godwit secret name for another system's secret, and adds a remark on how to store its value.
     func secret(_ written: String, holding content: String = "it", for field: Field) -> String? {
-        let name = written.split { !$0.isOfName && $0 != "-" }.joined(separator: ".")
+        let name = written.split { !$0.isIdentifierCharacter && $0 != "-" }.joined(separator: ".")
         guard SecretUse.isName(name) else {
             field.remark(.secrets, "it is left out: no secret can have its name")
             return nil
@@ -167,7 +167,7 @@ extension Draft {
         return true
     }
 
-    func setDisk(_ bytes: Double, at place: DocumentPlace) {
+    func setDisk(_ bytes: Double, at place: SourcePosition) {
         if bytes > 0 { set("resources.disk", .memory(bytes, at: place), because: "reserved, not enforced") }
     }
 
@@ -188,34 +188,34 @@ extension Draft {
     ///
     /// Call this after all mounts are added, because no file can be placed under a mount.
     func finishFiles() {
-        var covers = mounts.map(\.target) + "/proc /sys /dev /etc/hosts /etc/hostname /etc/resolv.conf".fields
-        covers = covers.map { absolute($0, from: "/") }
-        if runsOnNodeFiles { covers += Self.programFolders + openFolders }
+        var mountPoints = mounts.map(\.target) + "/proc /sys /dev /etc/hosts /etc/hostname /etc/resolv.conf".fields
+        mountPoints = mountPoints.map { absolute($0, from: "/") }
+        if runsOnNodeFiles { mountPoints += Self.programFolders + automaticMounts }
         var files = [DocumentNode]()
         var secrets = [DocumentNode]()
-        for one in placedFiles {
-            let cover = one.target == "/" ? "/" : covers.first { one.target.lies(in: $0) }
-            if one.source == .folder, one.origin.line == 0, cover == one.target { continue }
-            if let cover {
-                let difference: Difference = one.source == .folder ? .volumes : one.secret == nil ? .files : .secrets
-                let reason = cover == "/" ? "it cannot be all of the container" : "\(cover) is mounted over it"
-                remark(one.origin.line, one.origin.subject, difference, "\(one.target) is left out: \(reason)")
-            } else if one.secret == nil {
-                files.append(one.node)
+        for file in placedFiles {
+            let mountPoint = file.target == "/" ? "/" : mountPoints.first { file.target.lies(in: $0) }
+            if file.source == .folder, file.origin.line == 0, mountPoint == file.target { continue }
+            if let mountPoint {
+                let difference: Difference = file.source == .folder ? .volumes : file.secret == nil ? .files : .secrets
+                let reason = mountPoint == "/" ? "it cannot be all of the container" : "\(mountPoint) is mounted over it"
+                remark(file.origin.line, file.origin.subject, difference, "\(file.target) is left out: \(reason)")
+            } else if file.secret == nil {
+                files.append(file.node)
             } else {
-                secrets.append(one.node)
+                secrets.append(file.node)
             }
         }
         for (variable, name) in secretVariables.sorted(by: { $0.key < $1.key }) {
             secrets.append(.mapping([("name", .text(name)), ("env", .text(variable))]))
         }
         for (key, all) in [("files", files), ("secrets", secrets)] where !all.isEmpty {
-            if all.count > JobFiles.entryLimit { remarkOnExcess() }
+            if all.count > JobFiles.entryLimit { remarkOnTooManyFiles() }
             set(key, .list(Array(all.prefix(JobFiles.entryLimit))))
         }
     }
 
-    private func remarkOnExcess() {
+    private func remarkOnTooManyFiles() {
         let reason = "a job has \(JobFiles.entryLimit) files and as many secrets at most; further ones are left out"
         if remarks.last?.reason != reason { remark(0, "", .files, reason) }
     }

@@ -1,7 +1,7 @@
 import JobModel
 
 /// A part of a text in which a file uses variables.
-enum Piece {
+enum TextSegment {
     /// Literal text from the file, or a value that is public anyway.
     case text(String)
     /// The value of a variable, which other users must not see.
@@ -17,7 +17,7 @@ enum Piece {
     var variable: String? { if case .value(let value, let name) = self, !value.isEmpty { name } else { nil } }
 }
 
-extension [Piece] {
+extension [TextSegment] {
     var text: String { map(\.content).joined() }
 }
 
@@ -25,30 +25,30 @@ extension [Piece] {
 // command, image and paths, but not its environment values.
 extension Draft {
     /// Joins pieces into a command argument, and records the values that `hideValues` must replace with references.
-    func word(of pieces: [Piece]) -> String {
-        let text = pieces.text
-        if pieces.contains(where: { $0.variable != nil }) { wordsWithValues[text] = pieces }
+    func word(of segments: [TextSegment]) -> String {
+        let text = segments.text
+        if segments.contains(where: { $0.variable != nil }) { wordsWithValues[text] = segments }
         return text
     }
 
     /// Records that these pieces end up in a field that other users can see.
-    func show(_ pieces: some Sequence<Piece>, in field: Field) {
-        shownValues += pieces.filter { $0.variable != nil }.map { ($0, field.line, field.path) }
+    func recordExposure(_ segments: some Sequence<TextSegment>, in field: Field) {
+        exposedValues += segments.filter { $0.variable != nil }.map { ($0, field.line, field.path) }
     }
 
     /// Stores a text in a new environment variable, and returns the variable's name.
-    func holder(of text: String) -> String {
-        repeat { holderCount += 1 } while variable("GODWIT_TEXT_\(holderCount)") != nil
-        setVariable("GODWIT_TEXT_\(holderCount)", text)
-        return "GODWIT_TEXT_\(holderCount)"
+    func makeVariable(of text: String) -> String {
+        repeat { helperVariableCount += 1 } while variable("GODWIT_TEXT_\(helperVariableCount)") != nil
+        setVariable("GODWIT_TEXT_\(helperVariableCount)", text)
+        return "GODWIT_TEXT_\(helperVariableCount)"
     }
 
     /// Replaces values in the command and arguments with references, and warns of values exposed in other fields.
     func hideValues() {
         let values = Set(variables.map(\.value))
-        var listed: Set<[String]> = []
-        for (piece, line, path) in shownValues where values.contains(piece.content) {
-            guard let name = piece.variable, listed.insert([name, path]).inserted else { continue }
+        var reportedExposures: Set<[String]> = []
+        for (segment, line, path) in exposedValues where values.contains(segment.content) {
+            guard let name = segment.variable, reportedExposures.insert([name, path]).inserted else { continue }
             let reason = "other users would see the value of \(name.prefix(60)) in it; write it out if it is no secret"
             // Nomad's `meta` holds names and versions rather than secrets.
             remark(line, path, name.hasPrefix("NOMAD_META_") ? nil : .secrets, reason)
@@ -67,18 +67,18 @@ extension Draft {
             // `$${` would be an escape.
             let dollars = literal.reversed().prefix { $0 == "$" }
             result += literal.dropLast(dollars.count).replacing("${", with: "$${")
-            if !dollars.isEmpty { result += "${\(holder(of: String(dollars)))}" }
+            if !dollars.isEmpty { result += "${\(makeVariable(of: String(dollars)))}" }
             result += "${\(name)}"
             literal = ""
         }
-        for piece in wordsWithValues[word] ?? [.text(word)] {
-            for (position, part) in piece.content.parts(between: "\0").enumerated() {
+        for segment in wordsWithValues[word] ?? [.text(word)] {
+            for (position, part) in segment.content.parts(between: "\0").enumerated() {
                 if position > 0 { refer(to: "GODWIT_TASK_INDEX") }
-                guard let name = piece.variable, !part.isEmpty else {
+                guard let name = segment.variable, !part.isEmpty else {
                     literal += part
                     continue
                 }
-                refer(to: isVariableName(name) && variable(name) == part ? name : holder(of: part))
+                refer(to: isVariableName(name) && variable(name) == part ? name : makeVariable(of: part))
             }
         }
         return result + literal.replacing("${", with: "$${")

@@ -16,7 +16,7 @@ extension Draft {
     }
 
     /// The folders that the node mounts automatically into a job without an image.
-    var openFolders: [String] { runsOnNodeFiles ? submitter.openFolders.map { absolute($0, from: "/") } : [] }
+    var automaticMounts: [String] { runsOnNodeFiles ? submitter.automaticMounts.map { absolute($0, from: "/") } : [] }
 
     /// The source of the job's programs, for messages.
     var software: String { runsOnNodeFiles ? "the node" : "the image" }
@@ -24,17 +24,17 @@ extension Draft {
     /// Describes the files that the job can see, for messages.
     var visibleFiles: String {
         let base = runsOnNodeFiles ? "the node's programs, read-only" : "the image"
-        let folders = openFolders + mounts.map(\.source)
+        let folders = automaticMounts + mounts.map(\.source)
         return folders.isEmpty ? base : "\(base)\(runsOnNodeFiles ? "," : "") and \(folders.joined(separator: ", "))"
     }
 
     /// Whether an absolute path is inside a node folder that is mounted, explicitly or automatically.
-    func isMounted(_ path: String) -> Bool { (mounts.map(\.target) + openFolders).contains { path.lies(in: $0) } }
+    func isMounted(_ path: String) -> Bool { (mounts.map(\.target) + automaticMounts).contains { path.lies(in: $0) } }
 
     /// Whether a container has an absolute path without a mount, as far as can be told.
     func containerHas(_ path: String) -> Bool {
-        let own = "/dev /proc /sys /tmp".fields + (runsOnNodeFiles ? [] : ["/var", "/run"])
-        return (Self.programFolders + own + placedFiles.map(\.target)).contains { path.lies(in: $0) }
+        let builtInFolders = "/dev /proc /sys /tmp".fields + (runsOnNodeFiles ? [] : ["/var", "/run"])
+        return (Self.programFolders + builtInFolders + placedFiles.map(\.target)).contains { path.lies(in: $0) }
     }
 
     /// Adds a remark on the files that a task can see, if the original system ran it without a container.
@@ -49,7 +49,7 @@ extension Draft {
         for word in (command + arguments + variables.map(\.value)).flatMap(pathWords)
         where word.hasPrefix("/") && word.dropFirst().first?.isLetter == true && reported.insert(word).inserted {
             let path = absolute(word, from: "/")
-            if !isMounted(path), !containerHas(path) { remark(0, word, .paths, Reason.unseen) }
+            if !isMounted(path), !containerHas(path) { remark(0, word, .paths, Reason.pathNotMounted) }
         }
     }
 
@@ -58,13 +58,13 @@ extension Draft {
         if has("image"), submitter.image != nil { remark(0, "--image", nil, "it replaces the file's image") }
         guard submitter.image != nil || !has("image") else { return }
         let reason = submitter.image == nil ? "the cluster's default" : "from --image"
-        let shown: String
+        let imageDescription: String
         switch submitter.image ?? submitter.defaultImage {
         case .named(let text):
-            shown = text
+            imageDescription = text
             set("image", .text(text), because: reason)
         case .rootFolder(let path):
-            shown = isOnNode ? "the node's own programs" : path
+            imageDescription = isOnNode ? "the node's own programs" : path
             set("image", .mapping([("rootfs", .text(path))]), because: reason)
         case nil:
             guard problems.isEmpty else { return }
@@ -74,7 +74,7 @@ extension Draft {
                 + "administrators can set a default with 'godwit access scripts'"
             return refuse(.nowhere, "image", "the file names no image, and every job runs in one; \(remedy)")
         }
-        if submitter.image == nil { remark(0, "", nil, "the file names no image; the cluster's default is \(shown)") }
+        if submitter.image == nil { remark(0, "", nil, "the file names no image; the cluster's default is \(imageDescription)") }
         guard isOnNode, let user = remove("user") else { return }
         remark(user.place.line, "user", .privileges, "with the node's software, a job runs as your Unix user")
     }

@@ -1,7 +1,7 @@
 // Handles the settings of other systems' proxies and load balancers, which Godwit's routes do not support.
 extension Draft {
     /// Name suffixes of settings that do not restrict access, written without `-` and `_`.
-    private static let harmlessEndings = """
+    private static let harmlessSuffixes = """
         timeout timeoutserver timeoutclient timeoutconnect timeouttunnel bodysize buffersize buffering rewritetarget \
         pathrewrite useregex approot sslredirect redirecttohttps hsts backendprotocol proxyprotocol httpversion \
         affinity sticky sticky.cookie sessioncookiename loadbalance enablecors corsalloworigin corsallowmethods \
@@ -13,14 +13,14 @@ extension Draft {
     ///
     /// Unknown settings are assumed to do so.
     private static func mayRestrictAccess(_ name: String, value: String) -> Bool {
-        let plain = name.lowercased().filter { !"-_".contains($0) }
-        if plain.hasSuffix("entrypoints") {
+        let normalizedName = name.lowercased().filter { !"-_".contains($0) }
+        if normalizedName.hasSuffix("entrypoints") {
             return !Set(value.parts(between: ",").flatMap(\.fields)).isSubset(of: ["web", "websecure", "http", "https"])
         }
-        if plain.hasSuffix("routers.rule") {
+        if normalizedName.hasSuffix("routers.rule") {
             return ["ClientIP", "Header", "Query", "Method", "!"].contains { value.contains($0) }
         }
-        return plain.contains("auth") || !harmlessEndings.contains(where: plain.hasSuffix)
+        return normalizedName.contains("auth") || !harmlessSuffixes.contains(where: normalizedName.hasSuffix)
     }
 
     /// Whether a value, such as the class of a proxy, names a network that is not public.
@@ -28,17 +28,17 @@ extension Draft {
         ["internal", "private"].contains { value?.lowercased().contains($0) == true }
     }
 
-    /// Remarks on a setting of a proxy; `isOwn` says whether it applies to the service that is being read.
-    func leaveOut(proxySetting field: Field, named name: String, value: String? = nil, isOwn: Bool = true) {
+    /// Remarks on a setting of a proxy; `appliesToService` says whether it applies to the service that is being read.
+    func omit(proxySetting field: Field, named name: String, value: String? = nil, appliesToService: Bool = true) {
         if Self.mayRestrictAccess(name, value: value ?? field.node.scalar ?? "") {
-            return leaveOut(accessRule: field, isOwn: isOwn)
+            return omit(accessRule: field, appliesToService: appliesToService)
         }
         field.remark(.ports, "this setting of a proxy has no effect")
     }
 
     /// Drops all routes of a service whose access is restricted, because a route would open it to everybody.
-    func leaveOut(accessRule field: Field, isOwn: Bool = true) {
-        if isOwn { hasAccessRule = true }
+    func omit(accessRule field: Field, appliesToService: Bool = true) {
+        if appliesToService { hasAccessRule = true }
         field.remark(
             .access,
             "this may restrict access, which a route cannot, so the service gets no route; use 'godwit forward', or "

@@ -4,24 +4,24 @@ package import JobModel
 extension Draft {
     /// The batch system that a script is written for; nil if the file is not a script.
     static func scriptKind(of lines: [String]) -> ForeignJob.Kind? {
-        func begins(_ starts: String...) -> Bool { lines.contains { line in starts.contains { line.hasPrefix($0) } } }
+        func hasLineStarting(_ starts: String...) -> Bool { lines.contains { line in starts.contains { line.hasPrefix($0) } } }
         let namesInterpreter = lines[0].hasPrefix("#!") && !lines[0].contains("godwit")
-        let looksOwn = begins("image:", "workflow:", "function:")
-        if !namesInterpreter, looksOwn { return nil }
-        if begins("#SBATCH") { return .slurm }
-        return begins("#PBS") ? .pbs : namesInterpreter && !looksOwn ? .slurm : nil
+        let looksLikeGodwitFile = hasLineStarting("image:", "workflow:", "function:")
+        if !namesInterpreter, looksLikeGodwitFile { return nil }
+        if hasLineStarting("#SBATCH") { return .slurm }
+        return hasLineStarting("#PBS") ? .pbs : namesInterpreter && !looksLikeGodwitFile ? .slurm : nil
     }
 
     /// Reads the file into the draft; nil if it is not in another system's format.
     func translate(_ text: String, reader: ForeignJob.Reader) throws(DocumentProblems) -> ForeignJob.Kind? {
         let lines = text.parts(between: "\n")
-        func begins(_ starts: String...) -> Bool { lines.contains { line in starts.contains { line.hasPrefix($0) } } }
+        func hasLineStarting(_ starts: String...) -> Bool { lines.contains { line in starts.contains { line.hasPrefix($0) } } }
         if let found = submitter.sbatch == nil ? Self.scriptKind(of: lines) : .slurm {
             // A script without directives belongs to the system whose options were given.
-            let kind = submitter.qsubOptions.isEmpty || begins("#SBATCH") ? found : .pbs
+            let kind = submitter.qsubOptions.isEmpty || hasLineStarting("#SBATCH") ? found : .pbs
             if !(kind == .pbs ? submitter.sbatchOptions : submitter.qsubOptions).isEmpty {
-                let (wrong, right) = kind == .pbs ? ("--sbatch", "--qsub") : ("--qsub", "--sbatch")
-                refuse(.nowhere, wrong, "this is a \(kind.rawValue); use \(right)")
+                let (wrongFlag, rightFlag) = kind == .pbs ? ("--sbatch", "--qsub") : ("--qsub", "--sbatch")
+                refuse(.nowhere, wrongFlag, "this is a \(kind.rawValue); use \(rightFlag)")
             }
             guard !isService else {
                 refuseAsJob("a \(kind.rawValue)")
@@ -32,11 +32,11 @@ extension Draft {
             if kind == .pbs { PBSScript(script).read() } else { SlurmScript(script).read() }
             return kind
         }
-        if begins("image:", "workflow:", "function:") { return nil }
-        let isManifest = begins("apiVersion:", "services:", "functions:")
+        if hasLineStarting("image:", "workflow:", "function:") { return nil }
+        let isManifest = hasLineStarting("apiVersion:", "services:", "functions:")
         let kind: ForeignJob.Kind?
         if !isManifest, lines.contains(where: { $0.fields.first == "job" && $0.contains("{") }) {
-            NomadJob(draft: self).read(Field(try HCL.read(text), draft: self, ignoresSpelling: true))
+            NomadJob(draft: self).read(Field(try HCL.read(text), draft: self, normalizesKeys: true))
             kind = .nomad
         } else if isManifest {
             kind = translate(try documents(of: text, reader: reader), isJSON: false)
@@ -82,7 +82,7 @@ extension Draft {
             return .compose
         }
         if has("Job TaskGroups") {
-            NomadJob(draft: self).read(Field(root, draft: self, ignoresSpelling: true))
+            NomadJob(draft: self).read(Field(root, draft: self, normalizesKeys: true))
             return .nomad
         }
         if has("id"), has("cmd args container") {

@@ -6,7 +6,7 @@ extension Draft {
     var isService: Bool { servicePosition != nil }
 
     /// The port that is assigned to a program which expects a dynamic one.
-    static let chosenPort = 8080
+    static let defaultDynamicPort = 8080
 
     /// Chooses the part of the file that this draft reads; other drafts read the rest.
     func chooseService(among all: [Field]) -> Field? {
@@ -15,7 +15,7 @@ extension Draft {
         return all[position]
     }
 
-    func refuseAsJob(_ what: String, at place: DocumentPlace = .nowhere) {
+    func refuseAsJob(_ what: String, at place: SourcePosition = .nowhere) {
         refuse(place, "", "\(what) runs to an end, so it is not a service; use 'godwit job submit'")
     }
 
@@ -27,7 +27,7 @@ extension Draft {
     ///
     /// Routes can reach no other port.
     @discardableResult
-    func claimPort(_ port: Int, at place: DocumentPlace = .nowhere) -> Bool {
+    func claimPort(_ port: Int, at place: SourcePosition = .nowhere) -> Bool {
         if !has("port") { set("port", .bare("\(port)", at: place)) }
         return text(of: "port") == "\(port)"
     }
@@ -42,7 +42,7 @@ extension Draft {
         let host = host.lowercased()
         let path = path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
         guard ServiceRoute.isHost(host), ServiceRoute.isPath(path) else {
-            return differ(field, .ports, "there is no route: it needs a plain host name and path, without patterns")
+            return reportDifference(field, .ports, "there is no route: it needs a plain host name and path, without patterns")
         }
         var pairs: [(String, DocumentNode)] = [("host", .text(host))]
         if path != "/" { pairs.append(("path", .text(path))) }
@@ -57,9 +57,9 @@ extension Draft {
 
     private func addRoute(_ claim: String, _ node: DocumentNode, for field: Field) {
         guard !routes.contains(where: { $0.claim == claim }) else { return }
-        guard has("port") else { return differ(field, .ports, "there is no route, because the file names no port") }
+        guard has("port") else { return reportDifference(field, .ports, "there is no route, because the file names no port") }
         guard routes.count < ServiceRoute.countLimit else {
-            return differ(
+            return reportDifference(
                 field,
                 .ports,
                 "a service has at most \(ServiceRoute.countLimit) routes; this one is left out"
@@ -69,7 +69,7 @@ extension Draft {
     }
 
     /// Adds a remark without marking the field as handled, so that its children can still get remarks.
-    private func differ(_ field: Field, _ difference: Difference, _ reason: String) {
+    private func reportDifference(_ field: Field, _ difference: Difference, _ reason: String) {
         remark(field.line, field.path, difference, reason)
     }
 
@@ -120,8 +120,8 @@ extension Draft {
         if !routes.isEmpty, !hasAccessRule { set("route", .list(routes.map(\.node))) }
         if let project {
             let others = (remove("labels")?.pairs ?? []).map { ($0.key.text, $0.value) }
-            let own = (JobSpecification.projectLabel, DocumentNode.text(String(project.prefix(200))))
-            set("labels", .mapping(others.filter { $0.0 != own.0 } + [own]))
+            let projectLabelPair = (JobSpecification.projectLabel, DocumentNode.text(String(project.prefix(200))))
+            set("labels", .mapping(others.filter { $0.0 != projectLabelPair.0 } + [projectLabelPair]))
         }
         if !awaitedServices.isEmpty {
             set("after", .list(awaitedServices.map { .mapping([("job", .text($0)), ("on", .bare("ready"))]) }))

@@ -29,12 +29,12 @@ final class Draft {
     /// The names of secrets by the variables that hold them.
     private(set) var secretVariables: [String: String] = [:]
     /// The words of the command that hold values of variables, with their pieces.
-    var wordsWithValues: [String: [Piece]] = [:]
+    var wordsWithValues: [String: [TextSegment]] = [:]
     /// Values of environment variables that were copied into fields that other users can see.
-    var shownValues: [(piece: Piece, line: Int, path: String)] = []
+    var exposedValues: [(segment: TextSegment, line: Int, path: String)] = []
     /// Nil unless the file is a script.
     var scriptKeys: ScriptKeys?
-    var holderCount = 0
+    var helperVariableCount = 0
     /// The workflow document, if the file is converted into several jobs.
     var workflow: DocumentNode?
     /// The index of the service being converted, or nil when converting a job.
@@ -122,7 +122,7 @@ final class Draft {
         remarks.append(Remark(line: line, subject: subject, difference: difference, reason: reason))
     }
 
-    func refuse(_ place: DocumentPlace, _ subject: String, _ message: String) {
+    func refuse(_ place: SourcePosition, _ subject: String, _ message: String) {
         problems.append(DocumentProblem(place: place, path: String(subject.prefix(100)), message: message))
     }
 
@@ -148,12 +148,12 @@ final class Draft {
             guard problems.isEmpty else { throw DocumentProblems(problems) }
             return workflow
         }
-        let written = name
-        name = label(from: written)
+        let originalName = name
+        name = label(from: originalName)
         set(
             isFunction ? "function" : isService ? "service" : "name",
             .text(name),
-            because: name == written ? nil : "a name has 1 to 63 of a-z, 0-9 and -"
+            because: name == originalName ? nil : "a name has 1 to 63 of a-z, 0-9 and -"
         )
         finishFiles()
         if isService, !isFunction { finishService() }
@@ -205,28 +205,28 @@ final class Draft {
 
     /// Quotes a text as one shell word, replacing ``index`` with `$GODWIT_TASK_INDEX`.
     static func word(_ text: String) -> String {
-        let parts = text.parts(between: "\0").map { $0.isEmpty && !text.isEmpty ? "" : shellWord($0) }
+        let parts = text.parts(between: "\0").map { $0.isEmpty && !text.isEmpty ? "" : shellQuoted($0) }
         return parts.joined(separator: "\"$GODWIT_TASK_INDEX\"")
     }
 
     /// Substitutes the task index through a shell wrapper, because a container learns it only when it starts.
     private func substituteTaskIndex(isOnNode: Bool) {
-        let indexed = variables.filter { $0.value.contains(Self.index) && secretVariables[$0.name] == nil }
-        guard !indexed.isEmpty || (command + arguments).contains(where: { $0.contains(Self.index) }) else { return }
+        let indexedVariables = variables.filter { $0.value.contains(Self.index) && secretVariables[$0.name] == nil }
+        guard !indexedVariables.isEmpty || (command + arguments).contains(where: { $0.contains(Self.index) }) else { return }
         defer { variables.removeAll { $0.value.contains(Self.index) } }
         guard !command.isEmpty, (variables.map(\.name) + secretVariables.keys).allSatisfy(isVariableName)
         else {
-            let names = indexed.map(\.name).joined(separator: ", ")
-            let lack =
+            let names = indexedVariables.map(\.name).joined(separator: ", ")
+            let requirement =
                 command.isEmpty ? "the file must name the program" : "all variables must have names that it takes"
-            remark(0, names, .index, "not set: a shell has to copy it from GODWIT_TASK_INDEX, for which \(lack)")
+            remark(0, names, .index, "not set: a shell has to copy it from GODWIT_TASK_INDEX, for which \(requirement)")
             command = command.map { $0.replacing(Self.index, with: "") }
             arguments = arguments.map { $0.replacing(Self.index, with: "") }
             return
         }
         // The text around the index stays in the environment, where other users cannot see it.
-        let exports = indexed.map { name, value in
-            let parts = value.parts(between: "\0").map { $0.isEmpty ? "" : "\"$\(holder(of: $0))\"" }
+        let exports = indexedVariables.map { name, value in
+            let parts = value.parts(between: "\0").map { $0.isEmpty ? "" : "\"$\(makeVariable(of: $0))\"" }
             return "export \(name)=\(parts.joined(separator: "\"$GODWIT_TASK_INDEX\""))\n"
         }.joined()
         if has("expandCommand") {
@@ -243,43 +243,43 @@ final class Draft {
     }
 }
 
-extension DocumentPlace {
+extension SourcePosition {
     /// The position of a problem that concerns the whole file.
-    static let nowhere = DocumentPlace(line: 0, column: 0)
+    static let nowhere = SourcePosition(line: 0, column: 0)
 }
 
 extension DocumentNode {
     /// A quoted scalar, for text from the user.
-    static func text(_ text: String, at place: DocumentPlace = .nowhere) -> DocumentNode {
+    static func text(_ text: String, at place: SourcePosition = .nowhere) -> DocumentNode {
         DocumentNode(content: .scalar(text: text, isQuoted: true), place: place)
     }
 
     /// A number, quantity or word that was made here, and needs no quotes.
-    static func bare(_ text: String, at place: DocumentPlace = .nowhere) -> DocumentNode {
+    static func bare(_ text: String, at place: SourcePosition = .nowhere) -> DocumentNode {
         DocumentNode(content: .scalar(text: text, isQuoted: false), place: place)
     }
 
-    static func list(_ elements: [DocumentNode], at place: DocumentPlace = .nowhere) -> DocumentNode {
+    static func list(_ elements: [DocumentNode], at place: SourcePosition = .nowhere) -> DocumentNode {
         DocumentNode(content: .sequence(elements), place: place)
     }
 
-    static func mapping(_ pairs: [(String, DocumentNode)], at place: DocumentPlace = .nowhere) -> DocumentNode {
+    static func mapping(_ pairs: [(String, DocumentNode)], at place: SourcePosition = .nowhere) -> DocumentNode {
         DocumentNode(content: .mapping(pairs.map { (DocumentKey(text: $0, place: $1.place), $1) }), place: place)
     }
 
     /// Rounded up to whole MiB.
-    static func memory(_ bytes: Double, at place: DocumentPlace) -> DocumentNode {
+    static func memory(_ bytes: Double, at place: SourcePosition) -> DocumentNode {
         let mebibytes = Int(min(bytes / 1_048_576, 1e15).rounded(.up))
         return .bare(mebibytes > 0 && mebibytes % 1024 == 0 ? "\(mebibytes / 1024)GiB" : "\(mebibytes)MiB", at: place)
     }
 
     /// A number of CPUs, raised to the minimum that a job can request.
-    static func cpus(_ count: Double, at place: DocumentPlace) -> DocumentNode {
+    static func cpus(_ count: Double, at place: SourcePosition) -> DocumentNode {
         let thousandths = Int((min(max(count, 0.01), 1e9) * 1000).rounded())
         return .bare(thousandths % 1000 == 0 ? "\(thousandths / 1000)" : "\(Double(thousandths) / 1000)", at: place)
     }
 
-    static func seconds(_ count: Int, at place: DocumentPlace = .nowhere) -> DocumentNode {
+    static func seconds(_ count: Int, at place: SourcePosition = .nowhere) -> DocumentNode {
         .bare(Duration.seconds(count).documentText, at: place)
     }
 

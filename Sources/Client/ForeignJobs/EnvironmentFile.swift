@@ -9,12 +9,12 @@ package enum EnvironmentFile {
     /// - Throws: the place of a line that is neither, without its text, which may be a secret.
     package static func lines(_ bytes: [UInt8]) throws(DocumentProblem) -> [String] {
         var result: [String] = []
-        for (index, whole) in try SavedText.read(bytes).parts(between: "\n").enumerated() {
+        for (index, whole) in try TextDecoder.read(bytes).parts(between: "\n").enumerated() {
             let line = String(whole.drop(while: \.isWhitespace).trimmingPrefix("export "))
             guard !line.isEmpty, !line.hasPrefix("#") else { continue }
             let name = line.cut(at: "=").head
             guard !name.isEmpty, !name.contains(where: \.isWhitespace) else {
-                let place = DocumentPlace(line: index + 1, column: 1)
+                let place = SourcePosition(line: index + 1, column: 1)
                 throw DocumentProblem(place: place, path: "", message: "write NAME=text, without a space before the =")
             }
             result.append(line)

@@ -9,18 +9,18 @@ final class Field {
     let line: Int
     private let draft: Draft
     /// Whether keys match regardless of case and underscores: Nomad writes `work_dir` in HCL and `WorkDir` in JSON.
-    private let ignoresSpelling: Bool
-    private var isEntered = false
+    private let normalizesKeys: Bool
+    private var isTraversed = false
     private var isHandled = false
     private lazy var children = makeChildren()
 
-    init(_ node: DocumentNode, draft: Draft, ignoresSpelling: Bool = false) {
+    init(_ node: DocumentNode, draft: Draft, normalizesKeys: Bool = false) {
         key = ""
         path = ""
         line = node.place.line
         self.node = node
         self.draft = draft
-        self.ignoresSpelling = ignoresSpelling
+        self.normalizesKeys = normalizesKeys
     }
 
     private init(_ node: DocumentNode, key: String, path: String, line: Int, in parent: Field) {
@@ -29,7 +29,7 @@ final class Field {
         self.line = line
         self.node = node
         draft = parent.draft
-        ignoresSpelling = parent.ignoresSpelling
+        normalizesKeys = parent.normalizesKeys
     }
 
     private func makeChildren() -> [Field] {
@@ -42,21 +42,21 @@ final class Field {
         return node.pairs.map { Field($1, key: $0.text, path: start + $0.text, line: $0.place.line, in: self) }
     }
 
-    var place: DocumentPlace { node.place }
+    var place: SourcePosition { node.place }
     var isList: Bool { if case .sequence = node.content { true } else { false } }
 
     // MARK: Reading
 
     /// The first of these keys that has a value.
     subscript(keys: String...) -> Field? {
-        let wanted = keys.map(spelled)
-        return entries.first { wanted.contains(spelled($0.key)) && !$0.node.isNull }
+        let wanted = keys.map(normalized)
+        return entries.first { wanted.contains(normalized($0.key)) && !$0.node.isNull }
     }
 
     /// The values of a mapping.
     var entries: [Field] {
         guard case .mapping = node.content else { return reportInvalid("keys with values") ?? [] }
-        isEntered = true
+        isTraversed = true
         return children
     }
 
@@ -65,7 +65,7 @@ final class Field {
     /// Any other value is treated as a list of one element.
     var elements: [Field] {
         guard isList else { return [self] }
-        isEntered = true
+        isTraversed = true
         return children
     }
 
@@ -78,7 +78,7 @@ final class Field {
     var texts: [String] { isList ? elements.compactMap(\.text) : reportInvalid("a list") ?? [] }
     var count: Int? {
         text.flatMap {
-            wholeNumber($0.hasSuffix(".0") ? String($0.dropLast(2)) : $0) ?? reportInvalid("a whole number")
+            nonNegativeInteger($0.hasSuffix(".0") ? String($0.dropLast(2)) : $0) ?? reportInvalid("a whole number")
         }
     }
     var number: Double? {
@@ -144,19 +144,19 @@ final class Field {
     }
 
     /// Adds a remark for each unread field: its entry in `omissions`, or that it is unknown.
-    func remarkOnRest(_ omissions: [Omission]) {
+    func remarkOnUnreadFields(_ omissions: [Omission]) {
         var table: [String: Omission] = [:]
-        for omission in omissions { for key in omission.keys.fields { table[spelled(key)] = omission } }
-        remarkOnRest(table, parent: "")
+        for omission in omissions { for key in omission.keys.fields { table[normalized(key)] = omission } }
+        remarkOnUnreadFields(table, parent: "")
     }
 
-    private func remarkOnRest(_ table: [String: Omission], parent: String) {
+    private func remarkOnUnreadFields(_ table: [String: Omission], parent: String) {
         guard !isHandled, !node.isNull else { return }
-        guard !isEntered else {
-            for child in children { child.remarkOnRest(table, parent: isList ? parent : key) }
+        guard !isTraversed else {
+            for child in children { child.remarkOnUnreadFields(table, parent: isList ? parent : key) }
             return
         }
-        guard let omission = table[spelled("\(parent).\(key)")] ?? table[spelled(key)] else {
+        guard let omission = table[normalized("\(parent).\(key)")] ?? table[normalized(key)] else {
             return remark(
                 key.hasPrefix("x-") ? nil : .unknown,
                 key.hasPrefix("x-") ? Reason.bookkeeping : Reason.unknown
@@ -168,5 +168,5 @@ final class Field {
         remark(nil, "it is empty or off, and is left out")
     }
 
-    private func spelled(_ key: String) -> String { ignoresSpelling ? key.lowercased().filter { $0 != "_" } : key }
+    private func normalized(_ key: String) -> String { normalizesKeys ? key.lowercased().filter { $0 != "_" } : key }
 }

@@ -18,11 +18,11 @@ extension ForeignJob {
         func problem(_ message: String) -> DocumentProblems {
             DocumentProblems([DocumentProblem(place: .nowhere, path: "", message: message)])
         }
-        var rest = [(service: ForeignJob, awaited: [String])]()
+        var unsortedServices = [(service: ForeignJob, dependencies: [String])]()
         var count = 1
-        while rest.count < count {
+        while unsortedServices.count < count {
             let draft = Draft(submitter)
-            draft.servicePosition = rest.count
+            draft.servicePosition = unsortedServices.count
             guard let service = try ForeignJob(text: text, into: draft, reader: reader) else { return nil }
             count = draft.serviceCount
             guard count <= serviceLimit else {
@@ -31,20 +31,20 @@ extension ForeignJob {
             guard count == 1 || submitter.image == nil else {
                 throw problem("--image is for a file with one service; write each image into the file")
             }
-            guard !rest.contains(where: { $0.service.name == service.name }) else {
+            guard !unsortedServices.contains(where: { $0.service.name == service.name }) else {
                 throw problem("two services would be named '\(service.name)'; rename one")
             }
-            rest.append((service, draft.awaitedServices))
+            unsortedServices.append((service, draft.awaitedServices))
         }
         var ordered: [ForeignJob] = []
-        while !rest.isEmpty {
-            let names = rest.map(\.service.name)
-            guard let next = rest.firstIndex(where: { !$0.awaited.contains(where: names.contains) }) else {
+        while !unsortedServices.isEmpty {
+            let names = unsortedServices.map(\.service.name)
+            guard let next = unsortedServices.firstIndex(where: { !$0.dependencies.contains(where: names.contains) }) else {
                 throw problem(
                     "services wait for each other in a cycle (\(names.joined(separator: ", "))); remove a dependency"
                 )
             }
-            ordered.append(rest.remove(at: next).service)
+            ordered.append(unsortedServices.remove(at: next).service)
         }
         return ordered
     }

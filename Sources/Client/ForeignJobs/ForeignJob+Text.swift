@@ -5,13 +5,13 @@ import JobModel
 extension ForeignJob {
     /// The job as YAML, with the remarks above it and a reason beside each line that has one.
     ///
-    /// The text has no control characters except tabs and newlines. `keys` lists the key paths to omit. With `isSent`,
+    /// The text has no control characters except tabs and newlines. `keys` lists the key paths to omit. With `usesCompatibleKeys`,
     /// keys get the names that agents of earlier releases know.
-    package func text(named name: String, without keys: Set<String> = [], isSent: Bool = false) -> String {
+    package func text(named name: String, without keys: Set<String> = [], usesCompatibleKeys: Bool = false) -> String {
         var lines = ["# Converted from a \(kind.rawValue)."]
         lines += remarks.map { "# " + ($0.line > 0 ? "line \($0.line): " : "") + Self.escaped($0.text) }
-        for (key, value) in Self.leavingOut(keys, of: document).pairs {
-            let written = isSent ? JobKey.compatibleName(of: key.text) : key.text
+        for (key, value) in Self.removing(keys, of: document).pairs {
+            let written = usesCompatibleKeys ? JobKey.compatibleName(of: key.text) : key.text
             write(written, key.text == "name" ? .text(name) : value, path: key.text, indent: "", into: &lines)
         }
         return lines.joined(separator: "\n") + "\n"
@@ -20,13 +20,13 @@ extension ForeignJob {
     /// Removes the given key paths.
     ///
     /// In a workflow, the paths are relative to each job.
-    private static func leavingOut(_ keys: Set<String>, of node: DocumentNode, at path: String = "") -> DocumentNode {
+    private static func removing(_ keys: Set<String>, of node: DocumentNode, at path: String = "") -> DocumentNode {
         if case .sequence(let elements) = node.content {
-            return .list(elements.map { leavingOut(keys, of: $0, at: path == "jobs." ? "" : path) })
+            return .list(elements.map { removing(keys, of: $0, at: path == "jobs." ? "" : path) })
         }
         guard !node.pairs.isEmpty else { return node }
         let kept = node.pairs.filter { !keys.contains(path + $0.key.text) }
-        return .mapping(kept.map { ($0.text, leavingOut(keys, of: $1, at: "\(path)\($0.text).")) })
+        return .mapping(kept.map { ($0.text, removing(keys, of: $1, at: "\(path)\($0.text).")) })
     }
 
     private func write(_ key: String, _ node: DocumentNode, path: String, indent: String, into lines: inout [String]) {

@@ -37,10 +37,10 @@ package struct ForeignJob: Sendable {
     package static let newerKeys: Set = ["stop.allProcesses", "stop.atTimeLimit", "resources.requireCpus", "logFile"]
 
     /// Decodes a script, replacing invalid UTF-8, or returns nil if the file is not a script.
-    package static func text(ofScript bytes: [UInt8], isCertain: Bool = false) -> String? {
+    package static func text(ofScript bytes: [UInt8], assumingScript: Bool = false) -> String? {
         let repaired = { Array(String(decoding: bytes, as: UTF8.self).utf8) }
-        guard let text = (try? SavedText.read(bytes)) ?? (try? SavedText.read(repaired())) else { return nil }
-        return !isCertain && Draft.scriptKind(of: text.parts(between: "\n")) == nil ? nil : text
+        guard let text = (try? TextDecoder.read(bytes)) ?? (try? TextDecoder.read(repaired())) else { return nil }
+        return !assumingScript && Draft.scriptKind(of: text.parts(between: "\n")) == nil ? nil : text
     }
 
     /// Converts a file; nil if it is not in another system's format.
@@ -133,7 +133,7 @@ package struct Submitter {
     /// The time of the submission.
     package var now = Timestamp.epoch
     /// The absolute paths that a node mounts automatically into a job without an image.
-    package var openFolders: [String] = []
+    package var automaticMounts: [String] = []
     /// The absolute path of the node folder to mount for each volume, by volume name.
     package var volumes: [String: String] = [:]
     /// The names of the user's stored secrets, as far as they are known.

@@ -8,7 +8,7 @@ struct HCL {
     private static let depthLimit = 32
 
     private var rest: Substring.UnicodeScalarView
-    private var place = DocumentPlace(line: 1, column: 1)
+    private var place = SourcePosition(line: 1, column: 1)
 
     static func read(_ text: String) throws(DocumentProblems) -> DocumentNode {
         var reader = HCL(rest: text[...].unicodeScalars)
@@ -82,7 +82,7 @@ struct HCL {
     /// A word, or a text in quotes.
     private mutating func name() throws(DocumentProblem) -> String {
         guard take("\"") else {
-            let word = take { Character($0).isOfName || $0 == "-" || $0 == "." }
+            let word = take { Character($0).isIdentifierCharacter || $0 == "-" || $0 == "." }
             guard !word.isEmpty else { throw problem("expected a name; of HCL only plain values are read") }
             return word
         }
@@ -97,11 +97,11 @@ struct HCL {
                 continue
             }
             let escapes: [Unicode.Scalar: String] = ["n": "\n", "t": "\t", "r": "\r", "\"": "\"", "\\": "\\"]
-            guard let meant = rest.first.flatMap({ escapes[$0] }) else {
+            guard let unescaped = rest.first.flatMap({ escapes[$0] }) else {
                 throw problem("this escape is not read; write the character itself, or \\\\ for a backslash")
             }
             advance()
-            text += meant
+            text += unescaped
         }
         return text
     }
@@ -148,7 +148,7 @@ struct HCL {
 
     private mutating func advance() {
         let endsLine = rest.popFirst() == "\n"
-        place = DocumentPlace(line: place.line + (endsLine ? 1 : 0), column: endsLine ? 1 : place.column + 1)
+        place = SourcePosition(line: place.line + (endsLine ? 1 : 0), column: endsLine ? 1 : place.column + 1)
     }
 
     private func problem(_ message: String) -> DocumentProblem {

@@ -43,13 +43,13 @@ struct JobSteps {
 
     /// Gives the script the programs, and remarks on the options that `srun` will refuse.
     func provide() {
-        let survey = ScriptSurvey(script: script)
-        for (line, words) in survey.uses(of: "srun") {
+        let scanner = ScriptScanner(script: script)
+        for (line, words) in scanner.uses(of: "srun") {
             guard let word = Self.unknownOption(in: words.dropFirst()) else { continue }
             script.draft.remark(line, "srun \(word)", .scheduler, "srun does not know this here, and will fail")
         }
         script.programs.append(("srun", "#!/.godwit-init --srun\n"))
-        if script.draft.has("nodes") || survey.uses(of: "scontrol").map(\.words).contains(where: Self.showsHostnames) {
+        if script.draft.has("nodes") || scanner.uses(of: "scontrol").map(\.words).contains(where: Self.showsHostnames) {
             script.programs.append(("scontrol", Self.scontrol))
         }
     }

@@ -6,18 +6,18 @@ import JobModel
 /// secret, so that the job never contains a Secret's value.
 final class KubernetesData {
     /// A ConfigMap or a Secret, as a pod names it.
-    private struct Store {
+    private struct DataObject {
         let isSecret: Bool
         let name: String
         /// The data entries, or nil if the file does not define the object.
         let entries: [Field]?
 
         /// The name prefix of the corresponding Godwit secrets.
-        var start: String { "\(isSecret ? "" : "config.")\(name)." }
+        var secretPrefix: String { "\(isSecret ? "" : "config.")\(name)." }
 
         /// The message for a ConfigMap or Secret whose keys are unknown, with the remedy.
-        var lack: String {
-            "its keys are not known; store each with 'godwit secret set \(start.prefix(128))KEY', and 'job submit' "
+        var unknownKeysMessage: String {
+            "its keys are not known; store each with 'godwit secret set \(secretPrefix.prefix(128))KEY', and 'job submit' "
                 + "finds them"
         }
     }
@@ -40,26 +40,26 @@ final class KubernetesData {
         return document
     }
 
-    private func store(_ reference: Field, isSecret: Bool) -> Store {
+    private func store(_ reference: Field, isSecret: Bool) -> DataObject {
         let name = reference["name", "secretName"]?.text ?? ""
         let document = use(isSecret ? "Secret" : "ConfigMap", named: name)
         if let optional = reference["optional"], optional.flag == true, isSecret || document == nil {
             optional.remark(nil, "a job is refused without the secrets that it names")
         }
         let entries = document.map { all in ["data", "stringData", "binaryData"].flatMap { all[$0]?.entries ?? [] } }
-        return Store(isSecret: isSecret, name: name, entries: entries)
+        return DataObject(isSecret: isSecret, name: name, entries: entries)
     }
 
     /// The keys from its document, or else from the user's stored secrets; nil if there are neither.
-    private func keys(of store: Store) -> [String]? {
+    private func keys(of store: DataObject) -> [String]? {
         if let entries = store.entries { return entries.map(\.key) }
-        let stored = draft.storedKeys(after: store.start)
+        let stored = draft.storedKeys(after: store.secretPrefix)
         return stored.isEmpty ? nil : stored
     }
 
-    private func value(_ key: String, in store: Store, for field: Field) -> PlacedFile.Source? {
+    private func value(_ key: String, in store: DataObject, for field: Field) -> PlacedFile.Source? {
         guard !store.isSecret, let entries = store.entries else {
-            return draft.secret(store.start + key, for: field).map { .secret($0) }
+            return draft.secret(store.secretPrefix + key, for: field).map { .secret($0) }
         }
         if let entry = entries.first(where: { $0.key == key }), entry.path.hasPrefix("data."), let text = entry.text {
             var copy = ""
@@ -80,7 +80,7 @@ final class KubernetesData {
     func setVariables(from entry: Field) {
         guard let reference = entry["secretRef", "configMapRef"] else { return }
         let store = store(reference, isSecret: reference.key == "secretRef")
-        guard let keys = keys(of: store) else { return entry.remark(.secrets, "nothing is set: " + store.lack) }
+        guard let keys = keys(of: store) else { return entry.remark(.secrets, "nothing is set: " + store.unknownKeysMessage) }
         let prefix = entry["prefix"]?.text ?? ""
         for key in keys { setVariable(prefix + key, to: value(key, in: store, for: entry)) }
     }
@@ -112,10 +112,10 @@ final class KubernetesData {
                     type.remark(nil, "\(folder) is not created; make it first on each node that may run the job")
                 }
                 draft.mount(absolute(part, from: folder), at: target, isReadOnly: isReadOnly)
-            } else if let claim = volume["persistentVolumeClaim"], let claimed = claim["claimName"]?.text {
-                _ = use("PersistentVolumeClaim", named: claimed)
+            } else if let claim = volume["persistentVolumeClaim"], let claimName = claim["claimName"]?.text {
+                _ = use("PersistentVolumeClaim", named: claimName)
                 let isReadOnly = claim["readOnly"]?.flag == true || isReadOnly
-                draft.mount(volume: claimed, part: part, at: target, isReadOnly: isReadOnly, for: mount)
+                draft.mount(volume: claimName, part: part, at: target, isReadOnly: isReadOnly, for: mount)
             } else if let reference = volume["secret", "configMap"] {
                 place(reference, part: path, at: target, for: mount)
             } else if volume.node.pairs.allSatisfy({ ["name", "emptyDir"].contains($0.key.text) }) {
@@ -145,22 +145,22 @@ final class KubernetesData {
     /// Places the keys of a volume that lie in `part`, an absolute path in the volume.
     private func place(_ reference: Field, part: String, at target: String, for mount: Field) {
         let store = store(reference, isSecret: reference.key == "secret")
-        let usual = reference["defaultMode"]?.text
+        let defaultMode = reference["defaultMode"]?.text
         var items: [(key: String, path: String, mode: String?)] = (reference["items"]?.elements ?? []).map {
-            ($0["key"]?.text ?? "", $0["path"]?.text ?? "", $0["mode"]?.text ?? usual)
+            ($0["key"]?.text ?? "", $0["path"]?.text ?? "", $0["mode"]?.text ?? defaultMode)
         }
         if items.isEmpty {
             guard let keys = store.entries == nil && part != "/" ? [String(part.dropFirst())] : keys(of: store) else {
-                return mount.remark(.secrets, "nothing is put there: " + store.lack)
+                return mount.remark(.secrets, "nothing is put there: " + store.unknownKeysMessage)
             }
-            items = keys.map { ($0, $0, usual) }
+            items = keys.map { ($0, $0, defaultMode) }
         }
-        let shown = items.filter { absolute($0.path, from: "/").lies(in: part) }
-        if !shown.contains(where: { absolute($0.path, from: "/") == part }) {
+        let visibleItems = items.filter { absolute($0.path, from: "/").lies(in: part) }
+        if !visibleItems.contains(where: { absolute($0.path, from: "/") == part }) {
             draft.place(PlacedFile(.folder, at: target, for: mount))
             draft.remark(mount.line, mount.path, nil, "its files hide nothing else that the image has in the folder")
         }
-        for item in shown {
+        for item in visibleItems {
             guard let source = value(item.key, in: store, for: mount) else { continue }
             let rest = absolute(item.path, from: "/").dropFirst(part.count)
             var placement = PlacedFile(source, at: target + "/" + rest, for: mount)

@@ -45,7 +45,7 @@ struct KubernetesJob {
         Omission("sysctls", .limits, Reason.limits),
     ]
 
-    static let notesOnData = [
+    static let notesByKind = [
         "Secret": "only its keys are read; no value gets into the job",
         "PersistentVolumeClaim": "no volume is made, so its size and class are left out",
     ]
@@ -65,9 +65,9 @@ struct KubernetesJob {
         draft.name = root["metadata"]?["name", "generateName"]?.text ?? ""
         root["metadata"]?["labels"]?.copyAsLabels()
         var job = root["spec"]
-        if kinds[position] == "CronJob", let turns = job {
-            schedule(turns)
-            job = turns["jobTemplate"]?["spec"]
+        if kinds[position] == "CronJob", let cronSpec = job {
+            schedule(cronSpec)
+            job = cronSpec["jobTemplate"]?["spec"]
         }
         guard let job, let pod = job["template"]?["spec"], let containers = pod["containers"]?.elements,
             let container = containers.first
@@ -83,13 +83,13 @@ struct KubernetesJob {
                     .documents,
                     "only the first job and the data that it names are read"
                 )
-            } else if let note = Self.notesOnData[kind] {
+            } else if let note = Self.notesByKind[kind] {
                 draft.remark(other.place.line, kind, nil, note)
             }
         }
         draft.remarkOnVariables(beginningWith: ["KUBERNETES_"])
         draft.remark(0, "", nil, Reason.network + "; it knows no services of Kubernetes")
-        root.remarkOnRest(Self.omissions)
+        root.remarkOnUnreadFields(Self.omissions)
     }
 
     /// Reads the pod settings that jobs and services share.
@@ -97,7 +97,7 @@ struct KubernetesJob {
     /// `job` is the spec that contains the pod template.
     func read(pod: Field, container: Field, of root: Field, job: Field, among documents: [Field]) -> KubernetesData {
         let data = KubernetesData(draft: draft, documents: documents)
-        readVariables(of: container, data: data, facts: facts(root: root, job: job))
+        readVariables(of: container, data: data, fieldRefValues: fieldRefValues(root: root, job: job))
         read(container: container)
         read(pod: pod, container: container)
         let mounts = container["volumeMounts"]?.elements ?? []
@@ -106,20 +106,20 @@ struct KubernetesJob {
         return data
     }
 
-    private func schedule(_ turns: Field) {
-        guard let when = turns["schedule"], when.text != nil else {
-            return draft.refuse(turns.place, "spec.schedule", "a CronJob needs a schedule; add one")
+    private func schedule(_ cronSpec: Field) {
+        guard let when = cronSpec["schedule"], when.text != nil else {
+            return draft.refuse(cronSpec.place, "spec.schedule", "a CronJob needs a schedule; add one")
         }
-        turns["timeZone"]?.copy(to: "schedule.zone")
+        cronSpec["timeZone"]?.copy(to: "schedule.zone")
         CronDialect.kubernetes.read(when, into: draft)
-        let policy = turns["concurrencyPolicy"]
+        let policy = cronSpec["concurrencyPolicy"]
         let overlap = ["Allow": "allow", "Forbid": "skip", "Replace": "replace"][policy?.text ?? "Allow"]
         if let overlap = overlap ?? policy?.reportInvalid("Allow, Forbid or Replace") {
             draft.set("schedule.overlap", .bare(overlap), because: policy == nil ? "the default there" : nil)
         }
-        if let late = turns["startingDeadlineSeconds"], let seconds = late.count {
+        if let startingDeadline = cronSpec["startingDeadlineSeconds"], let seconds = startingDeadline.count {
             draft.set("schedule.missed", .bare("skip"))
-            draft.set("schedule.missedAfter", .seconds(max(1, seconds), at: late.place))
+            draft.set("schedule.missedAfter", .seconds(max(1, seconds), at: startingDeadline.place))
         }
     }
 
@@ -144,15 +144,15 @@ struct KubernetesJob {
         if job["completionMode"]?.text == "Indexed" {
             draft.setVariable("JOB_COMPLETION_INDEX", count > 1 ? Draft.index : "0")
         }
-        let each = job["backoffLimitPerIndex"]
-        let limit = each ?? job["backoffLimit"]
+        let perIndexLimit = job["backoffLimitPerIndex"]
+        let limit = perIndexLimit ?? job["backoffLimit"]
         let retries = limit?.count ?? 6
         draft.retry(retries, at: limit?.place.line ?? 0, because: limit == nil ? "the default there" : nil)
         if retries > 0 {
             draft.set("retries.backoff", .bare("10s"))
             draft.set("retries.maximumBackoff", .bare("6m"))
         }
-        if count > 1, each == nil {
+        if count > 1, perIndexLimit == nil {
             let reason = "retries count for each task, and the other tasks continue when one has failed"
             draft.remark(limit?.place.line ?? 0, "backoffLimit", nil, reason)
         }
@@ -169,25 +169,25 @@ struct KubernetesJob {
     }
 
     /// The `fieldRef` values that are known from the file alone, by `fieldPath`.
-    private func facts(root: Field, job: Field) -> [String: String] {
-        var facts: [String: String] = [:]
-        facts["metadata.namespace"] = root.node["metadata"]?["namespace"]?.scalar
+    private func fieldRefValues(root: Field, job: Field) -> [String: String] {
+        var fieldRefValues: [String: String] = [:]
+        fieldRefValues["metadata.namespace"] = root.node["metadata"]?["namespace"]?.scalar
         for kind in ["labels", "annotations"] {
             for (key, value) in job.node["template"]?["metadata"]?[kind]?.pairs ?? [] {
-                facts["metadata.\(kind)['\(key.text)']"] = value.scalar
+                fieldRefValues["metadata.\(kind)['\(key.text)']"] = value.scalar
             }
-            facts["metadata.\(kind)['batch.kubernetes.io/job-completion-index']"] = draft.variable(
+            fieldRefValues["metadata.\(kind)['batch.kubernetes.io/job-completion-index']"] = draft.variable(
                 "JOB_COMPLETION_INDEX"
             )
         }
         // The jobs of a CronJob and of generateName get names of their own.
         if root.node["kind"]?.scalar == "Job", let name = root.node["metadata"]?["name"]?.scalar {
-            for key in ["job-name", "batch.kubernetes.io/job-name"] { facts["metadata.labels['\(key)']"] = name }
+            for key in ["job-name", "batch.kubernetes.io/job-name"] { fieldRefValues["metadata.labels['\(key)']"] = name }
         }
-        return facts
+        return fieldRefValues
     }
 
-    private func readVariables(of container: Field, data: KubernetesData, facts: [String: String]) {
+    private func readVariables(of container: Field, data: KubernetesData, fieldRefValues: [String: String]) {
         for entry in container["envFrom"]?.elements ?? [] { data.setVariables(from: entry) }
         for entry in container["env"]?.elements ?? [] {
             guard let name = entry["name"]?.text ?? entry.reportInvalid("a name and a value") else { continue }
@@ -198,7 +198,7 @@ struct KubernetesJob {
             let path = source["fieldRef"]?["fieldPath"]?.text
             if let reference = source["secretKeyRef", "configMapKeyRef"] {
                 data.setVariable(name, from: reference)
-            } else if let value = path.flatMap({ facts[$0] }) {
+            } else if let value = path.flatMap({ fieldRefValues[$0] }) {
                 draft.setVariable(name, value)
                 source.markHandled()
             } else if path == "metadata.namespace" {
@@ -221,7 +221,7 @@ struct KubernetesJob {
         container["lifecycle"]?["stopSignal"]?.copy(to: "stop.signal")
         for key in ["add", "drop"] {
             for field in container["securityContext"]?["capabilities"]?[key]?.elements ?? [] {
-                draft.listCapability(field, under: key)
+                draft.appendCapability(field, under: key)
             }
         }
         if let field = container["imagePullPolicy"], let word = field.text, !draft.setPull(word, from: field) {
@@ -272,8 +272,8 @@ struct KubernetesJob {
             draft.setStopGrace(.seconds(seconds), from: field)
         }
         func identity(_ key: String) -> Int? {
-            let ofPod = pod["securityContext"]?[key]?.count
-            return container["securityContext"]?[key]?.count ?? ofPod
+            let podValue = pod["securityContext"]?[key]?.count
+            return container["securityContext"]?[key]?.count ?? podValue
         }
         let group = identity("runAsGroup").map { ":\($0)" }
         if let user = identity("runAsUser") {
@@ -298,8 +298,8 @@ struct KubernetesJob {
     }
 
     /// Expands `$(NAME)` for the variables defined so far, and replaces `$$` with `$`.
-    private func expanded(_ text: String) -> [Piece] {
-        var pieces = [Piece]()
+    private func expanded(_ text: String) -> [TextSegment] {
+        var segments = [TextSegment]()
         var result = ""
         var rest = text[...]
         while let character = rest.popFirst() {
@@ -310,7 +310,7 @@ struct KubernetesJob {
                 }
                 if let value = draft.variable(String(name)) {
                     guard draft.count(value) else { break }
-                    pieces += [.text(result), value == Draft.index ? .text(value) : .value(value, of: String(name))]
+                    segments += [.text(result), value == Draft.index ? .text(value) : .value(value, of: String(name))]
                     result = ""
                 } else {
                     result += "$(\(name))"
@@ -321,6 +321,6 @@ struct KubernetesJob {
                 result.append(character)
             }
         }
-        return pieces + [.text(result)]
+        return segments + [.text(result)]
     }
 }

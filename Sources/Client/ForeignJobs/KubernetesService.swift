@@ -65,19 +65,19 @@ struct KubernetesService {
         for port in container["ports"]?.elements ?? [] { read(containerPort: port) }
         readProbes(of: container)
         readUpdates(spec)
-        let served = all("Service").filter { service in workloads.contains { selects(service, $0) } }
-        for ingress in all("Ingress") { read(ingress: ingress, own: services.first, among: served) }
+        let matchedServices = all("Service").filter { service in workloads.contains { selects(service, $0) } }
+        for ingress in all("Ingress") { read(ingress: ingress, ownService: services.first, among: matchedServices) }
         let scalers = all("HorizontalPodAutoscaler").filter { scaler in workloads.contains { scales(scaler, $0) } }
         if let scaler = scalers.first(where: { scales($0, root) }) { read(scaler: scaler) }
-        remarkOnDocuments(beside: workloads + served + all("Ingress") + scalers)
+        remarkOnDocuments(beside: workloads + matchedServices + all("Ingress") + scalers)
         draft.remarkOnVariables(beginningWith: ["KUBERNETES_"])
-        root.remarkOnRest(Self.omissions)
+        root.remarkOnUnreadFields(Self.omissions)
     }
 
     private func remarkOnDocuments(beside read: [Field]) {
         for document in documents where !read.contains(where: { $0 === document }) {
             let kind = document["kind"]?.text ?? ""
-            if let note = KubernetesJob.notesOnData[kind] {
+            if let note = KubernetesJob.notesByKind[kind] {
                 draft.remark(document.place.line, kind, nil, note)
             } else if kind != "ConfigMap" {
                 let difference: Difference? = kind == "Namespace" ? nil : .documents
@@ -89,7 +89,7 @@ struct KubernetesService {
     private func finish(_ document: Field) {
         document["apiVersion"]?.markHandled()
         _ = name(of: document)
-        document.remarkOnRest(Self.omissions)
+        document.remarkOnUnreadFields(Self.omissions)
     }
 
     // MARK: Ports
@@ -104,7 +104,7 @@ struct KubernetesService {
     private func port(_ field: Field?, of container: Field) -> Int? {
         guard let text = field?.text else { return nil }
         let named = container["ports"]?.elements.first { $0.node["name"]?.scalar == text }
-        return wholeNumber(text) ?? named?.node["containerPort"]?.scalar.flatMap(wholeNumber)
+        return nonNegativeInteger(text) ?? named?.node["containerPort"]?.scalar.flatMap(nonNegativeInteger)
     }
 
     private func backends(of ingress: Field) -> [Field] {
@@ -122,31 +122,31 @@ struct KubernetesService {
         // Other programs know the instances by the name of the Service.
         draft.name = name(of: service)
         let type = service["spec"]?["type"]?.text ?? "ClusterIP"
-        let users = all("Ingress").flatMap(backends).filter { $0.node["name"]?.scalar == draft.name }
+        let ingressBackends = all("Ingress").flatMap(backends).filter { $0.node["name"]?.scalar == draft.name }
         let entries = service["spec"]?["ports"]?.elements ?? []
-        let routed = entries.filter { entry in users.contains { isTarget(entry, of: $0) } }
-        for entry in routed + entries.filter({ entry in !routed.contains { $0 === entry } }) {
-            guard entry["protocol"]?.text ?? "TCP" == "TCP", let outer = entry["port"]?.count,
-                let inner = port(entry["targetPort"] ?? entry["port"], of: container)
+        let routedPorts = entries.filter { entry in ingressBackends.contains { isTarget(entry, of: $0) } }
+        for entry in routedPorts + entries.filter({ entry in !routedPorts.contains { $0 === entry } }) {
+            guard entry["protocol"]?.text ?? "TCP" == "TCP", let servicePort = entry["port"]?.count,
+                let targetPort = port(entry["targetPort"] ?? entry["port"], of: container)
             else {
                 entry.remark(.ports, "only TCP ports that the container has are routed; this one is left out")
                 continue
             }
-            let isFirst = draft.claimPort(inner, at: entry.place)
-            let isRouted = routed.contains { $0 === entry }
-            let published = type == "LoadBalancer" ? outer : entry["nodePort"]?.count
-            if !isFirst, isRouted || published != nil {
+            let isServicePort = draft.claimPort(targetPort, at: entry.place)
+            let isRouted = routedPorts.contains { $0 === entry }
+            let publishedPort = type == "LoadBalancer" ? servicePort : entry["nodePort"]?.count
+            if !isServicePort, isRouted || publishedPort != nil {
                 entry.remark(.ports, Reason.onePort)
-            } else if let published {
-                draft.route(tcp: published, for: entry)
+            } else if let publishedPort {
+                draft.route(tcp: publishedPort, for: entry)
             } else if type == "NodePort" {
                 entry.remark(.ports, "no port is chosen; add nodePort")
             }
-            if inner != outer {
-                let isInternal = !isRouted && published == nil
+            if targetPort != servicePort {
+                let isInternal = !isRouted && publishedPort == nil
                 entry.remark(
                     isInternal ? .ports : nil,
-                    "inside the cluster, connect to port \(inner) instead of \(outer)"
+                    "inside the cluster, connect to port \(targetPort) instead of \(servicePort)"
                 )
             }
             entry.markHandled()
@@ -156,9 +156,9 @@ struct KubernetesService {
             if let ranges = service["spec"]?["loadBalancerSourceRanges"], case let all = ranges.texts, !all.isEmpty,
                 !all.contains("0.0.0.0/0")
             {
-                draft.leaveOut(accessRule: ranges)
+                draft.omit(accessRule: ranges)
             }
-        } else if !routed.isEmpty {
+        } else if !routedPorts.isEmpty {
             // Some ingress controllers also take their settings from the Service.
             readAnnotations(of: service)
         }
@@ -170,25 +170,25 @@ struct KubernetesService {
 
     private func read(containerPort entry: Field) {
         defer { entry.markHandled() }
-        let isFirst =
+        let isServicePort =
             entry["protocol"]?.text ?? "TCP" == "TCP"
             && entry["containerPort"]?.count.map { draft.claimPort($0) } == true
-        guard let published = entry["hostPort"]?.count else { return }
+        guard let publishedPort = entry["hostPort"]?.count else { return }
         if let address = entry["hostIP"], !["", "0.0.0.0"].contains(address.text) {
-            draft.leaveOut(accessRule: address)
+            draft.omit(accessRule: address)
         }
-        if isFirst { draft.route(tcp: published, for: entry) } else { entry.remark(.ports, Reason.onePort) }
+        if isServicePort { draft.route(tcp: publishedPort, for: entry) } else { entry.remark(.ports, Reason.onePort) }
     }
 
     /// Treats every annotation outside `toolAnnotations` as a proxy setting.
-    private func readAnnotations(of document: Field, isOwn: Bool = true) {
+    private func readAnnotations(of document: Field, appliesToService: Bool = true) {
         for entry in document["metadata"]?["annotations"]?.entries ?? [] {
             if entry.key == "kubernetes.io/ingress.class", Draft.namesPrivateNetwork(entry.node.scalar) {
-                draft.leaveOut(accessRule: entry, isOwn: isOwn)
+                draft.omit(accessRule: entry, appliesToService: appliesToService)
             } else if Self.toolAnnotations.contains(where: entry.key.hasPrefix) {
                 entry.remark(nil, Reason.bookkeeping)
             } else {
-                draft.leaveOut(proxySetting: entry, named: entry.key, isOwn: isOwn)
+                draft.omit(proxySetting: entry, named: entry.key, appliesToService: appliesToService)
             }
         }
     }
@@ -196,11 +196,11 @@ struct KubernetesService {
     /// Adds the routes of an Ingress that lead to this service.
     ///
     /// The whole Ingress is read, so that all services of the file produce the same remarks on it.
-    private func read(ingress: Field, own: Field?, among served: [Field]) {
-        let isOwn = own != nil && backends(of: ingress).contains { $0.node["name"]?.scalar == draft.name }
-        readAnnotations(of: ingress, isOwn: isOwn)
+    private func read(ingress: Field, ownService: Field?, among matchedServices: [Field]) {
+        let appliesToService = ownService != nil && backends(of: ingress).contains { $0.node["name"]?.scalar == draft.name }
+        readAnnotations(of: ingress, appliesToService: appliesToService)
         if let kind = ingress["spec"]?["ingressClassName"], Draft.namesPrivateNetwork(kind.node.scalar) {
-            draft.leaveOut(accessRule: kind, isOwn: isOwn)
+            draft.omit(accessRule: kind, appliesToService: appliesToService)
         }
         var secrets: [String: String] = [:]
         for tls in ingress["spec"]?["tls"]?.elements ?? [] {
@@ -224,18 +224,18 @@ struct KubernetesService {
                 if let type = entry["pathType"], type.text == "Exact" {
                     type.remark(.ports, "paths below it are routed too")
                 }
-                guard let backend, let service = served.first(where: { name(of: $0) == target }) else {
+                guard let backend, let service = matchedServices.first(where: { name(of: $0) == target }) else {
                     entry.remark(.ports, "its Service is not in this file, so it has no route")
                     continue
                 }
-                guard service === own else { continue }
+                guard service === ownService else { continue }
                 let entries = service["spec"]?["ports"]?.elements ?? []
-                let routed = entries.filter { entry in
+                let routedPorts = entries.filter { entry in
                     all("Ingress").flatMap(backends).contains {
                         $0.node["name"]?.scalar == target && isTarget(entry, of: $0)
                     }
                 }
-                guard let first = routed.first, isTarget(first, of: backend) else {
+                guard let first = routedPorts.first, isTarget(first, of: backend) else {
                     entry.remark(.ports, Reason.onePort)
                     continue
                 }
@@ -312,7 +312,7 @@ struct KubernetesService {
             guard let rolling = strategy["rollingUpdate"] else { return }
             func count(_ key: String, _ rule: FloatingPointRoundingRule) -> Int {
                 let text = rolling[key]?.text ?? "25%"
-                guard text.hasSuffix("%"), let part = wholeNumber(String(text.dropLast())) else {
+                guard text.hasSuffix("%"), let part = nonNegativeInteger(String(text.dropLast())) else {
                     return rolling[key]?.count ?? 0
                 }
                 return Int(saturating: (Double(replicas) * Double(part) / 100).rounded(rule))

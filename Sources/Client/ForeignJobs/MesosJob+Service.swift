@@ -33,12 +33,12 @@ extension MesosJob {
         }
         if let strategy = root["upgradeStrategy"] {
             let count = Double(root["instances"]?.count ?? 1)
-            let healthy = strategy["minimumHealthCapacity"]?.number
-            let over = strategy["maximumOverCapacity"]?.number
-            let unavailable = Int(count - (count * min(healthy ?? 1, 1)).rounded(.up))
+            let minimumHealthCapacity = strategy["minimumHealthCapacity"]?.number
+            let maximumOverCapacity = strategy["maximumOverCapacity"]?.number
+            let unavailable = Int(count - (count * min(minimumHealthCapacity ?? 1, 1)).rounded(.up))
             // If neither surge nor unavailability is allowed, Marathon starts one more instance.
             draft.setUpdate(
-                surge: max(Int(count * min(over ?? 1, 1)), unavailable == 0 ? 1 : 0),
+                surge: max(Int(count * min(maximumOverCapacity ?? 1, 1)), unavailable == 0 ? 1 : 0),
                 unavailable: unavailable
             )
         }
@@ -64,36 +64,36 @@ extension MesosJob {
             !ports.isEmpty || lists.allSatisfy({ $0 == nil }) && (text.contains("PORT") || root["healthChecks"] != nil)
         else { return }
         func number(_ key: String) -> Int? {
-            ports.first?.node[key]?.scalar.flatMap(wholeNumber).flatMap { $0 > 0 ? $0 : nil }
+            ports.first?.node[key]?.scalar.flatMap(nonNegativeInteger).flatMap { $0 > 0 ? $0 : nil }
         }
-        let listed = number("port") ?? ports.first?.node.scalar.flatMap(wholeNumber).flatMap { $0 > 0 ? $0 : nil }
-        let required = root["requirePorts"]?.flag == true ? listed : nil
-        let port = number("containerPort") ?? required ?? Draft.chosenPort
+        let listedPort = number("port") ?? ports.first?.node.scalar.flatMap(nonNegativeInteger).flatMap { $0 > 0 ? $0 : nil }
+        let requiredPort = root["requirePorts"]?.flag == true ? listedPort : nil
+        let port = number("containerPort") ?? requiredPort ?? Draft.defaultDynamicPort
         for name in ["PORT", "PORT0"] where draft.variable(name) == nil { draft.setVariable(name, "\(port)") }
         if let first = ports.first, first.node["protocol"]?.scalar?.contains("udp") == true {
             return first.remark(.ports, "only TCP ports have routes and checks")
         }
         draft.claimPort(port)
-        if let first = ports.first, let fixed = number("hostPort") ?? required { draft.route(tcp: fixed, for: first) }
-        readBalancerLabels(root["labels"]?.entries ?? [], servicePort: number("servicePort") ?? listed)
+        if let first = ports.first, let hostPort = number("hostPort") ?? requiredPort { draft.route(tcp: hostPort, for: first) }
+        readBalancerLabels(root["labels"]?.entries ?? [], servicePort: number("servicePort") ?? listedPort)
     }
 
     /// Reads the labels of marathon-lb.
     private func readBalancerLabels(_ all: [Field], servicePort: Int?) {
         let labels = all.filter { $0.key.hasPrefix("HAPROXY_") }
-        let known = ["GROUP", "0_VHOST", "0_PATH"].map { name in labels.first { $0.key == "HAPROXY_" + name } }
-        if let group = known[0], group.text == "internal" { draft.leaveOut(accessRule: group) }
-        if let hosts = known[1] {
+        let routeLabels = ["GROUP", "0_VHOST", "0_PATH"].map { name in labels.first { $0.key == "HAPROXY_" + name } }
+        if let group = routeLabels[0], group.text == "internal" { draft.omit(accessRule: group) }
+        if let hosts = routeLabels[1] {
             for host in hosts.text?.split(separator: ",") ?? [] {
-                draft.route(host: String(host), path: known[2]?.text ?? "/", for: hosts)
+                draft.route(host: String(host), path: routeLabels[2]?.text ?? "/", for: hosts)
             }
-        } else if let group = known[0], let servicePort {
+        } else if let group = routeLabels[0], let servicePort {
             draft.route(tcp: servicePort, for: group)
         } else {
-            known[0]?.remark(.ports, "there is no route, because the app has no host name or fixed service port")
+            routeLabels[0]?.remark(.ports, "there is no route, because the app has no host name or fixed service port")
         }
-        for label in labels where !known.contains(where: { $0 === label }) {
-            draft.leaveOut(proxySetting: label, named: label.key)
+        for label in labels where !routeLabels.contains(where: { $0 === label }) {
+            draft.omit(proxySetting: label, named: label.key)
         }
     }
 

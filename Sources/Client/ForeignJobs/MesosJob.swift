@@ -103,9 +103,9 @@ struct MesosJob {
         case "hostname": draft.setHostname(text, from: field)
         case "shm-size": draft.setSharedMemory(text, from: field)
         case "ulimit": draft.setUlimit(text.cut(at: "=").head, text.cut(at: "=").tail ?? "", from: field)
-        case "cap-add", "cap-drop": draft.listCapability(field, under: String(key.dropFirst(4)))
+        case "cap-add", "cap-drop": draft.appendCapability(field, under: String(key.dropFirst(4)))
         case "stop-signal": field.copy(to: "stop.signal")
-        case "stop-timeout": draft.setStopGrace(wholeNumber(text).map { .seconds($0) }, from: field)
+        case "stop-timeout": draft.setStopGrace(nonNegativeInteger(text).map { .seconds($0) }, from: field)
         default: parameter.remark(.unknown, "this option of Docker is left out")
         }
     }
@@ -157,7 +157,7 @@ struct MesosJob {
         }
         if !draft.has("image") { draft.remarkOnVisibleFiles(line: 0, subject: "") }
         draft.remarkOnVariables(beginningWith: ["MESOS_", "mesos_", "MARATHON_", "CHRONOS_", "PORT"])
-        root.remarkOnRest(
+        root.remarkOnUnreadFields(
             Self.omissions + (draft.isService ? Self.serviceOmissions : []) + [
                 Omission("args", .unknown, "they are left out; add them to cmd")
             ]

@@ -15,8 +15,8 @@ struct MesosSandbox {
         if !draft.has("image") { draft.set("workingDirectory", .text(Self.folder)) }
         // Marathon's API writes the same files under both keys.
         let entries = root["fetch"]?.elements ?? []
-        let named = Set(entries.compactMap { $0["uri"]?.text })
-        for uri in root["uris"]?.elements ?? [] where !named.contains(uri.text ?? "") {
+        let fetchedURIs = Set(entries.compactMap { $0["uri"]?.text })
+        for uri in root["uris"]?.elements ?? [] where !fetchedURIs.contains(uri.text ?? "") {
             fetch(uri.text ?? "", name: nil, extracts: true, isExecutable: false, for: uri)
         }
         for entry in entries {
@@ -25,7 +25,7 @@ struct MesosSandbox {
             let name = entry["destPath", "outputFile", "output_file"]?.text.flatMap { $0.isEmpty ? nil : $0 }
             let extracts = entry["extract"]?.flag ?? true
             let isExecutable = entry["executable"]?.flag
-            if isChronos, entry["extract"] == nil, Draft.archiveEndings.contains(where: { uri.hasSuffix("." + $0) }) {
+            if isChronos, entry["extract"] == nil, Draft.archiveExtensions.contains(where: { uri.hasSuffix("." + $0) }) {
                 draft.remark(entry.line, entry.path, .files, "it is unpacked, as only some Chronos do; write extract")
             }
             fetch(uri, name: name, extracts: extracts, isExecutable: isExecutable == true, for: entry)
@@ -41,20 +41,20 @@ struct MesosSandbox {
     }
 
     private func fetch(_ uri: String, name: String?, extracts: Bool, isExecutable: Bool, for field: Field) {
-        let isOfNode = uri.hasPrefix("file://") || uri.hasPrefix("/")
+        let isNodePath = uri.hasPrefix("file://") || uri.hasPrefix("/")
         // Marathon's manual recommends these files for passing registry credentials to Docker.
-        if isOfNode, ["/docker.tar.gz", "/.dockercfg"].contains(where: uri.hasSuffix) {
+        if isNodePath, ["/docker.tar.gz", "/.dockercfg"].contains(where: uri.hasSuffix) {
             return draft.setRegistryLogin(for: field)
         }
         let name = name ?? uri.parts(between: "/").last ?? ""
         let (scheme, rest) = uri.cut(at: ":")
         let url = ["s3a", "s3n"].contains(scheme) ? "s3:" + (rest ?? "") : uri
-        let isOpened = extracts && !isExecutable
-        let unpacks = isOpened && Draft.archiveEndings.contains { name.hasSuffix("." + $0) && !$0.hasSuffix("zst") }
+        let mayExtract = extracts && !isExecutable
+        let unpacks = mayExtract && Draft.archiveExtensions.contains { name.hasSuffix("." + $0) && !$0.hasSuffix("zst") }
         guard !name.isEmpty else { return field.remark(.files, "it is not fetched: it names no file") }
         guard var placement = draft.download(url, to: Self.folder + "/" + name, for: field) else { return }
         placement.isExecutable = isExecutable
-        if isOpened, !unpacks, name.hasSuffix(".gz") {
+        if mayExtract, !unpacks, name.hasSuffix(".gz") {
             field.remark(.files, "it stays packed: only tar and zip do not")
         }
         // Mesos keeps the archive beside its unpacked content, which takes a second download here.

@@ -29,8 +29,8 @@ struct NomadFiles {
     func read(task: Field) {
         var all = task["artifact", "artifacts"]?.elements.compactMap(artifact) ?? []
         all += task["template", "templates"]?.elements.compactMap(template) ?? []
-        for one in all where !isContainer || ["/local", "/secrets", "/alloc"].contains(where: one.target.lies) {
-            draft.place(one)
+        for file in all where !isContainer || ["/local", "/secrets", "/alloc"].contains(where: file.target.lies) {
+            draft.place(file)
         }
         for volume in isContainer ? task["config"]?["volumes"]?.elements ?? [] : [] {
             let parts = job.text(volume).parts(between: ":")
@@ -76,10 +76,10 @@ struct NomadFiles {
     func program(_ name: String, for field: Field) -> String {
         let paths = [absolute(name, from: absolute("local", from: root)), absolute(name, from: root)]
         for path in paths {
-            guard var one = draft.placedFiles.first(where: { $0.target == path && !$0.unpacks && $0.source != .folder })
+            guard var file = draft.placedFiles.first(where: { $0.target == path && !$0.unpacks && $0.source != .folder })
             else { continue }
-            one.isExecutable = true
-            draft.place(one)
+            file.isExecutable = true
+            draft.place(file)
             return path
         }
         if draft.placedFiles.contains(where: \.unpacks), !["/", "local/"].contains(where: name.hasPrefix) {
@@ -89,30 +89,30 @@ struct NomadFiles {
     }
 
     private func show(_ all: [PlacedFile], below source: String, at target: String, for volume: Field) {
-        let shown = all.filter { $0.target.lies(in: source) }
-        guard !shown.isEmpty, !all.contains(where: { $0.unpacks && source.lies(in: $0.target) && source != $0.target })
+        let matchingFiles = all.filter { $0.target.lies(in: source) }
+        guard !matchingFiles.isEmpty, !all.contains(where: { $0.unpacks && source.lies(in: $0.target) && source != $0.target })
         else { return volume.remark(.volumes, "only whole artifacts and templates can be shown at another path") }
-        if shown.contains(where: { $0.unpacks || $0.target != source }) {
+        if matchingFiles.contains(where: { $0.unpacks || $0.target != source }) {
             volume.remark(nil, "the folder gets a copy of the files, and hides nothing that the image has there")
         }
-        for var one in shown {
-            one.target = absolute(target + "/" + one.target.dropFirst(source.count), from: "/")
-            draft.place(one)
+        for var file in matchingFiles {
+            file.target = absolute(target + "/" + file.target.dropFirst(source.count), from: "/")
+            draft.place(file)
         }
     }
 
     /// Resolves a destination against the task's folder, even an absolute one, unless it begins with a Nomad variable.
     private func path(_ field: Field?) -> String {
         let text = field.map(job.text) ?? "local"
-        let isWhole = field?.text?.hasPrefix("${NOMAD_") == true && text.hasPrefix("/")
-        return absolute(isWhole ? text : "./" + text, from: root)
+        let isResolved = field?.text?.hasPrefix("${NOMAD_") == true && text.hasPrefix("/")
+        return absolute(isResolved ? text : "./" + text, from: root)
     }
 
     // MARK: Artifacts
 
     /// Converts an artifact, interpreting its source as Nomad's go-getter library does.
     private func artifact(_ field: Field) -> PlacedFile? {
-        guard let source = field["source", "getter_source"].map(job.pieces) ?? field.reportInvalid("a source") else {
+        guard let source = field["source", "getter_source"].map(job.segments) ?? field.reportInvalid("a source") else {
             return nil
         }
         // Other users see neither the URL's query nor the credentials before its host.
@@ -121,22 +121,22 @@ struct NomadFiles {
         draft.show(visible.dropFirst(login ?? 0), in: field)
         var (address, query) = source.text.cut(at: "?")
         var options: [String: String] = [:]
-        var kept: [String] = []
+        var queryParameters: [String] = []
         for pair in query?.parts(between: "&") ?? [] {
             let (key, value) = pair.cut(at: "=")
-            if ["checksum", "archive", "filename"].contains(key) { options[key] = value } else { kept.append(pair) }
+            if ["checksum", "archive", "filename"].contains(key) { options[key] = value } else { queryParameters.append(pair) }
         }
         for entry in field["options", "getter_options"]?.elements.flatMap(\.entries) ?? [] {
-            options[entry.key] = entry.key == "filename" ? job.text(entry) : job.pieces(entry).text
+            options[entry.key] = entry.key == "filename" ? job.text(entry) : job.segments(entry).text
         }
         let checksum = options.removeValue(forKey: "checksum")
         let archive = options.removeValue(forKey: "archive")
         let name = options.removeValue(forKey: "filename") ?? address.parts(between: "/").last ?? ""
-        var others = Array(options.keys)
-        query = kept.isEmpty ? nil : kept.joined(separator: "&")
+        var unsupportedOptions = Array(options.keys)
+        query = queryParameters.isEmpty ? nil : queryParameters.joined(separator: "&")
         if let object = Self.object(address) {
             // The secret takes the place of keys and region.
-            others = (others + kept).filter { !$0.hasPrefix("aws_") && !$0.hasPrefix("region") }
+            unsupportedOptions = (unsupportedOptions + queryParameters).filter { !$0.hasPrefix("aws_") && !$0.hasPrefix("region") }
             let host = address.parts(between: "/").first { $0.contains(".") } ?? ""
             draft.remark(
                 field.line,
@@ -149,24 +149,24 @@ struct NomadFiles {
         } else if address.hasPrefix("s3:") {
             address = ""
         }
-        let endings = Draft.archiveEndings + ["gz", "bz2", "xz", "zst"]
-        let ending = archive.map { endings.contains($0) ? $0 : nil } ?? endings.first { address.hasSuffix("." + $0) }
+        let fileExtensions = Draft.archiveExtensions + ["gz", "bz2", "xz", "zst"]
+        let archiveExtension = archive.map { fileExtensions.contains($0) ? $0 : nil } ?? fileExtensions.first { address.hasSuffix("." + $0) }
         let mode = field["mode", "getter_mode"]?.text ?? "any"
-        let isPlain =
-            ending.map { Draft.archiveEndings.contains($0) && mode != "file" }
+        let isSupported =
+            archiveExtension.map { Draft.archiveExtensions.contains($0) && mode != "file" }
             ?? (mode == "file" || mode != "dir" && !name.isEmpty && !name.contains("%"))
-        guard isPlain, others.isEmpty, address.ranges(of: "//").count <= 1 else {
+        guard isSupported, unsupportedOptions.isEmpty, address.ranges(of: "//").count <= 1 else {
             field.remark(
                 .files,
                 "it is not fetched: only a file, or a whole tar or zip, without further options can be"
             )
             return nil
         }
-        let target = path(field["destination", "relative_dest"]) + (ending != nil || mode == "file" ? "" : "/" + name)
+        let target = path(field["destination", "relative_dest"]) + (archiveExtension != nil || mode == "file" ? "" : "/" + name)
         guard var placement = draft.download(address + (query.map { "?" + $0 } ?? ""), to: target, for: field) else {
             return nil
         }
-        placement.unpacks = ending != nil
+        placement.unpacks = archiveExtension != nil
         if let digest = checksum.map({ String($0.lowercased().trimmingPrefix("sha256:")) }) {
             placement.digest = JobFiles.isDigest(digest) ? digest : nil
             if placement.digest == nil {
@@ -178,11 +178,11 @@ struct NomadFiles {
 
     /// Converts go-getter's S3 addresses, which all include a host, to `s3://BUCKET/KEY`.
     private static func object(_ address: String) -> String? {
-        let isForced = address.hasPrefix("s3:")
-        guard isForced || !address.contains("://") else { return nil }
+        let hasS3Scheme = address.hasPrefix("s3:")
+        guard hasS3Scheme || !address.contains("://") else { return nil }
         let rest = URLParts(address)?.afterScheme ?? address.trimmingPrefix("s3::")
         guard case (let host, let path?) = String(rest).cut(at: "/") else { return nil }
-        guard host.hasSuffix(".amazonaws.com") else { return isForced ? "s3://" + path : nil }
+        guard host.hasSuffix(".amazonaws.com") else { return hasS3Scheme ? "s3://" + path : nil }
         return "s3://" + (host.firstRange(of: ".s3").map { host[..<$0.lowerBound] + "/" } ?? "") + path
     }
 
@@ -211,15 +211,15 @@ struct NomadFiles {
     ///
     /// Any other template call yields nil and a remark.
     private func rendered(_ data: String, of field: Field) -> String? {
-        func delimiter(_ side: String, _ usual: String) -> String {
-            field[side + "_delimiter", side + "_delim"]?.text.flatMap { $0.isEmpty ? nil : $0 } ?? usual
+        func delimiter(_ side: String, _ defaultValue: String) -> String {
+            field[side + "_delimiter", side + "_delim"]?.text.flatMap { $0.isEmpty ? nil : $0 } ?? defaultValue
         }
         let left = delimiter("left", "{{")
         let right = delimiter("right", "}}")
-        let isOfHCL = data.split(separator: "${", omittingEmptySubsequences: false).dropFirst().contains {
-            $0.hasPrefix("var.") || $0.hasPrefix("local.") || $0.drop(while: \.isOfName).first == "("
+        let hasHCLExpression = data.split(separator: "${", omittingEmptySubsequences: false).dropFirst().contains {
+            $0.hasPrefix("var.") || $0.hasPrefix("local.") || $0.drop(while: \.isIdentifierCharacter).first == "("
         }
-        if isOfHCL || ["%{ ", "%{if ", "%{for ", "%{~"].contains(where: { data.contains($0) }) {
+        if hasHCLExpression || ["%{ ", "%{if ", "%{for ", "%{~"].contains(where: { data.contains($0) }) {
             draft.remark(field.line, field.path, .variables, "expressions of HCL stay as they are; write them out")
         }
         let parts = data.split(separator: left, omittingEmptySubsequences: false)

@@ -34,23 +34,23 @@ extension NomadJob {
         let fields = (group["network", "networks"]?.elements ?? []).flatMap { network in
             ["port", "reserved_ports", "dynamic_ports"].flatMap { network[$0]?.elements ?? [] }
         }
-        var found: [(label: String, port: Int, fixed: Int?, field: Field)] = []
+        var found: [(label: String, port: Int, staticPort: Int?, field: Field)] = []
         for (index, field) in fields.enumerated() {
-            func number(_ field: Field?) -> Int? { field?.text.flatMap(wholeNumber).flatMap { $0 > 0 ? $0 : nil } }
+            func number(_ field: Field?) -> Int? { field?.text.flatMap(nonNegativeInteger).flatMap { $0 > 0 ? $0 : nil } }
             let label = field["name", "label"]?.text ?? ""
-            let fixed = number(field["static", "value"])
-            let port = number(field["to"]) ?? fixed ?? Draft.chosenPort + index
-            draft.setVariable("NOMAD_PORT_" + String(label.map { $0.isOfName ? $0 : "_" }), "\(port)")
-            found.append((label, port, fixed, field))
+            let staticPort = number(field["static", "value"])
+            let port = number(field["to"]) ?? staticPort ?? Draft.defaultDynamicPort + index
+            draft.setVariable("NOMAD_PORT_" + String(label.map { $0.isIdentifierCharacter ? $0 : "_" }), "\(port)")
+            found.append((label, port, staticPort, field))
         }
-        if let port = found.first(where: { $0.label == main })?.port ?? main.flatMap(wholeNumber) ?? found.first?.port {
+        if let port = found.first(where: { $0.label == main })?.port ?? main.flatMap(nonNegativeInteger) ?? found.first?.port {
             draft.claimPort(port)
         }
-        for case let (_, port, fixed?, field) in found {
+        for case let (_, port, staticPort?, field) in found {
             if draft.claimPort(port) {
-                draft.route(tcp: fixed, for: field)
+                draft.route(tcp: staticPort, for: field)
                 if let network = field["host_network"], !["", "default", "public"].contains(network.text) {
-                    draft.leaveOut(accessRule: network)
+                    draft.omit(accessRule: network)
                 }
             } else {
                 field.remark(.ports, Reason.onePort)
@@ -67,7 +67,7 @@ extension NomadJob {
                 check.remark(.health, Reason.oneCheck)
                 continue
             }
-            let port = check["port", "port_label"]?.text.flatMap { ports[$0] ?? wholeNumber($0) }
+            let port = check["port", "port_label"]?.text.flatMap { ports[$0] ?? nonNegativeInteger($0) }
             read(check: check, port: port, restart: check["check_restart"] ?? service["check_restart"])
         }
     }
@@ -84,12 +84,12 @@ extension NomadJob {
             let (host, path) = String(text.dropFirst("urlprefix-".count)).cut(at: "/")
             draft.route(host: host, path: "/" + (path ?? ""), for: tag)
         } else if text.hasPrefix("urlprefix-") {
-            for option in text.fields.dropFirst() { draft.leaveOut(proxySetting: tag, named: option.cut(at: "=").head) }
+            for option in text.fields.dropFirst() { draft.omit(proxySetting: tag, named: option.cut(at: "=").head) }
         } else if text.hasPrefix("traefik.") {
             // The fourth part is a name of the user's choice.
             let parts = key.parts(between: ".")
             let name = (parts.prefix(3) + parts.dropFirst(4)).joined(separator: ".")
-            draft.leaveOut(proxySetting: tag, named: name, value: rule)
+            draft.omit(proxySetting: tag, named: name, value: rule)
         } else {
             tag.remark(nil, Reason.bookkeeping)
         }

@@ -75,8 +75,8 @@ struct NomadJob {
         if count <= 1 || !draft.isService { draft.setVariable("NOMAD_ALLOC_INDEX", count > 1 ? Draft.index : "0") }
         let files = NomadFiles(self, driver: task["driver"]?.text ?? "")
         for entry in [job, group, task].flatMap({ $0["meta"]?.elements.flatMap(\.entries) ?? [] }) {
-            let key = String(entry.key.map { $0.isOfName ? $0 : "_" })
-            let value = pieces(entry).text
+            let key = String(entry.key.map { $0.isIdentifierCharacter ? $0 : "_" })
+            let value = segments(entry).text
             for name in [key, key.uppercased()] { draft.setVariable("NOMAD_META_" + name, value) }
         }
         for constraint in [job, group, task].flatMap({ $0["constraint", "constraints"]?.elements ?? [] }) {
@@ -98,7 +98,7 @@ struct NomadJob {
         files.mountVolumes(of: group, in: task)
         read(task: task, files: files)
         draft.remarkOnVariables(beginningWith: ["NOMAD_"])
-        root.remarkOnRest(Self.omissions + (draft.isService ? Self.serviceOmissions : []))
+        root.remarkOnUnreadFields(Self.omissions + (draft.isService ? Self.serviceOmissions : []))
     }
 
     private func read(periodic: Field) {
@@ -120,13 +120,13 @@ struct NomadJob {
     /// Nomad allows all restarts again after each reschedule.
     private func readRetries(job: Field, group: Field, task: Field) {
         let restarts = [group, task].compactMap { $0["restart", "restart_policy"] }
-        let moves = [job, group].compactMap { $0["reschedule", "reschedule_policy"] }
-        let onNode = restarts.compactMap { $0["attempts"]?.count }.last ?? 3
-        let elsewhere = moves.compactMap { $0["attempts"]?.count }.last ?? 1
+        let reschedules = [job, group].compactMap { $0["reschedule", "reschedule_policy"] }
+        let restartCount = restarts.compactMap { $0["attempts"]?.count }.last ?? 3
+        let rescheduleCount = reschedules.compactMap { $0["attempts"]?.count }.last ?? 1
         let modes = restarts.compactMap { $0["mode"]?.text }
-        let isEndless = moves.compactMap { $0["unlimited"]?.flag }.last == true || modes.last == "delay"
-        let count = isEndless ? Int.max : (onNode + 1) * (elsewhere + 1) - 1
-        draft.retry(count, at: (restarts + moves).last?.place.line ?? 0, because: "restart and reschedule together")
+        let isUnlimited = reschedules.compactMap { $0["unlimited"]?.flag }.last == true || modes.last == "delay"
+        let count = isUnlimited ? Int.max : (restartCount + 1) * (rescheduleCount + 1) - 1
+        draft.retry(count, at: (restarts + reschedules).last?.place.line ?? 0, because: "restart and reschedule together")
         var delay = DocumentNode.bare("15s")
         for case let field? in restarts.map({ $0["delay"] }) {
             // JSON has nanoseconds.
@@ -159,12 +159,12 @@ struct NomadJob {
     }
 
     private func read(task: Field, files: NomadFiles) {
-        for entry in task["env"]?.elements.flatMap(\.entries) ?? [] { draft.setVariable(entry.key, pieces(entry).text) }
+        for entry in task["env"]?.elements.flatMap(\.entries) ?? [] { draft.setVariable(entry.key, segments(entry).text) }
         files.read(task: task)
         task["user"]?.copy(to: "user")
         let config = task["config"]
         readContainer(task: task, config: config)
-        func words(_ key: String) -> [String] { config?[key]?.elements.map(pieces).map(draft.word) ?? [] }
+        func words(_ key: String) -> [String] { config?[key]?.elements.map(segments).map(draft.word) ?? [] }
         if let folder = config?["work_dir"]?.elements.first.map(text) {
             draft.set("workingDirectory", .text(folder, at: task.place))
         }
@@ -202,22 +202,22 @@ struct NomadJob {
 
     /// Expands a field whose value other users will see, and records which variables it exposes.
     func text(_ field: Field) -> String {
-        let all = pieces(field)
-        draft.show(all, in: field)
+        let all = segments(field)
+        draft.recordExposure(all, in: field)
         return all.text
     }
 
     /// Expands `${NAME}` for the variables that are set.
     ///
     /// As in Nomad, other references are left for a shell to expand.
-    func pieces(_ field: Field) -> [Piece] {
+    func segments(_ field: Field) -> [TextSegment] {
         let parts = (field.text ?? "").split(separator: "${", omittingEmptySubsequences: false)
-        var result = [Piece.text(String(parts[0]))]
+        var result = [TextSegment.text(String(parts[0]))]
         for part in parts.dropFirst() {
             let (name, tail) = String(part).cut(at: "}")
             guard let tail, let value = draft.variable(name) else {
-                let isOfNomad = ["attr", "node", "meta", "var", "local", "env"].contains(name.cut(at: ".").head)
-                if isOfNomad || name.hasPrefix("NOMAD_") && field.key != "args" || name.contains("(") {
+                let isNomadVariable = ["attr", "node", "meta", "var", "local", "env"].contains(name.cut(at: ".").head)
+                if isNomadVariable || name.hasPrefix("NOMAD_") && field.key != "args" || name.contains("(") {
                     field.remark(.variables, "${\(name.prefix(60))} has no value here; write it out")
                 }
                 result.append(.text("${" + part))

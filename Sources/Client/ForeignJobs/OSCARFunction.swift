@@ -42,7 +42,7 @@ struct OSCARFunction {
         readVariables(of: service)
         readStorage(of: service)
         readScript(of: service)
-        root.remarkOnRest(Self.omissions)
+        root.remarkOnUnreadFields(Self.omissions)
     }
 
     private func readScript(of service: Field) {
@@ -67,13 +67,13 @@ struct OSCARFunction {
         if let field = service["ephemeral_storage_request"] {
             field.remark(nil, "no disk space is reserved; convert the file and add `resources.disk`")
         }
-        let counts = [("total_cpu", cpus), ("total_memory", memory)].compactMap { key, each in
-            service[key].flatMap { $0.text == "" ? nil : $0.quantity }.map { $0 / each }
+        let counts = [("total_cpu", cpus), ("total_memory", memory)].compactMap { key, perCall in
+            service[key].flatMap { $0.text == "" ? nil : $0.quantity }.map { $0 / perCall }
         }
         guard let count = counts.min() else { return }
-        let most = Double(FunctionSettings.atOnceRange.upperBound)
+        let maximumConcurrency = Double(FunctionSettings.atOnceRange.upperBound)
         // The epsilon corrects rounding: in floating point, 0.6 / 0.2 is slightly less than 3.
-        draft.set("atOnce", .bare("\(Int(min(max(count + 1e-9, 1), most)))"), because: "from the totals")
+        draft.set("atOnce", .bare("\(Int(min(max(count + 1e-9, 1), maximumConcurrency)))"), because: "from the totals")
     }
 
     private func readVariables(of service: Field) {

@@ -10,7 +10,7 @@ struct PBSScript {
     /// The resources requested with `-l`, by name.
     private var resources: [String: ScriptOption] = [:]
     /// The number of nodes or chunks requested, and the position of that request in the script.
-    private var nodes = (count: 1, place: DocumentPlace.nowhere)
+    private var nodes = (count: 1, place: SourcePosition.nowhere)
     /// The resources that were requested per chunk.
     ///
     /// Unless it is among them, `mem` applies to the whole job.
@@ -35,7 +35,7 @@ struct PBSScript {
         Omission("host vnode feature arch model", .placement, Reason.placement),
     ]
     private static let disks = "scratch_local jobfs".fields
-    private static let carried = "walltime mem pmem ncpus ppn procs gpus ngpus mpiprocs ompthreads place".fields + disks
+    private static let supportedNames = "walltime mem pmem ncpus ppn procs gpus ngpus mpiprocs ompthreads place".fields + disks
 
     init(_ script: BatchScript) {
         self.script = script
@@ -47,12 +47,12 @@ struct PBSScript {
                 let next = word.count == 2 && !"VhzIX".contains(letter) ? rest.popFirst() : nil
                 let written = next.map { "\(word) \($0)" } ?? word
                 let value = next ?? String(word.dropFirst(2))
-                take(ScriptOption(line: line, written: written, value: value, draft: draft), letter: letter)
+                parse(ScriptOption(line: line, written: written, value: value, draft: draft), letter: letter)
             }
         }
     }
 
-    private mutating func take(_ option: ScriptOption, letter: Character) {
+    private mutating func parse(_ option: ScriptOption, letter: Character) {
         guard "lWvNoejdwStJrVmM".contains(letter) else { return omit(option, key: String(letter)) }
         guard letter == "V" || !option.value.isEmpty else { return option.refuse("a value") }
         if letter == "v" { return script.export(option.value) }
@@ -60,15 +60,15 @@ struct PBSScript {
         for request in option.value.parts(between: ",") {
             let (name, value) = request.cut(at: "=")
             let part = option.part(request, value: value ?? "")
-            if name == "nodes" || name == "select" { take(chunks: part) } else { take(resource: part, name: name) }
+            if name == "nodes" || name == "select" { parse(chunks: part) } else { parse(resource: part, name: name) }
         }
     }
 
     /// Reads `nodes=1:ppn=4` and `select=1:ncpus=4:mem=2gb`.
-    private mutating func take(chunks option: ScriptOption) {
+    private mutating func parse(chunks option: ScriptOption) {
         let chunks = option.value.parts(between: "+").map { chunk in
             let parts = chunk.parts(between: ":")
-            return wholeNumber(parts[0]).map { (count: $0, parts: Array(parts.dropFirst())) } ?? (
+            return nonNegativeInteger(parts[0]).map { (count: $0, parts: Array(parts.dropFirst())) } ?? (
                 count: 1, parts: parts
             )
         }
@@ -79,12 +79,12 @@ struct PBSScript {
         perChunk = Set(chunks[0].parts.map { $0.cut(at: "=").head })
         for part in chunks[0].parts {
             let (name, value) = part.cut(at: "=")
-            take(resource: option.part(part, value: value ?? ""), name: value == nil ? "feature" : name)
+            parse(resource: option.part(part, value: value ?? ""), name: value == nil ? "feature" : name)
         }
     }
 
-    private mutating func take(resource: ScriptOption, name: String) {
-        if Self.carried.contains(name) { resources[name] = resource } else { omit(resource, key: name) }
+    private mutating func parse(resource: ScriptOption, name: String) {
+        if Self.supportedNames.contains(name) { resources[name] = resource } else { omit(resource, key: name) }
     }
 
     private func omit(_ option: ScriptOption, key: String) {
@@ -105,8 +105,8 @@ struct PBSScript {
         script.set("PBS_O_HOME", to: submitter.environment("HOME") ?? "/")
         script.set("PBS_ENVIRONMENT", to: "PBS_BATCH")
         if (options["t"] ?? options["J"])?.makeArray() != nil {
-            script.setLate("PBS_ARRAYID PBS_ARRAY_INDEX", to: "\"$GODWIT_TASK_INDEX\"")
-            script.setLate("PBS_JOBID", to: "\"\(submitter.number)[$GODWIT_TASK_INDEX].godwit\"")
+            script.setAtLaunch("PBS_ARRAYID PBS_ARRAY_INDEX", to: "\"$GODWIT_TASK_INDEX\"")
+            script.setAtLaunch("PBS_JOBID", to: "\"\(submitter.number)[$GODWIT_TASK_INDEX].godwit\"")
         } else {
             script.set("PBS_JOBID", to: "\(submitter.number).godwit")
         }
@@ -150,7 +150,7 @@ struct PBSScript {
         draft.setDisk(disks.compactMap { $0.bytes(unit: 1) }.max() ?? 0, at: disks.first?.place ?? .nowhere)
         guard let time = resources["walltime"] else { return }
         let parts = time.value.parts(between: ":")
-        let numbers = parts.compactMap(wholeNumber)
+        let numbers = parts.compactMap(nonNegativeInteger)
         guard numbers.count == parts.count, parts.count <= 4 else { return time.refuse("HOURS:MINUTES:SECONDS") }
         let seconds = zip(numbers.reversed(), [1, 60, 3600, 86400]).reduce(0) { $0 + $1.0 * $1.1 }
         draft.set("timeLimit.time", .seconds(seconds, at: time.place))
@@ -183,7 +183,7 @@ struct PBSScript {
             script.set("PBS_O_WORKDIR", to: script.folder)
             return script.mountFolder(script.folder)
         }
-        let target = ScriptSurvey(script: script).uses(of: "cd").first?.words.dropFirst().first
+        let target = ScriptScanner(script: script).uses(of: "cd").first?.words.dropFirst().first
         guard script.folder != draft.submitter.environment("HOME"),
             target?.first(where: { $0 != "\"" }).map({ "$/~".contains($0) }) != true
         else { return }
@@ -226,8 +226,8 @@ struct PBSScript {
         script.mountFolder(containing: parts[0])
         return .init(
             word: Draft.word(path),
-            shown: parts.joined(separator: "$GODWIT_TASK_INDEX"),
-            isFixed: parts.count == 1
+            displayPath: parts.joined(separator: "$GODWIT_TASK_INDEX"),
+            isSharedByTasks: parts.count == 1
         )
     }
 }

@@ -14,9 +14,9 @@ package struct Remark: Sendable, Equatable {
 
     /// The severity, subject and reason as one line, which may contain control characters from the file.
     package var text: String {
-        let weight = difference.map { "differs (\($0.rawValue))" } ?? "note"
-        let shown = subject.count > 100 ? subject.prefix(97) + "..." : subject
-        return "\(weight): \(shown.isEmpty ? "" : shown + ": ")\(reason)"
+        let severity = difference.map { "differs (\($0.rawValue))" } ?? "note"
+        let shortSubject = subject.count > 100 ? subject.prefix(97) + "..." : subject
+        return "\(severity): \(shortSubject.isEmpty ? "" : shortSubject + ": ")\(reason)"
     }
 }
 
@@ -55,7 +55,7 @@ enum Reason {
     static let service =
         "the original system restarts it whenever it ends; here it runs once, unless you use 'godwit service apply'"
     static let ports = "no port is mapped or chosen; the program listens on the node's network"
-    static let unseen = "the container does not see this path; convert the file and add a mount"
+    static let pathNotMounted = "the container does not see this path; convert the file and add a mount"
     static let volumes = "only folders of the node can be mounted; what is written there is lost with the container"
     static let containers = "a job has one container; this one does not run"
     static let privileges = "of a container's privileges and devices, only its capabilities can be changed"

@@ -18,7 +18,7 @@ package struct SbatchCall: Sendable {
     package static let commands = ["sbatch", "squeue", "sacct", "scancel", "sinfo", "srun", "scontrol", "sacctmgr"]
 
     /// The options that have an effect.
-    package static var supportedOptions: [String] { (SlurmScript.carried + SlurmScript.clusterOptions).sorted() }
+    package static var supportedOptions: [String] { (SlurmScript.supportedNames + SlurmScript.clusterOptions).sorted() }
 
     /// The words of the command line before the script.
     let options: [String]
@@ -32,7 +32,7 @@ package struct SbatchCall: Sendable {
     /// Where the standard streams go; `srun` does not use files.
     package var streams = Streams.files
     /// The user's live jobs of the same name, for `--dependency=singleton`.
-    package var namesakes: [String] = []
+    package var sameNameJobs: [String] = []
     /// Whether the job requests the implicit partition, which has no Godwit queue behind it.
     package var isImplicitPartition = false
     /// The PEM identity of the token with which commands inside the job authenticate.
@@ -85,7 +85,7 @@ package struct SbatchCall: Sendable {
         var submitter = Submitter()
         submitter.sbatch = self
         submitter.environment = environment
-        let lines = (ForeignJob.text(ofScript: script, isCertain: true) ?? "").parts(between: "\n")
+        let lines = (ForeignJob.text(ofScript: script, assumingScript: true) ?? "").parts(between: "\n")
         return SlurmScript(BatchScript(lines, draft: Draft(submitter))).options.mapValues(\.value)
     }
 }

@@ -4,7 +4,7 @@ import JobModel
 ///
 /// The keys are merged into the converted document, so they are validated and authorized like those of any job file.
 struct ScriptKeys {
-    private static let mark = "#GODWIT"
+    private static let marker = "#GODWIT"
     private static let example = "checkpoint.recovery=restore"
     /// Keys that `#GODWIT` lines cannot set, because the script's environment and launcher are derived from them.
     private static let reserved = """
@@ -17,27 +17,27 @@ struct ScriptKeys {
     private var documents: [DocumentNode] = []
 
     init(_ lines: [String], draft: Draft, reader: ForeignJob.Reader) {
-        var hasBegun = false
+        var isAfterFirstCommand = false
         for (number, line) in zip(1..., lines) {
             let first = line.fields.first ?? "#"
-            hasBegun = hasBegun || !first.hasPrefix("#")
-            guard first == Self.mark else { continue }
-            let place = DocumentPlace(line: number, column: 1)
-            let rest = String(line.drop { $0 != "#" }.dropFirst(Self.mark.count))
-            if hasBegun {
+            isAfterFirstCommand = isAfterFirstCommand || !first.hasPrefix("#")
+            guard first == Self.marker else { continue }
+            let place = SourcePosition(line: number, column: 1)
+            let rest = String(line.drop { $0 != "#" }.dropFirst(Self.marker.count))
+            if isAfterFirstCommand {
                 draft.remark(number, first, .unknown, "after the first command it is a comment; move it above that")
             } else if let words = splitWords(rest, isDirective: true) {
                 // One problem a line is enough: the other words may be parts of the same mistake.
-                for word in words where !take(word, at: place, draft, reader) { break }
+                for word in words where !addAssignment(word, at: place, draft, reader) { break }
             } else {
                 draft.refuse(place, first, "the quotes are not closed; close them")
             }
         }
     }
 
-    private mutating func take(
+    private mutating func addAssignment(
         _ word: String,
-        at place: DocumentPlace,
+        at place: SourcePosition,
         _ draft: Draft,
         _ reader: ForeignJob.Reader
     )
@@ -50,13 +50,13 @@ struct ScriptKeys {
             return false
         }
         guard let value, !value.isEmpty, (1...8).contains(names.count), !names.contains("") else {
-            return refuse("write KEY=VALUE, as in \(Self.mark) \(Self.example), with quotes around a value with spaces")
+            return refuse("write KEY=VALUE, as in \(Self.marker) \(Self.example), with quotes around a value with spaces")
         }
         guard !word.unicodeScalars.contains("\u{FFFD}") else {
             return refuse("it is not UTF-8; save this line as UTF-8")
         }
         guard !Self.reserved.contains(names[0]) else {
-            return refuse("a \(Self.mark) line cannot set this; use the scheduler's own option, or a job file")
+            return refuse("a \(Self.marker) line cannot set this; use the scheduler's own option, or a job file")
         }
         guard names[0] != "schedule" || draft.submitter.sbatch == nil else {
             return refuse("squeue would not show a schedule; submit this script with 'godwit job submit'")
@@ -72,18 +72,18 @@ struct ScriptKeys {
             node = parsed
         }
         for name in names.reversed() { node = .mapping([(name, node)]) }
-        documents.append(Self.placing(node, at: place))
+        documents.append(Self.positioned(node, at: place))
         return true
     }
 
     /// Assigns a source position to a node and its children, and quotes scalars that YAML would otherwise misread.
-    private static func placing(_ node: DocumentNode, at place: DocumentPlace) -> DocumentNode {
+    private static func positioned(_ node: DocumentNode, at place: SourcePosition) -> DocumentNode {
         switch node.content {
         case .scalar(let text, let isQuoted):
             let isPlain = text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "._-+".contains($0)) }
             return isPlain && !isQuoted && text != "-" ? .bare(text, at: place) : .text(text, at: place)
-        case .sequence(let elements): return .list(elements.map { placing($0, at: place) }, at: place)
-        case .mapping(let pairs): return .mapping(pairs.map { ($0.key.text, placing($0.value, at: place)) }, at: place)
+        case .sequence(let elements): return .list(elements.map { positioned($0, at: place) }, at: place)
+        case .mapping(let pairs): return .mapping(pairs.map { ($0.key.text, positioned($0.value, at: place)) }, at: place)
         }
     }
 

@@ -8,7 +8,7 @@ struct ScriptOption {
     let value: String
     let draft: Draft
 
-    var place: DocumentPlace { DocumentPlace(line: line, column: 1) }
+    var place: SourcePosition { SourcePosition(line: line, column: 1) }
 
     /// Adds a remark.
     ///
@@ -31,7 +31,7 @@ struct ScriptOption {
     ///
     /// Any other value is reported as an error.
     var count: Int? {
-        if let count = wholeNumber(value), count > 0 { return count }
+        if let count = nonNegativeInteger(value), count > 0 { return count }
         refuse("a whole number above 0")
         return nil
     }

@@ -24,7 +24,7 @@ extension SlurmScript {
         label(.name, name)
         label(.comment, options["comment"]?.value ?? "")
         label(.command, call.path)
-        readShares(call)
+        readSchedulingOptions(call)
         readStart(call)
         readDependencies(call)
         readConstraints()
@@ -41,7 +41,7 @@ extension SlurmScript {
         draft.set("labels." + key.rawValue, .text(value))
     }
 
-    private func readShares(_ call: SbatchCall) {
+    private func readSchedulingOptions(_ call: SbatchCall) {
         for (name, key) in [("partition", "queue"), ("account", "account"), ("reservation", "reservation")] {
             guard let option = options[name] else { continue }
             // A list of partitions allows any of them, so use the first.
@@ -75,11 +75,11 @@ extension SlurmScript {
 
     private func readDependencies(_ call: SbatchCall) {
         guard let option = options["dependency"] else { return }
-        var awaited: [(job: String, on: String)] = []
+        var dependencies: [(job: String, on: String)] = []
         var condition = "end"
         for part in option.value.split(separator: ",").map(String.init) where part != "0" {
             if part == "singleton" {
-                awaited += call.namesakes.map { ($0, "end") }
+                dependencies += call.sameNameJobs.map { ($0, "end") }
                 continue
             }
             var words = part.parts(between: ":")
@@ -95,12 +95,12 @@ extension SlurmScript {
                         + "aftercorr, ? and +TIME are not supported"
                 )
             }
-            awaited += numbers.map { ("#\($0)", condition) }
+            dependencies += numbers.map { ("#\($0)", condition) }
         }
-        guard !awaited.isEmpty else { return }
+        guard !dependencies.isEmpty else { return }
         draft.set(
             "after",
-            .list(awaited.map { .mapping([("job", .text($0.job)), ("on", .bare($0.on))]) }, at: option.place)
+            .list(dependencies.map { .mapping([("job", .text($0.job)), ("on", .bare($0.on))]) }, at: option.place)
         )
         if options["kill-on-invalid-dep"]?.value.lowercased() != "yes" { draft.set("ifNever", .bare("wait")) }
         script.set("SLURM_JOB_DEPENDENCY", to: option.value)
@@ -142,10 +142,10 @@ extension SlurmScript {
             // key in a file-not-found error.
             script.set("GODWIT_JOB_KEY", to: call.identity)
             // Move the key to a file, because scripts often print their environment.
-            script.preparations += [
+            script.setupCommands += [
                 "godwit_key=$(mktemp)", #"printf %s "$GODWIT_JOB_KEY" >"$godwit_key""#, "unset GODWIT_JOB_KEY",
             ]
-            script.setLate("GODWIT_IDENTITY", to: #""$godwit_key""#)
+            script.setAtLaunch("GODWIT_IDENTITY", to: #""$godwit_key""#)
         }
         let search =
             #"for p in "$GODWIT_PROGRAM" "$(command -v godwit)"; do [ -x "$p" ] && exec "$p" slurm "${0##*/}" "$@"; done"#

@@ -17,7 +17,7 @@ struct SlurmScript {
         SLURM_ARRAY_TASK_STEP SLURM_EXPORT_ENV PBS_ARRAYID PBS_ARRAY_INDEX
         """.fields
 
-    static let carried = """
+    static let supportedNames = """
         job-name output error input chdir open-mode export array time signal nodes ntasks ntasks-per-node \
         tasks-per-node cpus-per-task cpus-per-gpu mem mem-per-cpu mem-per-gpu gres gpus gpus-per-node gpus-per-task \
         requeue no-requeue tmp mail-type mail-user exclusive network
@@ -46,7 +46,7 @@ struct SlurmScript {
         Omission("container-image", .containers, "give the image with --image"),
         Omission("propagate", .limits, Reason.limits),
     ]
-    private static let withoutValue = """
+    private static let flagOptions = """
         requeue no-requeue exclusive oversubscribe overcommit parsable quiet verbose no-kill contiguous get-user-env \
         wait hold test-only nice propagate
         """.fields
@@ -57,7 +57,7 @@ struct SlurmScript {
         PARTITION ACCOUNT QOS RESERVATION CONTAINER_IMAGE
         """
     /// Groups of mutually exclusive options, in which the last one given wins.
-    private static let alternatives = ["requeue no-requeue", "mem mem-per-cpu mem-per-gpu"].map(\.fields)
+    private static let exclusiveGroups = ["requeue no-requeue", "mem mem-per-cpu mem-per-gpu"].map(\.fields)
     private static let longNames: [Character: String] = [
         "J": "job-name", "o": "output", "e": "error", "i": "input", "D": "chdir", "a": "array", "t": "time",
         "N": "nodes", "n": "ntasks", "c": "cpus-per-task", "G": "gpus", "p": "partition", "A": "account", "q": "qos",
@@ -73,13 +73,13 @@ struct SlurmScript {
         let inherited = variables.fields.map { $0.cut(at: "=") }.compactMap { variable, option in
             script.draft.submitter.environment("SBATCH_" + variable).map { value -> BatchScript.Directive in
                 let name = option ?? variable.lowercased().replacing("_", with: "-")
-                return (0, [Self.withoutValue.contains(name) ? "--\(name)" : "--\(name)=\(value)"])
+                return (0, [Self.flagOptions.contains(name) ? "--\(name)" : "--\(name)=\(value)"])
             }
         }
         let given = script.directives(given: script.draft.submitter.sbatchOptions, to: "--sbatch")
         // Later ones win, as in sbatch.
-        for directive in script.directives(marked: "#SBATCH") + inherited + given { take(directive) }
-        if let call = script.draft.submitter.sbatch { take((0, call.options)) }
+        for directive in script.directives(marked: "#SBATCH") + inherited + given { parse(directive) }
+        if let call = script.draft.submitter.sbatch { parse((0, call.options)) }
     }
 
     /// Takes one option from the start of a command line; its name is nil if it is unknown.
@@ -87,7 +87,7 @@ struct SlurmScript {
         guard var word = rest.popFirst() else { return nil }
         var (name, value): (String?, String?)
         if word.hasPrefix("--") {
-            let known = Set(carried + clusterOptions + omissions.flatMap(\.keys.fields))
+            let known = Set(supportedNames + clusterOptions + omissions.flatMap(\.keys.fields))
             let (start, tail) = String(word.dropFirst(2)).cut(at: "=")
             let candidates = known.contains(start) ? [start] : known.filter { $0.hasPrefix(start) }
             name = candidates.count == 1 ? candidates.first : nil
@@ -96,18 +96,18 @@ struct SlurmScript {
             name = longNames[letter]
             value = word.count > 2 ? String(word.dropFirst(2)) : nil
             // Short flags can be combined, as in -HQ.
-            if let more = value, withoutValue.contains(name ?? "") {
+            if let more = value, flagOptions.contains(name ?? "") {
                 word = "-\(letter)"
                 value = nil
                 rest = ["-" + more] + rest
             }
         }
-        let needsValue = name.map { !withoutValue.contains($0) } ?? (rest.first?.hasPrefix("-") == false)
+        let needsValue = name.map { !flagOptions.contains($0) } ?? (rest.first?.hasPrefix("-") == false)
         let next = value == nil && needsValue ? rest.popFirst() : nil
         return (name, value ?? next ?? "", [word] + (next.map { [$0] } ?? []))
     }
 
-    private mutating func take(_ directive: BatchScript.Directive) {
+    private mutating func parse(_ directive: BatchScript.Directive) {
         let isSbatch = draft.submitter.sbatch != nil
         var rest = directive.words[...]
         while let (found, value, words) = Self.nextOption(in: &rest) {
@@ -118,9 +118,9 @@ struct SlurmScript {
                 value: value,
                 draft: draft
             )
-            let lacksValue = value.isEmpty && !Self.withoutValue.contains(name)
-            if Self.carried.contains(name) {
-                for other in Self.alternatives.first(where: { $0.contains(name) }) ?? [] { options[other] = nil }
+            let lacksValue = value.isEmpty && !Self.flagOptions.contains(name)
+            if Self.supportedNames.contains(name) {
+                for other in Self.exclusiveGroups.first(where: { $0.contains(name) }) ?? [] { options[other] = nil }
                 if lacksValue { option.refuse("a value") } else { options[name] = option }
             } else if isSbatch, Self.clusterOptions.contains(name) {
                 // Scripts pass variables that may be empty, as in --dependency=$PREVIOUS.
@@ -144,7 +144,7 @@ struct SlurmScript {
     func read() {
         let submitter = draft.submitter
         if !script.lines[0].hasPrefix("#!") {
-            draft.refuse(DocumentPlace(line: 1, column: 1), "", "the first line names no interpreter; add #!/bin/bash")
+            draft.refuse(SourcePosition(line: 1, column: 1), "", "the first line names no interpreter; add #!/bin/bash")
         }
         let name =
             options["job-name"]?.value ?? submitter.sbatch?.defaultName
@@ -161,13 +161,13 @@ struct SlurmScript {
         script.set("SLURM_SUBMIT_HOST", to: submitter.host)
         script.set("SLURM_PROCID SLURM_LOCALID SLURM_NODEID SLURM_GTIDS", to: 0)
         // Only the node knows which Unix user runs the script.
-        script.setLate("SLURM_JOB_UID", to: "\"$(id -u 2>/dev/null)\"")
-        script.setLate("SLURM_JOB_GID", to: "\"$(id -g 2>/dev/null)\"")
-        script.setLate("SLURMD_NODENAME", to: "\"$HOSTNAME\"")
+        script.setAtLaunch("SLURM_JOB_UID", to: "\"$(id -u 2>/dev/null)\"")
+        script.setAtLaunch("SLURM_JOB_GID", to: "\"$(id -g 2>/dev/null)\"")
+        script.setAtLaunch("SLURMD_NODENAME", to: "\"$HOSTNAME\"")
         readArray()
         readResources(readNodes())
         JobSteps(script: script).provide()
-        readEnds()
+        readTermination()
         readMail()
         if submitter.sbatch?.streams ?? .files == .files { readFiles(name: name) }
         if let call = submitter.sbatch { read(call, name: name) }
@@ -179,15 +179,15 @@ struct SlurmScript {
         // retries must send an identical job and those agents refuse it anyway.
         let number = draft.submitter.sbatch == nil ? draft.submitter.number : 0
         guard let array = options["array"], let indices = array.makeArray() else {
-            return script.setLate("SLURM_JOB_ID SLURM_JOBID", to: "${GODWIT_JOB_NUMBER:-\(number)}")
+            return script.setAtLaunch("SLURM_JOB_ID SLURM_JOBID", to: "${GODWIT_JOB_NUMBER:-\(number)}")
         }
-        script.setLate("SLURM_ARRAY_JOB_ID", to: "${GODWIT_ARRAY_NUMBER:-\(number)}")
+        script.setAtLaunch("SLURM_ARRAY_JOB_ID", to: "${GODWIT_ARRAY_NUMBER:-\(number)}")
         script.set("SLURM_ARRAY_TASK_COUNT", to: indices.count)
         script.set("SLURM_ARRAY_TASK_MIN", to: indices[0])
         script.set("SLURM_ARRAY_TASK_MAX", to: indices[indices.count - 1])
         script.set("SLURM_ARRAY_TASK_STEP", to: array.value.cut(at: ":").tail?.prefix(while: \.isNumber) ?? "1")
-        script.setLate("SLURM_ARRAY_TASK_ID", to: "\"$GODWIT_TASK_INDEX\"")
-        script.setLate(
+        script.setAtLaunch("SLURM_ARRAY_TASK_ID", to: "\"$GODWIT_TASK_INDEX\"")
+        script.setAtLaunch(
             "SLURM_JOB_ID SLURM_JOBID",
             to: "${GODWIT_JOB_NUMBER:-$((SLURM_ARRAY_JOB_ID + GODWIT_TASK_INDEX))}"
         )
@@ -198,21 +198,21 @@ struct SlurmScript {
     /// Given a range of nodes, it takes the fewest that fit the tasks.
     private func readNodes() -> TaskLayout {
         let perNodeOption = options["ntasks-per-node"] ?? options["tasks-per-node"]
-        let all = options["ntasks"]?.count
+        let taskCount = options["ntasks"]?.count
         let perNode = perNodeOption?.count
         var nodes = options["nodes"].flatMap { $0.part($0.written, value: $0.value.cut(at: "-").head).count } ?? 1
-        if let all, let perNode, options["nodes"]?.value.contains("-") != false {
-            nodes = max(nodes, (all + perNode - 1) / perNode)
+        if let taskCount, let perNode, options["nodes"]?.value.contains("-") != false {
+            nodes = max(nodes, (taskCount + perNode - 1) / perNode)
         }
-        let layout = TaskLayout(nodes: min(nodes, all ?? nodes), tasks: all ?? nodes * (perNode ?? 1))
+        let layout = TaskLayout(nodes: min(nodes, taskCount ?? nodes), tasks: taskCount ?? nodes * (perNode ?? 1))
         script.spread(layout, at: (options["nodes"] ?? perNodeOption)?.place ?? .nowhere)
         script.set("SLURM_JOB_NUM_NODES SLURM_NNODES", to: layout.nodes)
-        script.setLate(
+        script.setAtLaunch(
             "SLURM_JOB_NODELIST SLURM_NODELIST",
             to: layout.nodes > 1 ? "\"$GODWIT_MEMBERS\"" : "\"$HOSTNAME\""
         )
         script.set("SLURM_TASKS_PER_NODE", to: layout.text)
-        if all ?? perNode != nil { script.set("SLURM_NTASKS SLURM_NPROCS", to: layout.tasks) }
+        if taskCount ?? perNode != nil { script.set("SLURM_NTASKS SLURM_NPROCS", to: layout.tasks) }
         if let perNode { script.set("SLURM_NTASKS_PER_NODE", to: perNode) }
         if let network = options["network"] {
             if network.value == "host" {
@@ -232,13 +232,13 @@ struct SlurmScript {
         }
         draft.set("exclusive", .bare("true", at: option.place))
         // Its steps may use the whole node.
-        script.preparations.append("godwit_cpus=$(unset OMP_NUM_THREADS; nproc 2>/dev/null || echo 1)")
-        script.setLate("SLURM_CPUS_ON_NODE", to: "$((godwit_cpus > \(cpus) ? godwit_cpus : \(cpus)))")
+        script.setupCommands.append("godwit_cpus=$(unset OMP_NUM_THREADS; nproc 2>/dev/null || echo 1)")
+        script.setAtLaunch("SLURM_CPUS_ON_NODE", to: "$((godwit_cpus > \(cpus) ? godwit_cpus : \(cpus)))")
     }
 
     /// Requests the same resources on every node, sized for the first node, which has the most tasks.
     private func readResources(_ layout: TaskLayout) {
-        let tasks = layout.most
+        let tasks = layout.maxTasksPerNode
         let perTask = options["cpus-per-task"]?.count
         let gpus = readGPUs(layout)
         let cpus = max(options["cpus-per-gpu"]?.count.map { $0 * gpus } ?? 0, tasks * (perTask ?? 1))
@@ -275,26 +275,26 @@ struct SlurmScript {
                     option.remark(.limits, "of such resources only GPUs are known")
                     continue
                 }
-                let number = parts.last.flatMap(wholeNumber)
+                let number = parts.last.flatMap(nonNegativeInteger)
                 count += number ?? 1
                 if parts.count > (number == nil ? 0 : 1), draft.submitter.sbatch == nil {
                     option.remark(nil, "the job takes any model; convert the file and add resources.gpus.model")
                 }
             }
             guard count > 0 else { continue }
-            if key == "gpus-per-task", layout.most > 1 {
+            if key == "gpus-per-task", layout.maxTasksPerNode > 1 {
                 option.remark(nil, "each task sees all GPUs of its node; choose by $SLURM_LOCALID")
             }
             if key == "gpus" { script.set("SLURM_GPUS", to: count) }
             count = min(key == "gpus" ? layout.perNode(count) : count, 1 << 20)
-            total = min(count * (key == "gpus-per-task" ? layout.most : 1), 1 << 20)
+            total = min(count * (key == "gpus-per-task" ? layout.maxTasksPerNode : 1), 1 << 20)
             draft.set("resources.gpus", .bare("\(total)", at: option.place))
             script.set("SLURM_GPUS_ON_NODE", to: total)
         }
         return total
     }
 
-    private func readEnds() {
+    private func readTermination() {
         if options["no-requeue"] != nil { draft.set("checkpoint.recovery", .bare("fail"), because: "--no-requeue") }
         // The default of KillWait in slurm.conf.
         script.stopAllProcesses(grace: 30)
@@ -308,10 +308,10 @@ struct SlurmScript {
             if limit > 0 { draft.set("timeLimit.time", .seconds(limit, at: time.place)) }
         }
         guard let signal = options["signal"] else { return }
-        let (head, lead) = signal.value.cut(at: "@")
+        let (head, leadTime) = signal.value.cut(at: "@")
         let word = String(head.parts(between: ":").last?.uppercased().trimmingPrefix("SIG") ?? "")
         let name = ["1": "HUP", "2": "INT", "10": "USR1", "12": "USR2", "15": "TERM"][word] ?? word
-        guard var grace = wholeNumber(lead ?? "60") else {
+        guard var grace = nonNegativeInteger(leadTime ?? "60") else {
             return signal.refuse("a signal and seconds, as in B:USR1@60")
         }
         guard limit > 0 else { return signal.remark(nil, "without --time it is never sent") }
@@ -350,8 +350,8 @@ struct SlurmScript {
         let pattern = options["output"]?.value ?? (options["array"] == nil ? "slurm-%j.out" : "slurm-%A_%a.out")
         let output = file(pattern, name: name)
         let errors = options["error"].map { file($0.value, name: name) } ?? output
-        label(.output, output.shown)
-        label(.error, errors.shown)
+        label(.output, output.displayPath)
+        label(.error, errors.displayPath)
         script.redirect(
             output: output,
             errors: errors,
@@ -373,19 +373,19 @@ struct SlurmScript {
             "x": name, "u": draft.submitter.userName, "n": "0", "t": "0", "s": "batch", "%": "%",
         ]
         if !isArray { known["a"] = "4294967294" }
-        let late: [Character: String] = [
+        let launchTimePatterns: [Character: String] = [
             "j": "SLURM_JOB_ID", "J": "SLURM_JOB_ID", "a": "SLURM_ARRAY_TASK_ID", "N": "HOSTNAME",
             "A": isArray ? "SLURM_ARRAY_JOB_ID" : "SLURM_JOB_ID",
         ]
         // A backslash turns patterns off.
         var (text, rest) = pattern.contains("\\") ? (pattern.filter { $0 != "\\" }, "") : ("", pattern[...])
         var word = ""
-        var shown = ""
-        var isFixed = true
+        var displayPath = ""
+        var isSharedByTasks = true
         while let character = rest.popFirst() {
             let digits = rest.prefix(while: \.isNumber)
             guard character == "%", let letter = rest.dropFirst(digits.count).first,
-                known[letter] ?? late[letter] != nil
+                known[letter] ?? launchTimePatterns[letter] != nil
             else {
                 text.append(character)
                 continue
@@ -394,17 +394,17 @@ struct SlurmScript {
             let width = "AjJant".contains(letter) ? min(10, Int(digits) ?? 0) : 0
             if let value = known[letter] {
                 text += String(repeating: "0", count: max(0, width - value.count)) + value
-            } else if let variable = late[letter] {
+            } else if let variable = launchTimePatterns[letter] {
                 if word.isEmpty { script.mountFolder(containing: text) }
                 word +=
-                    shellWord(text) + (width > 0 ? "\"$(printf %0\(width)d \"$\(variable)\")\"" : "\"$\(variable)\"")
+                    shellQuoted(text) + (width > 0 ? "\"$(printf %0\(width)d \"$\(variable)\")\"" : "\"$\(variable)\"")
                 let placeholder = Self.placeholders[variable].map { (width > 0 ? "*" : "") + $0 } ?? "*"
-                shown = shown + text + placeholder
+                displayPath = displayPath + text + placeholder
                 text = ""
-                isFixed = isFixed && "AN".contains(letter)
+                isSharedByTasks = isSharedByTasks && "AN".contains(letter)
             }
         }
         if word.isEmpty { script.mountFolder(containing: text) }
-        return .init(word: word + shellWord(text), shown: absolute(shown + text, from: script.folder), isFixed: isFixed)
+        return .init(word: word + shellQuoted(text), displayPath: absolute(displayPath + text, from: script.folder), isSharedByTasks: isSharedByTasks)
     }
 }

@@ -1,7 +1,7 @@
 import JobModel
 
 /// Quotes a text as one literal word for a POSIX shell.
-func shellWord(_ text: String) -> String {
+func shellQuoted(_ text: String) -> String {
     // Split by Unicode scalars: Swift merges a quote and a combining mark into one character, but the shell still sees
     // a quote.
     "'" + text.parts(between: "'").joined(separator: "'\\''") + "'"
@@ -43,24 +43,24 @@ func splitWords(_ line: String, isDirective: Bool) -> [String]? {
 }
 
 func isVariableName(_ text: String) -> Bool {
-    text.first?.isNumber == false && text.allSatisfy(\.isOfName)
+    text.first?.isNumber == false && text.allSatisfy(\.isIdentifierCharacter)
 }
 
 /// The variable names that follow `$` or `${`.
 func variableNames(in text: String) -> [String] {
-    text.parts(between: "$").dropFirst().map { String($0.trimmingPrefix("{").prefix(while: \.isOfName)) }
+    text.parts(between: "$").dropFirst().map { String($0.trimmingPrefix("{").prefix(while: \.isIdentifierCharacter)) }
         .filter(isVariableName)
 }
 
 /// Converts a text to the closest valid job name.
 func label(from text: String) -> String {
-    let words = text.lowercased().split { !$0.isOfName || $0 == "_" }
+    let words = text.lowercased().split { !$0.isIdentifierCharacter || $0 == "_" }
     let label = words.joined(separator: "-").prefix(63)
     return label.isEmpty ? "job" : isLabel(text) ? text : String(label.hasSuffix("-") ? label.dropLast() : label)
 }
 
 /// Parses a non-negative 32-bit integer, so that the product of two results cannot overflow.
-func wholeNumber(_ text: String) -> Int? { Int32(text).flatMap { $0 < 0 ? nil : Int($0) } }
+func nonNegativeInteger(_ text: String) -> Int? { Int32(text).flatMap { $0 < 0 ? nil : Int($0) } }
 
 /// The words of a line of shell that could be paths.
 func pathWords(in text: String) -> [String] {
@@ -82,7 +82,7 @@ private func bits(ofMode mode: String) -> Int {
 }
 
 extension Character {
-    var isOfName: Bool { isASCII && (isLetter || isNumber || self == "_") }
+    var isIdentifierCharacter: Bool { isASCII && (isLetter || isNumber || self == "_") }
 }
 
 extension String {

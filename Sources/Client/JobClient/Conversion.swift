@@ -27,7 +27,7 @@ package struct Conversion: Sendable {
     package init() {}
 
     /// The first option that is given, as the subject of a message.
-    var givenOption: String? {
+    var firstGivenOption: String? {
         [
             ("--image is", image != nil), ("--volume is", !volumes.isEmpty), ("--sbatch is", !sbatchOptions.isEmpty),
             ("--qsub is", !qsubOptions.isEmpty), ("further arguments are", !arguments.isEmpty),
@@ -38,31 +38,31 @@ package struct Conversion: Sendable {
     ///
     /// Returns nil if it is not in another system's format.
     package func printableJob(_ source: WireDocument, by submitter: SubmitterContext) throws -> ForeignJob? {
-        try job(source, by: submitter, supply: ClusterDefaults(), isExpected: true, isPrinted: true)
+        try job(source, by: submitter, defaults: ClusterDefaults(), reportsParseErrors: true, isPrinted: true)
     }
 
     /// Converts a file's services for printing, without contacting a cluster.
     package func printableServices(_ source: WireDocument, by submitter: SubmitterContext) throws -> [ForeignJob] {
-        try services(source, by: submitter, supply: ClusterDefaults(), isExpected: true, isPrinted: true)
+        try services(source, by: submitter, defaults: ClusterDefaults(), reportsParseErrors: true, isPrinted: true)
     }
 
     /// Whether the file is a script of Slurm or PBS, which takes arguments.
     package func isScript(_ source: WireDocument, by submitter: SubmitterContext) throws -> Bool {
-        try job(source, by: submitter, supply: ClusterDefaults(image: .rootFolder("/")), isExpected: false)?.isScript
+        try job(source, by: submitter, defaults: ClusterDefaults(image: .rootFolder("/")), reportsParseErrors: false)?.isScript
             == true
     }
 
     /// Converts a file to a Godwit job, or returns nil if it is not in another system's format.
     ///
-    /// With `isExpected`, a file that cannot be parsed is an error. Otherwise the agent is left to report it.
+    /// With `reportsParseErrors`, a file that cannot be parsed is an error. Otherwise the agent is left to report it.
     func job(
         _ source: WireDocument,
         by context: SubmitterContext,
-        supply: ClusterDefaults,
-        isExpected: Bool,
+        defaults: ClusterDefaults,
+        reportsParseErrors: Bool,
         isPrinted: Bool = false
     ) throws -> ForeignJob? {
-        try translate(source, by: context, supply: supply, isExpected: isExpected, isPrinted: isPrinted) {
+        try translate(source, by: context, defaults: defaults, reportsParseErrors: reportsParseErrors, isPrinted: isPrinted) {
             text,
             submitter throws(DocumentProblems) in
             try ForeignJob(text: text, by: submitter, reader: Self.readYAML).map { [$0] }
@@ -73,11 +73,11 @@ package struct Conversion: Sendable {
     func services(
         _ source: WireDocument,
         by context: SubmitterContext,
-        supply: ClusterDefaults,
-        isExpected: Bool,
+        defaults: ClusterDefaults,
+        reportsParseErrors: Bool,
         isPrinted: Bool = false
     ) throws -> [ForeignJob] {
-        try translate(source, by: context, supply: supply, isExpected: isExpected, isPrinted: isPrinted) {
+        try translate(source, by: context, defaults: defaults, reportsParseErrors: reportsParseErrors, isPrinted: isPrinted) {
             text,
             submitter throws(DocumentProblems) in
             try ForeignJob.services(text: text, by: submitter, reader: Self.readYAML)
@@ -87,25 +87,25 @@ package struct Conversion: Sendable {
     private func translate(
         _ source: WireDocument,
         by context: SubmitterContext,
-        supply: ClusterDefaults,
-        isExpected: Bool,
+        defaults: ClusterDefaults,
+        reportsParseErrors: Bool,
         isPrinted: Bool,
         _ read: (String, Submitter) throws(DocumentProblems) -> [ForeignJob]?
     ) throws -> [ForeignJob] {
         let bytes = Array(source.content)
         do throws(DocumentProblems) {
-            if let text = ForeignJob.text(ofScript: bytes, isCertain: sbatch != nil) ?? (try? SavedText.read(bytes)) {
+            if let text = ForeignJob.text(ofScript: bytes, assumingScript: sbatch != nil) ?? (try? TextDecoder.read(bytes)) {
                 var submitter = submitter(of: source, context)
-                submitter.defaultImage = supply.image
-                submitter.openFolders = supply.openFolders
-                submitter.secretNames = supply.secretNames
-                submitter.allowedFolders = supply.allowedFolders
-                submitter.restoresScripts = supply.restoresScripts
+                submitter.defaultImage = defaults.image
+                submitter.automaticMounts = defaults.automaticMounts
+                submitter.secretNames = defaults.secretNames
+                submitter.allowedFolders = defaults.allowedFolders
+                submitter.restoresScripts = defaults.restoresScripts
                 submitter.bytes = bytes
                 submitter.isPrinted = isPrinted
                 if let jobs = try read(text, submitter) { return jobs }
             }
-            if isExpected { _ = try YAMLDocument.read(bytes) }
+            if reportsParseErrors { _ = try YAMLDocument.read(bytes) }
             return []
         } catch {
             throw SubmissionFailure.invalidDocument(source, .local(error.description, problems: error.problems))
@@ -159,7 +159,7 @@ struct ClusterDefaults {
     /// The default image, for a file that names none.
     var image: Submitter.Image?
     /// The node folders that are mounted automatically into the user's jobs without an image.
-    var openFolders: [String] = []
+    var automaticMounts: [String] = []
     /// The folders that the user may mount, or nil if there is no restriction.
     var allowedFolders: [(path: String, isWritable: Bool)]?
     /// The names of the user's stored secrets.
@@ -171,7 +171,7 @@ struct ClusterDefaults {
 extension ClusterDefaults {
     init(_ access: WireAccessReply, user: String?) {
         let paths = access.paths.filter { $0.user.isEmpty || $0.user == user }
-        openFolders = paths.map(\.path).filter { $0 != "/" }
+        automaticMounts = paths.map(\.path).filter { $0 != "/" }
         // Without a Unix user, only administrators can mount folders at all, and they may mount any.
         if access.closedGates.contains("paths"), access.accounts.contains(where: { $0.user == user }) {
             allowedFolders = paths.map { ($0.path, $0.isWritable) }
@@ -189,7 +189,7 @@ extension WireDocument {
     /// Scripts are kept byte for byte. Binary content is left for the agent to refuse.
     package var normalized: Self {
         let bytes = Array(content)
-        guard ForeignJob.text(ofScript: bytes) == nil, let text = try? SavedText.read(bytes) else { return self }
+        guard ForeignJob.text(ofScript: bytes) == nil, let text = try? TextDecoder.read(bytes) else { return self }
         var document = self
         document.content = Data(text.utf8)
         return document
@@ -199,7 +199,7 @@ extension WireDocument {
     ///
     /// The list takes the position of the first of them; the positions of the others are nil.
     package static func joiningChronosJobs(_ sources: [Self]) -> [Self?] {
-        let texts = sources.map { try? SavedText.read(Array($0.content)) }
+        let texts = sources.map { try? TextDecoder.read(Array($0.content)) }
         let documents = texts.map { text in
             text.flatMap { $0.first { !$0.isWhitespace } == "{" ? try? YAMLDocument.read(Array($0.utf8)) : nil }
         }

@@ -20,26 +20,26 @@ func withTimeZone(
     // Take the whole value, since a prefix of it could parse as a different time.
     var text = rest.prefix { character in quote.isEmpty ? !"#,]}".contains(character) : character != quote.first }
     while text.last == " " { text.removeLast() }
-    guard let written = WrittenMoment(text: String(text)) else { return nil }
+    guard let dateTime = ParsedDateTime(text: String(text)) else { return nil }
     let (minutes, remark) =
-        written.offset.map { (Int($0 / 60), "") }
-        ?? offset(of: written, calendar.reading(ofClock: written.clock.seconds))
-    let moment = written.text + LocalCalendar.offsetText(minutes)
+        dateTime.offset.map { (Int($0 / 60), "") }
+        ?? offset(of: dateTime, calendar.reading(ofClock: dateTime.clock.seconds))
+    let moment = dateTime.text + LocalCalendar.offsetText(minutes)
     guard moment != text else { return nil }
     lines[line] = start + quote + moment + rest.dropFirst(text.count)
     return (Array(lines.joined(separator: "\n").utf8), remark)
 }
 
 /// The UTC offset in minutes for a local time, and a warning if a change of daylight saving time affects it.
-func offset(of written: WrittenMoment, _ reading: LocalCalendar.ClockReading) -> (minutes: Int, remark: String) {
-    let text = written.text.replacing("T", with: " ")
+func offset(of dateTime: ParsedDateTime, _ reading: LocalCalendar.LocalTimeOccurrence) -> (minutes: Int, remark: String) {
+    let text = dateTime.text.replacing("T", with: " ")
     switch reading {
     case .once(let minutes): return (minutes, "")
     case .never(let before, let after):
         // A skipped local time moves forward by the length of the gap.
-        let shown = String((written.clock + .seconds((after - before) * 60)).description.prefix(19))
-        let taken = shown.replacing("T", with: " ")
-        return (before, "the clocks go forward and skip \(text); using \(taken) instead")
+        let shiftedTime = String((dateTime.clock + .seconds((after - before) * 60)).description.prefix(19))
+        let shiftedText = shiftedTime.replacing("T", with: " ")
+        return (before, "the clocks go forward and skip \(text); using \(shiftedText) instead")
     case .twice(let first, let second):
         let other = LocalCalendar.offsetText(second)
         return (

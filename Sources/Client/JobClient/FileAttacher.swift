@@ -22,7 +22,7 @@ final class FileAttacher {
     private let extent: Attachments
     private let submission: Submission
     /// Caches the attachments, because a document may be sent several times.
-    private var known: [String: WireEnclosure?] = [:]
+    private var cache: [String: WireEnclosure?] = [:]
 
     private var files: any SubmitterFiles { submission.submitter.files }
 
@@ -47,12 +47,12 @@ final class FileAttacher {
                     continue
                 }
                 let key = "\(need) \(path)"
-                if known[key] == nil {
-                    known[key] = .some(
+                if cache[key] == nil {
+                    cache[key] = .some(
                         try await attachment(need, path, isApplied: job.type.isApplied)
                     )
                 }
-                guard case let attachment?? = known[key] else { continue }
+                guard case let attachment?? = cache[key] else { continue }
                 if need == .input, digests.contains(where: { $0 ?? attachment.sha256 != attachment.sha256 }) {
                     throw RPCFailure.local(
                         "the SHA-256 of \(path) is \(attachment.sha256); correct or remove its `sha256`"
@@ -91,7 +91,7 @@ final class FileAttacher {
         case .image:
             guard files.exists(path), !files.isRootFolder(path) else { return nil }
             // A service's version must keep its image when the file is replaced.
-            if !isApplied, try await !isLacking(image: path) { return nil }
+            if !isApplied, try await !needsUpload(image: path) { return nil }
             attachment.need = .image
         case .input: attachment.need = .input
         }
@@ -103,7 +103,7 @@ final class FileAttacher {
         attachment.isFolder = status.kind == .folder
         attachment.isExecutable = status.isExecutable
         var upload = Upload(path: path, isFolder: status.kind == .folder, files: files)
-        try await submission.whileReading(path) { try await upload.measure() }
+        try await submission.whileHashing(path) { try await upload.computeDigest() }
         attachment.sha256 = upload.digest
         if extent == .content { try await upload.send(for: submission) }
         return attachment
@@ -112,7 +112,7 @@ final class FileAttacher {
     /// Whether the image must be uploaded because the leader lacks it.
     ///
     /// False if the leader is too old for image uploads.
-    private func isLacking(image path: String) async throws -> Bool {
+    private func needsUpload(image path: String) async throws -> Bool {
         try await submission.unlessRefused {
             try await !$0.call(.imageFind, .with { $0.path = path }).isOnNode
         } ?? false

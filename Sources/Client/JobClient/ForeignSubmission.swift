@@ -12,8 +12,8 @@ extension Submission {
 
     /// Converts the file, or returns nil if it is not in another system's format.
     func foreignJob() async throws -> ForeignJob? {
-        try await convert { supply in
-            try conversion.job(source, by: submitter, supply: supply, isExpected: conversion.givenOption != nil).map {
+        try await convert { defaults in
+            try conversion.job(source, by: submitter, defaults: defaults, reportsParseErrors: conversion.firstGivenOption != nil).map {
                 [$0]
             } ?? []
         }.first
@@ -21,10 +21,10 @@ extension Submission {
 
     /// Converts the file, and asks the cluster only for what the conversion turns out to need.
     func convert(_ translate: (ClusterDefaults) throws -> [ForeignJob]) async throws -> [ForeignJob] {
-        var supply = ClusterDefaults()
+        var defaults = ClusterDefaults()
         var jobs = [ForeignJob]()
         var needsAccess = conversion.image == "/"
-        do { if !needsAccess { jobs = try translate(supply) } } catch SubmissionFailure.invalidDocument(_, let failure)
+        do { if !needsAccess { jobs = try translate(defaults) } } catch SubmissionFailure.invalidDocument(_, let failure)
             where conversion.image == nil
             && failure.problems.map({ $0.path == "image" && $0.place.line == 0 }) == [true]
         {
@@ -32,49 +32,49 @@ extension Submission {
         }
         // Tolerate refusals: older agents lack these calls, and a user who may only plan cannot list secrets.
         if needsAccess || jobs.contains(where: { $0.needsAllowedFolders || $0.isScript }) {
-            supply =
-                try await unlessRefused { ClusterDefaults(try await $0.call(.accessShow), user: $0.user) } ?? supply
-            jobs = try translate(supply)
+            defaults =
+                try await unlessRefused { ClusterDefaults(try await $0.call(.accessShow), user: $0.user) } ?? defaults
+            jobs = try translate(defaults)
         }
         guard jobs.contains(where: \.needsSecretNames) else { return jobs }
-        supply.secretNames = try await unlessRefused { try await $0.call(.secretList).secrets.map(\.name) } ?? []
-        return try translate(supply)
+        defaults.secretNames = try await unlessRefused { try await $0.call(.secretList).secrets.map(\.name) } ?? []
+        return try translate(defaults)
     }
 
-    /// Reports the remarks and, if all differences are accepted, passes the job to `question` under the first free
+    /// Reports the remarks and, if all differences are accepted, passes the job to `sendRequest` under the first free
     /// name.
-    func ask<Reply>(about job: ForeignJob, _ question: (WireDocument) async throws -> Reply) async throws -> Reply {
+    func ask<Reply>(about job: ForeignJob, _ sendRequest: (WireDocument) async throws -> Reply) async throws -> Reply {
         report(.remarks(job.remarks))
         let differences = job.differences(beyond: conversion.accepted)
         guard differences.isEmpty else {
             throw SubmissionFailure.differs(job.kind, accept: conversion.accepted + differences)
         }
         var taken = job.isScheduled || conversion.sbatch != nil ? [] : try await takenNames()
-        var leftOut = Set<String>()
+        var omittedKeys = Set<String>()
         var attemptCount = 0
         while true {
             let name = job.name(beside: taken)
             var document = source
             document.name += " (converted)"
-            document.content = Data(job.text(named: name, without: leftOut, isSent: true).utf8)
-            do { return try await question(document) } catch let error as any AgentFailure {
+            document.content = Data(job.text(named: name, without: omittedKeys, usesCompatibleKeys: true).utf8)
+            do { return try await sendRequest(document) } catch let error as any AgentFailure {
                 let failure = error.rpcFailure
                 attemptCount += 1
                 if failure.reason.code == .nameTaken, !job.isScheduled, attemptCount < Self.attemptLimit {
                     taken.insert(name)
                 } else if failure.reason.code == .notifyForbidden,
-                    leftOut.insert("notify").inserted
+                    omittedKeys.insert("notify").inserted
                 {
                     report(.remarks([Remark(note: "no mail is sent: administrators do not allow its address here")]))
                 } else if Self.needsUpgrade(failure), conversion.sbatch == nil,
-                    leftOut.isDisjoint(with: ForeignJob.newerKeys)
+                    omittedKeys.isDisjoint(with: ForeignJob.newerKeys)
                 {
-                    leftOut.formUnion(ForeignJob.newerKeys)
+                    omittedKeys.formUnion(ForeignJob.newerKeys)
                     let note =
                         "until all nodes are upgraded, the time limit kills a job without a grace period, a "
                         + "cancellation signals only its first process, and it may get fewer CPUs than it asks for"
                     report(.remarks([Remark(note: note)]))
-                } else if failure.code == .forbidden, job.isScript, job.has("user"), leftOut.insert("user").inserted {
+                } else if failure.code == .forbidden, job.isScript, job.has("user"), omittedKeys.insert("user").inserted {
                     // If the user is mapped to a Unix user, the script runs as that one, whatever its UID.
                     continue
                 } else {

@@ -44,17 +44,17 @@ package struct LocalFiles: SubmitterFiles {
                 return
             }
             // The same folder must give the same bytes.
-            let words = ["--create", "--format=gnu", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"]
-            let tar = try AttachedProgram(ProgramCommand("tar", words + ["--file", "-", "--directory", path, "."]))
+            let tarOptions = ["--create", "--format=gnu", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"]
+            let tar = try AttachedProgram(ProgramCommand("tar", tarOptions + ["--file", "-", "--directory", path, "."]))
             defer { tar.kill() }
-            let complaint = Task(name: "upload.errors") { await tar.errors?.errorTail() ?? "" }
-            var skipped = Int(clamping: offset)
+            let errorOutput = Task(name: "upload.errors") { await tar.errors?.errorTail() ?? "" }
+            var bytesToSkip = Int(clamping: offset)
             while let bytes = await tar.output.read() {
-                if bytes.count > skipped { try await take(Array(bytes.dropFirst(skipped))) }
-                skipped = max(0, skipped - bytes.count)
+                if bytes.count > bytesToSkip { try await take(Array(bytes.dropFirst(bytesToSkip))) }
+                bytesToSkip = max(0, bytesToSkip - bytes.count)
             }
             guard await tar.status() == 0 else {
-                throw RPCFailure.local("cannot read all of \(path): \(await complaint.value)")
+                throw RPCFailure.local("cannot read all of \(path): \(await errorOutput.value)")
             }
         } catch let error as SystemError { throw RPCFailure.local("\(error)") }
     }

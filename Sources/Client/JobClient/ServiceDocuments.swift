@@ -19,12 +19,12 @@ extension Submission {
     /// Another system's file is converted, and its remarks are reported. A native file is split at `---` lines. All
     /// parts are validated before any is applied.
     func serviceDocuments() async throws -> [ServiceDocument] {
-        let services = try await convert { supply in
-            try conversion.services(source, by: submitter, supply: supply, isExpected: conversion.givenOption != nil)
+        let services = try await convert { defaults in
+            try conversion.services(source, by: submitter, defaults: defaults, reportsParseErrors: conversion.firstGivenOption != nil)
         }
         guard let first = services.first else {
             try requireNoConversionOption()
-            return try ownDocuments().map { ServiceDocument(document: $0) }
+            return try nativeDocuments().map { ServiceDocument(document: $0) }
         }
         report(.remarks(services.remarks))
         let differences = services.differences(beyond: conversion.accepted)
@@ -35,14 +35,14 @@ extension Submission {
             var document = source
             document.name += services.count == 1 ? " (converted)" : " (\(service.name), converted)"
             document.content = Data(service.text(named: service.name).utf8)
-            var older = document
-            older.content = Data(service.text(named: service.name, without: ForeignJob.newerServiceKeys).utf8)
-            return ServiceDocument(document: document, forOlderAgents: older == document ? nil : older)
+            var compatibleDocument = document
+            compatibleDocument.content = Data(service.text(named: service.name, without: ForeignJob.newerServiceKeys).utf8)
+            return ServiceDocument(document: document, forOlderAgents: compatibleDocument == document ? nil : compatibleDocument)
         }
     }
 
-    private func ownDocuments() throws -> [WireDocument] {
-        guard let text = try? SavedText.read(Array(source.content)) else { return [source] }
+    private func nativeDocuments() throws -> [WireDocument] {
+        guard let text = try? TextDecoder.read(Array(source.content)) else { return [source] }
         do throws(DocumentProblems) {
             var parts: [WireDocument] = []
             let texts = try ForeignJob.documentTexts(in: text)

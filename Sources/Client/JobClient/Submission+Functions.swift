@@ -34,7 +34,7 @@ extension Submission {
                 throw RPCFailure.local("there is no file \(path); to send a folder, pack it into an archive")
             }
             var upload = Upload(path: path, isFolder: false, files: submitter.files)
-            try await whileReading(path) { try await upload.measure() }
+            try await whileHashing(path) { try await upload.computeDigest() }
             uploads.append(upload)
             request.inputs.append(
                 .with {

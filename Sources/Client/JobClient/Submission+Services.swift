@@ -15,7 +15,7 @@ extension Submission {
         receive: (WireServiceApplyReply) throws -> Void
     ) async throws {
         let services = try await serviceDocuments()
-        if !isPlan { try await requireOwnNames(of: services.dropFirst()) }
+        if !isPlan { try await requireAvailableNames(of: services.dropFirst()) }
         try await applyEach(of: services, attaching: isPlan ? .digests : .content, receive: receive) {
             agent,
             document in
@@ -30,10 +30,10 @@ extension Submission {
     /// Fails if another project uses one of the names.
     ///
     /// Otherwise the services applied first would connect to that project's service.
-    private func requireOwnNames(of services: ArraySlice<ServiceDocument>) async throws {
+    private func requireAvailableNames(of services: ArraySlice<ServiceDocument>) async throws {
         for service in services {
             do {
-                _ = try await ask(about: service.document, attaching: .digests) { agent, document in
+                _ = try await perform(about: service.document, attaching: .digests) { agent, document in
                     try await agent.call(.servicePlan, .with { $0.document = document })
                 }
             } catch let failure as any AgentFailure where failure.rpcFailure.reason.code == .nameTaken {
@@ -55,11 +55,11 @@ extension Submission {
     ) async throws {
         for service in services {
             do {
-                do { try receive(await ask(about: service.document, attaching: extent, send)) } catch {
-                    guard let older = service.forOlderAgents, Self.refusesNewerKeys(error) else { throw error }
+                do { try receive(await perform(about: service.document, attaching: extent, send)) } catch {
+                    guard let compatibleDocument = service.forOlderAgents, Self.refusesNewerKeys(error) else { throw error }
                     let note = "until all nodes are upgraded, secret files have the mode 0400, and checks no headers"
                     report(.remarks([Remark(note: note)]))
-                    try receive(await ask(about: older, attaching: extent, send))
+                    try receive(await perform(about: compatibleDocument, attaching: extent, send))
                 }
             } catch let failure as any AgentFailure where failure.rpcFailure.reason.code == .infeasible {
                 throw SubmissionFailure.infeasible(failure.rpcFailure)
@@ -75,7 +75,7 @@ extension Submission {
         var part = self
         part.source = document
         part.conversion = Conversion()
-        return try await part.ask(attaching: extent) { attached in
+        return try await part.perform(attaching: extent) { attached in
             try await withConnection { try await send($0, attached) }
         }
     }

@@ -24,7 +24,7 @@ package struct Submission {
     /// Receives the events in order.
     package var report: (Event) -> Void = { _ in }
     /// Wraps the hashing of a file or folder, which can be slow, so that a front end can show progress.
-    package var whileReading: (String, () async throws -> Void) async throws -> Void = { try await $1() }
+    package var whileHashing: (String, () async throws -> Void) async throws -> Void = { try await $1() }
 
     var source: WireDocument
     let submitter: SubmitterContext
@@ -64,31 +64,31 @@ package struct Submission {
         request.idempotencyKey =
             idempotencyKey
             ?? (0..<2).map { _ in String(UInt64.random(in: .min ... .max), radix: 16) }.joined(separator: "-")
-        let reply = try await ask(attaching: .content) { document in
+        let reply = try await perform(attaching: .content) { document in
             request.document = document
             willSubmit()
             return try await send(request)
         }
         guard reply.id.isEmpty else { return reply }
-        let sentence = withoutStop(oneLine(reply.admission.reason))
+        let sentence = withoutFinalPeriod(oneLine(reply.admission.reason))
         let message =
             "job \(reply.name) was refused: \(sentence); relax the deadline, or submit it with --allow-infeasible"
         throw SubmissionFailure.infeasible(RPCFailure(.conflict, message))
     }
 
-    /// Calls `question` with the converted document and its attachments, and retries if a change can fix a refusal.
+    /// Calls `sendRequest` with the converted document and its attachments, and retries if a change can fix a refusal.
     ///
     /// An agent refuses a deadline without a time zone, and reports its position. The client inserts the user's zone
     /// there and retries, which works with agents of every release.
     package func ask<Reply>(
         attaching extent: Attachments,
-        _ question: (WireDocument) async throws -> Reply
+        _ sendRequest: (WireDocument) async throws -> Reply
     ) async throws -> Reply {
         let attacher = FileAttacher(extent, for: self)
         func attempt(_ document: WireDocument) async throws -> Reply {
-            try await question(attacher.attach(to: document))
+            try await sendRequest(attacher.attach(to: document))
         }
-        if let job = try await foreignJob() { return try await ask(about: job, attempt) }
+        if let job = try await foreignJob() { return try await perform(about: job, attempt) }
         try requireNoConversionOption()
         do {
             do { return try await attempt(source) } catch let failure as any AgentFailure {
@@ -105,7 +105,7 @@ package struct Submission {
     }
 
     func requireNoConversionOption() throws {
-        if let option = conversion.givenOption {
+        if let option = conversion.firstGivenOption {
             throw SubmissionFailure.usage(
                 "\(option) only for files of other systems, and \(source.name) is not one; set it in the job file"
             )

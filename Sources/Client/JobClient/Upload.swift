@@ -11,7 +11,7 @@ import Transport
 /// lacks.
 struct Upload: Sendable {
     /// The most consecutive attempts without progress.
-    private static let tryLimit = 5
+    private static let attemptLimit = 5
 
     private let path: String
     private let isFolder: Bool
@@ -26,40 +26,40 @@ struct Upload: Sendable {
     }
 
     /// Reads the content for its digest and size.
-    mutating func measure() async throws {
-        let running = try RunningDigest()
+    mutating func computeDigest() async throws {
+        let hasher = try RunningDigest()
         var count: UInt64 = 0
         try await files.stream(path, isFolder: isFolder, from: 0) {
-            running.update($0)
+            hasher.update($0)
             count += UInt64($0.count)
         }
-        digest = running.text()
+        digest = hasher.text()
         size = count
     }
 
     /// Resumes at the offset that the leader has, also after an earlier submission broke off.
     func send(for submission: Submission) async throws {
         defer { submission.report(.uploadEnded) }
-        var furthest = UInt64(0)
-        var tries = 0
+        var highestOffset = UInt64(0)
+        var attempts = 0
         while true {
             do {
                 return try await submission.withConnection {
-                    try await send(through: $0) { held, sent in
-                        if held > furthest {
-                            furthest = held
-                            tries = 0
+                    try await send(through: $0) { resumeOffset, sent in
+                        if resumeOffset > highestOffset {
+                            highestOffset = resumeOffset
+                            attempts = 0
                         }
                         submission.report(.uploading(path: path, sentBytes: sent, totalBytes: size))
                     }
                 }
             } catch var failure as any AgentFailure {
-                tries += 1
-                guard failure.rpcFailure.code == .unavailable, tries < Self.tryLimit else {
+                attempts += 1
+                guard failure.rpcFailure.code == .unavailable, attempts < Self.attemptLimit else {
                     failure.message = "\(path) was not sent: \(failure.message)"
                     throw failure
                 }
-                try await submission.sleep(.seconds(tries))
+                try await submission.sleep(.seconds(attempts))
             }
         }
     }

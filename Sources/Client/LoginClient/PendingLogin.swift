@@ -33,26 +33,26 @@ package struct PendingLogin: Sendable {
         self.provider = provider
         key = try TokenKey.random()
         state = base64URL(try SecureRandom.bytes(24))
-        let named = OpenIDProvider(
+        let openIDProvider = OpenIDProvider(
             issuer: provider.issuer,
             clientID: provider.clientID,
             authorities: provider.caPem.isEmpty ? nil : provider.caPem
         )
-        let client = try await Self.translating { try await OpenIDClient(named, scopes: provider.scopes) }
+        let client = try await Self.withRPCErrors { try await OpenIDClient(openIDProvider, scopes: provider.scopes) }
         self.client = client
         if let redirect {
             let verifier = base64URL(try SecureRandom.bytes(32))
             let state = state
             let nonce = key.hash
             flow = .code(redirect: redirect, verifier: verifier)
-            address = try await Self.translating {
+            address = try await Self.withRPCErrors {
                 try client.address(redirect: redirect, state: state, nonce: nonce, verifier: verifier)
             }
         } else {
             guard provider.allowsDeviceFlow, client.hasDeviceFlow else {
                 throw RPCFailure(.unimplemented, "provider \(provider.name) has no device flow; log in with --browser")
             }
-            let request = try await Self.translating { try await client.requestDeviceCode() }
+            let request = try await Self.withRPCErrors { try await client.requestDeviceCode() }
             flow = .device(request)
             address = request.address
         }
@@ -71,7 +71,7 @@ package struct PendingLogin: Sendable {
         software: String
     ) async throws -> WireTokenReply {
         precondition(!cluster.authorities.isEmpty, "an ID token goes only to an agent that was checked")
-        let tokens = try await Self.translating {
+        let tokens = try await Self.withRPCErrors {
             switch flow {
             case .device(let request): return try await client.wait(for: request)
             case .code(let redirect, let verifier):
@@ -87,11 +87,11 @@ package struct PendingLogin: Sendable {
             $0.isSession = isSession
             if provider.usesUserinfo { $0.accessToken = tokens.access }
         }
-        let reply = try await cluster.call(.login, request, as: cluster.visitor(key), software: software)
-        return try await cluster.confirmed(reply, key: key, software: software)
+        let reply = try await cluster.call(.login, request, as: cluster.anonymousCredentials(key), software: software)
+        return try await cluster.waitUntilAccepted(reply, key: key, software: software)
     }
 
-    private static func translating<Result>(_ body: () async throws -> Result) async throws -> Result {
+    private static func withRPCErrors<Result>(_ body: () async throws -> Result) async throws -> Result {
         do { return try await body() } catch let error as OpenIDError {
             throw RPCFailure(error.isTransient ? .unavailable : .forbidden, error.description)
         }
@@ -102,7 +102,7 @@ extension ClusterEndpoint {
     /// The cluster's providers and CAs; throws `RPCFailure` with code `forbidden` when it has no provider.
     package func loginOptions(software: String) async throws -> WireLoginOptionsReply {
         do {
-            return try await call(.loginOptions, .init(), as: visitor(.random()), software: software)
+            return try await call(.loginOptions, .init(), as: anonymousCredentials(.random()), software: software)
         } catch let failure as RPCFailure where failure.reason.code == .keyUnknown {
             throw RPCFailure(
                 .forbidden,
@@ -111,7 +111,7 @@ extension ClusterEndpoint {
         }
     }
 
-    fileprivate func visitor(_ key: TokenKey) throws -> Credentials {
+    fileprivate func anonymousCredentials(_ key: TokenKey) throws -> Credentials {
         let identity = try key.bundle(as: .invitee(cluster: cluster, invitation: .login), trusting: authorities)
         return Credentials(identity: identity, agents: agents, revocations: revocations)
     }

@@ -40,15 +40,15 @@ package struct RedirectListener: Sendable {
         for await request in requests {
             let items = URLComponents(string: request.target.replacing("+", with: "%20"))?.queryItems ?? []
             let query = Dictionary(items.map { ($0.name, $0.value ?? "") }) { first, _ in first }
-            let isOurs = query["state"] == state
+            let matchesState = query["state"] == state
             let text =
-                isOurs ? "You can close this tab and return to the terminal.\n" : "This is not the current login.\n"
+                matchesState ? "You can close this tab and return to the terminal.\n" : "This is not the current login.\n"
             let head =
-                "HTTP/1.1 \(isOurs ? "200 OK" : "404 Not Found")\r\nContent-Type: text/plain\r\nConnection: close"
+                "HTTP/1.1 \(matchesState ? "200 OK" : "404 Not Found")\r\nContent-Type: text/plain\r\nConnection: close"
             let answer = ByteBuffer(string: "\(head)\r\nContent-Length: \(text.utf8.count)\r\n\r\n\(text)")
             try? await request.channel.writeAndFlush(answer).get()
             request.channel.close(promise: nil)
-            if isOurs { return query }
+            if matchesState { return query }
         }
         throw RPCFailure(.deadlineExceeded, "the browser did not come back within ten minutes; log in again")
     }

@@ -59,9 +59,9 @@ package struct Figure {
             scale: scale,
             panels: [(Self.upperTop, Self.upperTop + Self.upperHeight), (lowerTop, lowerBottom)]
         )
-        drawUpper(&canvas, scale: scale)
-        drawLower(&canvas, scale: scale, top: lowerTop)
-        drawMoments(&canvas, scale: scale, bottom: lowerBottom)
+        drawCPUTimePanel(&canvas, scale: scale)
+        drawAllocationPanel(&canvas, scale: scale, top: lowerTop)
+        drawDeadlineAndEnd(&canvas, scale: scale, bottom: lowerBottom)
         drawMarks(&canvas, steps: steps, marks: marks, laneTop: laneTop, lowerTop: lowerTop, lowerBottom: lowerBottom)
         let start = style.calendar.date(scale.origin)
         canvas.text(
@@ -79,9 +79,9 @@ package struct Figure {
     private func visibleSteps() -> [HistoryStep] {
         let steps = HistoryStep.steps(reply.decisions.filter { $0.isRelevant(to: reply.job) }, style: style.plain)
         guard steps.count > 40 else { return steps }
-        let quiet: Set = [Decision.Kind.resized.rawValue, Decision.Kind.iterationCompleted.rawValue]
-        let telling = steps.filter { !quiet.contains($0.kind) }
-        return telling.count <= 40 ? telling : Array(telling.prefix(10) + telling.suffix(30))
+        let routineKinds: Set = [Decision.Kind.resized.rawValue, Decision.Kind.iterationCompleted.rawValue]
+        let notableSteps = steps.filter { !routineKinds.contains($0.kind) }
+        return notableSteps.count <= 40 ? notableSteps : Array(notableSteps.prefix(10) + notableSteps.suffix(30))
     }
 
     private func drawHeading(_ canvas: inout SVGCanvas) {
@@ -181,13 +181,13 @@ package struct Figure {
         }
     }
 
-    private func drawUpper(_ canvas: inout SVGCanvas, scale: TimeScale) {
+    private func drawCPUTimePanel(_ canvas: inout SVGCanvas, scale: TimeScale) {
         let highest = reply.samples.reduce(reply.job.consumedCpuSeconds) {
             max($0, $1.consumedCpuSeconds, $1.desiredCpuSeconds)
         }
         let axis = ValueAxis(highest: highest, top: Self.upperTop, height: Self.upperHeight)
         drawAxis(&canvas, axis, label: "CPU time (s)")
-        let samples = thinned(reply.samples)
+        let samples = downsampled(reply.samples)
         if hasPlan {
             let points = samples.map { (scale.x($0.timeUnixSeconds), axis.y($0.desiredCpuSeconds)) }
             canvas.path(points, classes: "desired")
@@ -201,11 +201,11 @@ package struct Figure {
         canvas.path(consumed, classes: "consumed")
     }
 
-    private func drawLower(_ canvas: inout SVGCanvas, scale: TimeScale, top: Double) {
+    private func drawAllocationPanel(_ canvas: inout SVGCanvas, scale: TimeScale, top: Double) {
         let highest = reply.samples.reduce(0.1) { max($0, $1.allocationVcpus, $1.usageVcpus) }
         let axis = ValueAxis(highest: highest, top: top, height: Self.lowerHeight)
         drawAxis(&canvas, axis, label: "vCPUs")
-        let samples = thinned(reply.samples)
+        let samples = downsampled(reply.samples)
         let usage = samples.map { (scale.x($0.timeUnixSeconds), axis.y($0.usageVcpus)) }
         if let first = usage.first, let last = usage.last {
             canvas.path(
@@ -236,7 +236,7 @@ package struct Figure {
     }
 
     /// Draws labelled vertical lines for the deadline and for the job's actual or predicted end.
-    private func drawMoments(_ canvas: inout SVGCanvas, scale: TimeScale, bottom: Double) {
+    private func drawDeadlineAndEnd(_ canvas: inout SVGCanvas, scale: TimeScale, bottom: Double) {
         let job = reply.job
         var moments: [(time: Double, name: String, classes: String)] = []
         if job.hasDeadline { moments.append((job.deadlineUnixSeconds, "deadline", "deadline")) }
@@ -285,7 +285,7 @@ package struct Figure {
     }
 
     /// At most about one sample for each pixel.
-    private func thinned(_ samples: [WireSample]) -> [WireSample] {
+    private func downsampled(_ samples: [WireSample]) -> [WireSample] {
         let stride = max(1, samples.count / Int(Self.right - Self.left))
         guard stride > 1, let last = samples.last else { return samples }
         return samples.enumerated().filter { $0.offset % stride == 0 }.map(\.element) + [last]

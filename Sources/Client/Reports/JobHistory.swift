@@ -69,19 +69,19 @@ package struct HistoryStep: Equatable {
 
     /// For a refused memory limit, keeps only the refusal, and drops the request and its reversal.
     private static func withoutRefusedLimits(_ decisions: [WireDecision]) -> [WireDecision] {
-        var untold: Set<Int> = []
+        var omittedIndices: Set<Int> = []
         for (index, refusal) in decisions.enumerated() {
             guard let limit = refusal.numbers["refusedMemoryBytes"] else { continue }
-            let wish = decisions[..<index].lastIndex { $0.isOnlyMemoryLimit && $0.numbers["memoryBytes"] == limit }
-            if let wish { untold.insert(wish) }
+            let requestIndex = decisions[..<index].lastIndex { $0.isOnlyMemoryLimit && $0.numbers["memoryBytes"] == limit }
+            if let requestIndex { omittedIndices.insert(requestIndex) }
             let next = index + 1
             if next < decisions.count, decisions[next].isOnlyMemoryLimit,
                 decisions[next].numbers["memoryBytes"] == refusal.numbers["memoryBytes"]
             {
-                untold.insert(next)
+                omittedIndices.insert(next)
             }
         }
-        return decisions.enumerated().filter { !untold.contains($0.offset) }.map(\.element)
+        return decisions.enumerated().filter { !omittedIndices.contains($0.offset) }.map(\.element)
     }
 
     private static func summary(_ run: [WireDecision], _ style: Presentation) -> String {
@@ -92,8 +92,8 @@ package struct HistoryStep: Equatable {
         }
         let lengths = run.compactMap { $0.numbers["iterationSeconds"] }
         let range = lengths.min().flatMap { low in lengths.max().map { (low, $0) } }
-        let took = range.map { ", each in \(style.length($0)) to \(style.length($1))" } ?? ""
-        return "\(run.count) iterations were completed within \(span)\(took). The last: \(last)"
+        let durationText = range.map { ", each in \(style.length($0)) to \(style.length($1))" } ?? ""
+        return "\(run.count) iterations were completed within \(span)\(durationText). The last: \(last)"
     }
 }
 
@@ -145,8 +145,8 @@ extension Presentation {
     fileprivate func opening(_ job: WireJobSummary) -> String {
         let who = job.user.isEmpty ? "" : " by \(printable(job.user))"
         if job.isServiceOrFunction {
-            let whole = job.kind == "function" ? "Function" : "Service"
-            let what = !job.hasCounts ? "Instance" : job.parentID.isEmpty ? whole : "Version"
+            let kindName = job.kind == "function" ? "Function" : "Service"
+            let what = !job.hasCounts ? "Instance" : job.parentID.isEmpty ? kindName : "Version"
             let name = "\(what) \(printable(job.name)) (\(printable(job.id)))"
             return "\(name) was created\(job.hasCounts ? who : "") at \(moment(job.submittedUnixSeconds))."
         }
@@ -212,8 +212,8 @@ extension Presentation {
             let end = job.endedUnixSeconds
             var text = "It \(job.state == "cancelled" ? "was cancelled" : job.state) at \(moment(end))"
             if job.hasDeadline, job.state == "completed" {
-                let spare = job.deadlineUnixSeconds - end
-                text += spare >= 0 ? ", \(length(spare)) before its deadline" : ", \(length(-spare)) after its deadline"
+                let margin = job.deadlineUnixSeconds - end
+                text += margin >= 0 ? ", \(length(margin)) before its deadline" : ", \(length(-margin)) after its deadline"
             }
             let reason = oneLine(job.state == "completed" ? job.warningText : job.message)
             return text + "." + (reason.isEmpty ? "" : " \(reason)")

@@ -106,9 +106,9 @@ extension Presentation {
         if !job.usesClusterResources { return "not measured" }
         let consumed = "\(length(job.consumedCpuSeconds)) consumed"
         guard let lead = job.lead else { return consumed }
-        let standing =
+        let progressText =
             abs(lead) < 0.05 ? "exactly on plan" : lead > 0 ? "\(length(lead)) ahead" : "\(length(-lead)) behind"
-        return "\(consumed), \(length(job.desiredCpuSeconds)) desired: \(standing)"
+        return "\(consumed), \(length(job.desiredCpuSeconds)) desired: \(progressText)"
     }
 
     /// A job's allocated vCPUs, and its usage if that is known.

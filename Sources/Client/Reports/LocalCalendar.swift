@@ -15,7 +15,7 @@ package struct LocalCalendar: Sendable {
         var offsetMinutes: Int
 
         /// The standard display format: `2026-11-21 09:05:00`.
-        package var text: String { "\(year)-\(two(month))-\(two(day)) \(two(hour)):\(two(minute)):\(two(second))" }
+        package var text: String { "\(year)-\(twoDigits(month))-\(twoDigits(day)) \(twoDigits(hour)):\(twoDigits(minute)):\(twoDigits(second))" }
         /// For example `+01:00`, or `UTC`.
         package var zone: String {
             offsetMinutes == 0 ? "UTC" : LocalCalendar.offsetText(offsetMinutes)
@@ -70,11 +70,11 @@ package struct LocalCalendar: Sendable {
 
     /// Minutes east of Greenwich as RFC 3339 writes them: `+01:00`.
     package static func offsetText(_ minutes: Int) -> String {
-        "\(minutes < 0 ? "-" : "+")\(two(abs(minutes) / 60)):\(two(abs(minutes) % 60))"
+        "\(minutes < 0 ? "-" : "+")\(twoDigits(abs(minutes) / 60)):\(twoDigits(abs(minutes) % 60))"
     }
 
     /// How often a local time occurs, given changes of daylight saving time.
-    package enum ClockReading: Sendable, Equatable {
+    package enum LocalTimeOccurrence: Sendable, Equatable {
         /// It occurs once, at this UTC offset.
         case once(offsetMinutes: Int)
         /// The time is skipped when the clocks go forward.
@@ -84,12 +84,12 @@ package struct LocalCalendar: Sendable {
     }
 
     /// Resolves a local time, given as seconds since 1970 as if it were UTC.
-    package func reading(ofClock clock: Double) -> ClockReading {
+    package func reading(ofClock clock: Double) -> LocalTimeOccurrence {
         Self.reading(ofClock: clock) { date($0).offsetMinutes }
     }
 
     /// Resolves a local time in the zone that `offset` describes, assuming at most one clock change within two days.
-    package static func reading(ofClock clock: Double, offset: (Double) -> Int) -> ClockReading {
+    package static func reading(ofClock clock: Double, offset: (Double) -> Int) -> LocalTimeOccurrence {
         let before = offset(clock - 86_400)
         let after = offset(clock + 86_400)
         guard before != after else { return .once(offsetMinutes: before) }
@@ -103,4 +103,4 @@ package struct LocalCalendar: Sendable {
     }
 }
 
-private func two(_ number: Int) -> String { number < 10 ? "0\(number)" : String(number) }
+private func twoDigits(_ number: Int) -> String { number < 10 ? "0\(number)" : String(number) }

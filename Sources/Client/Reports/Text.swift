@@ -88,6 +88,6 @@ package func trimmed(_ text: String) -> String {
 }
 
 /// Removes a sentence's final full stop, so that it can be embedded in another sentence.
-package func withoutStop(_ sentence: String) -> String {
+package func withoutFinalPeriod(_ sentence: String) -> String {
     sentence.hasSuffix(".") ? String(sentence.dropLast()) : sentence
 }

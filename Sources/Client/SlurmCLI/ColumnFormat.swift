@@ -46,7 +46,7 @@ struct ColumnFormat<Row> {
     /// Reads `--Format` if that is given, else `--format`.
     init(short: String, long: String?, among known: [Column<Row>]) throws(SlurmError) {
         if let long {
-            for (name, size) in long.commaSeparated.map({ $0.halves(at: ":") }) {
+            for (name, size) in long.commaSeparated.map({ $0.splitOnce(at: ":") }) {
                 guard let column = known.first(where: { $0.name == name.lowercased() }) else {
                     throw SlurmError("Invalid format specification: \(name); --help lists the fields")
                 }

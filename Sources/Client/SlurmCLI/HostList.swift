@@ -5,29 +5,29 @@ package enum HostList {
     /// Expands a host list, or returns nil if it is malformed or has more than 100,000 names.
     package static func expand(_ text: String) -> [String]? {
         var names = [String]()
-        var open = [""]
+        var partialNames = [""]
         var rest = text[...]
         while let character = rest.popFirst() {
             if character == "," || character.isWhitespace {
-                names += open
-                open = [""]
+                names += partialNames
+                partialNames = [""]
             } else if character == "[" {
                 guard let end = rest.firstIndex(of: "]"), let numbers = numbers(in: String(rest[..<end])),
-                    names.count + open.count * numbers.count <= limit
+                    names.count + partialNames.count * numbers.count <= limit
                 else { return nil }
-                open = open.flatMap { start in numbers.map { start + $0 } }
+                partialNames = partialNames.flatMap { start in numbers.map { start + $0 } }
                 rest = rest[end...].dropFirst()
             } else {
-                guard open[0].utf8.count < 255 else { return nil }
-                open = open.map { $0 + [character] }
+                guard partialNames[0].utf8.count < 255 else { return nil }
+                partialNames = partialNames.map { $0 + [character] }
             }
         }
-        return (names + open).filter { !$0.isEmpty }
+        return (names + partialNames).filter { !$0.isEmpty }
     }
 
     private static func numbers(in ranges: String) -> [String]? {
         var found: [String] = []
-        for (low, high) in ranges.commaSeparated.map({ $0.halves(at: "-") }) {
+        for (low, high) in ranges.commaSeparated.map({ $0.splitOnce(at: "-") }) {
             guard low.count < 20, let first = UInt32(low), let last = UInt32(high ?? low), first <= last,
                 found.count + Int(last - first) < limit
             else { return nil }
@@ -38,15 +38,15 @@ package enum HostList {
 
     /// Joins neighbours that differ only in a final number.
     static func compress(_ names: [String]) -> String {
-        var groups: [(stem: String, ranges: [(first: String, last: String)])] = []
+        var groups: [(namePrefix: String, ranges: [(first: String, last: String)])] = []
         for name in names {
             let digits = String(name.suffix(name.reversed().prefix(9).prefix(while: \.isNumber).count))
-            let stem = String(name.dropLast(digits.count))
+            let namePrefix = String(name.dropLast(digits.count))
             let end = groups.count - 1
-            guard !digits.isEmpty, let group = groups.last, group.stem == stem, let range = group.ranges.last,
+            guard !digits.isEmpty, let group = groups.last, group.namePrefix == namePrefix, let range = group.ranges.last,
                 let last = Int(range.last)
             else {
-                groups.append((stem, [(digits, digits)]))
+                groups.append((namePrefix, [(digits, digits)]))
                 continue
             }
             if padded(last + 1, like: range.first) == digits {
@@ -55,9 +55,9 @@ package enum HostList {
                 groups[end].ranges.append((digits, digits))
             }
         }
-        return groups.map { stem, ranges in
+        return groups.map { namePrefix, ranges in
             let text = ranges.map { $0 == $1 ? $0 : "\($0)-\($1)" }.joined(separator: ",")
-            return text.allSatisfy(\.isNumber) ? stem + text : "\(stem)[\(text)]"
+            return text.allSatisfy(\.isNumber) ? namePrefix + text : "\(namePrefix)[\(text)]"
         }.joined(separator: ",")
     }
 

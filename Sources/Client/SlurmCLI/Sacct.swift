@@ -37,7 +37,7 @@ package struct Sacct {
     /// The jobs to fetch from the cluster.
     package private(set) var selection: SlurmSelection
     private let arguments: SlurmArguments
-    private let known: [Field]
+    private let availableFields: [Field]
     private let until: Int?
     private var fields: [Field] = []
 
@@ -52,12 +52,12 @@ package struct Sacct {
         }
         self.arguments = arguments
         until = try arguments["endtime"].map(moment)
-        known = Self.fields(caller, memory: try Self.memoryFormat(arguments))
+        availableFields = Self.fields(caller, memory: try Self.memoryFormat(arguments))
         selection = try SlurmSelection(arguments, jobs: arguments.list("jobs"), caller: caller)
-        let isNamed = !selection.specifiers.isEmpty
-        let start = arguments["starttime"] ?? (isNamed ? nil : arguments.has("state") ? "now" : "today")
+        let hasJobIDs = !selection.specifiers.isEmpty
+        let start = arguments["starttime"] ?? (hasJobIDs ? nil : arguments.has("state") ? "now" : "today")
         selection.endedSince = try start.map(moment) ?? 0
-        if selection.users.isEmpty, !isNamed, !arguments.has("allusers") { selection.users = [caller.user] }
+        if selection.users.isEmpty, !hasJobIDs, !arguments.has("allusers") { selection.users = [caller.user] }
         var names = (arguments.has("brief") ? ["JobID", "State", "ExitCode"] : []) + arguments.list("format")
         if names.isEmpty {
             names =
@@ -65,8 +65,8 @@ package struct Sacct {
                 .commaSeparated
         }
         for word in names {
-            let (name, width) = word.filter { $0 != " " }.lowercased().halves(at: "%")
-            let matches = known.filter { $0.name.lowercased().hasPrefix(name) }
+            let (name, width) = word.filter { $0 != " " }.lowercased().splitOnce(at: "%")
+            let matches = availableFields.filter { $0.name.lowercased().hasPrefix(name) }
             guard var field = matches.first else {
                 throw SlurmError("Invalid field requested: \"\(word)\"; --helpformat lists the fields")
             }
@@ -93,7 +93,7 @@ package struct Sacct {
 
     /// Formats the jobs that the cluster returned.
     package func lines(_ found: [SlurmJob]) -> [String] {
-        if arguments.has("helpformat") { return known.map(\.name) }
+        if arguments.has("helpformat") { return availableFields.map(\.name) }
         var jobs = found.filter { $0.submitted <= until ?? .max }
         // Slurm's database does not have this state.
         for index in jobs.indices where jobs[index].state == .completing { jobs[index].state = .running }
@@ -107,31 +107,31 @@ package struct Sacct {
             return (header + cells).map { line in line.map { cell($0) }.joined(separator: delimiter) + end }
         }
         let rule = header.map { _ in fields.map { String(repeating: "-", count: abs($0.width)) } }
-        let marked = cells.map { line in
+        let truncatedCells = cells.map { line in
             zip(line, fields.map { abs($0.width) }).map { $0.count > $1 ? String($0.prefix($1 - 1)) + "+" : $0 }
         }
-        return (header + rule + marked).map { line in
+        return (header + rule + truncatedCells).map { line in
             zip(line, fields).map { cell($0, width: abs($1.width), isRightAligned: $1.width > 0) + " " }.joined()
         }
     }
 
     private func rows(of job: SlurmJob) -> [Row] {
         let steps = selection.specifiers(of: job).map(\.step)
-        let isWhole = steps.isEmpty || steps.contains(nil)
-        var whole = job
+        let includesAllocation = steps.isEmpty || steps.contains(nil)
+        var allocation = job
         var step = job
         // The signal with which the scheduler ended a job shows only in the step.
         if [.cancelled, .timeout].contains(job.state) {
-            whole.exitCode = 0
-            whole.signal = 0
+            allocation.exitCode = 0
+            allocation.signal = 0
         }
-        if job.state == .pending { whole.start = nil }
+        if job.state == .pending { allocation.start = nil }
         if job.state == .timeout || job.state == .failed && job.signal > 0 { step.state = .cancelled }
         step.name = "batch"
         step.nodeCount = 1
         step.nodes = Array(job.nodes.prefix(1))
-        let hasStep = !job.nodes.isEmpty && !arguments.has("allocations") && (isWhole || steps.contains("batch"))
-        return (isWhole ? [(whole, false)] : []) + (hasStep ? [(step, true)] : [])
+        let hasStep = !job.nodes.isEmpty && !arguments.has("allocations") && (includesAllocation || steps.contains("batch"))
+        return (includesAllocation ? [(allocation, false)] : []) + (hasStep ? [(step, true)] : [])
     }
 
     /// The fields in alphabetical order.
@@ -139,7 +139,7 @@ package struct Sacct {
     /// The order matters, because an abbreviation selects the first match.
     private static func fields(_ caller: SlurmCaller, memory: @escaping (Int) -> String) -> [Field] {
         let clock = caller.clock
-        let measured: [Field] = [
+        let supportedFields: [Field] = [
             .both("Account", 10, \.account),
             .both("AllocCPUS", 10) { "\($0.allCPUs)" },
             .both("AllocNodes", 10) { "\($0.nodes.isEmpty ? 0 : $0.nodeCount)" },
@@ -181,7 +181,7 @@ package struct Sacct {
         ]
         // These fields are always empty, as they are in a Slurm cluster that does not gather them.
         let empty = ["AveCPU", "AveRSS", "AveVMSize", "MaxDiskRead", "MaxDiskWrite", "MaxRSS", "MaxVMSize"]
-        return (measured + empty.map { Field($0, 10) { _ in "" } }).sorted {
+        return (supportedFields + empty.map { Field($0, 10) { _ in "" } }).sorted {
             $0.name.lowercased() < $1.name.lowercased()
         }
     }

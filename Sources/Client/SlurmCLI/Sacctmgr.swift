@@ -24,7 +24,7 @@ package struct Sacctmgr {
         user = caller.user
         self.caller = caller
         style = ["noheader", "parsable", "parsable2"].filter(arguments.has).map { "--" + $0 }
-        for (key, value) in operands.dropFirst(2).map({ $0.halves(at: "=") }) {
+        for (key, value) in operands.dropFirst(2).map({ $0.splitOnce(at: "=") }) {
             switch (key.lowercased(), value) {
             case ("where", nil), ("withassoc", nil): break
             case (_, nil), ("user", _), ("name", _): user = caller.user(named: value ?? key)
@@ -32,7 +32,7 @@ package struct Sacctmgr {
             default: throw unsupported
             }
         }
-        let names = format.lowercased().commaSeparated.map { $0.halves(at: "%").head }
+        let names = format.lowercased().commaSeparated.map { $0.splitOnce(at: "%").head }
         guard names.allSatisfy(["user", "account", "cluster"].contains) else { throw unsupported }
     }
 

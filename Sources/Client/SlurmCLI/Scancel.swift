@@ -22,13 +22,13 @@ package struct Scancel {
         let arguments = try SlurmArguments(words, table: Self.table)
         self.arguments = arguments
         selection = try SlurmSelection(arguments, jobs: arguments.operands, caller: caller)
-        let given = Self.filters.filter(arguments.has)
+        let givenFilters = Self.filters.filter(arguments.has)
         // An unset shell variable must not select everything.
-        if let empty = given.first(where: { $0 != "me" && arguments.list($0).joined().allSatisfy(\.isWhitespace) }) {
+        if let empty = givenFilters.first(where: { $0 != "me" && arguments.list($0).joined().allSatisfy(\.isWhitespace) }) {
             throw SlurmError("--\(empty) is empty")
         }
         if selection.specifiers.isEmpty {
-            guard !given.isEmpty, arguments.operands.isEmpty else { throw SlurmError("No job identification provided") }
+            guard !givenFilters.isEmpty, arguments.operands.isEmpty else { throw SlurmError("No job identification provided") }
             if selection.users.isEmpty { selection.users = [caller.user] }
         }
         guard selection.specifiers.values.joined().allSatisfy({ $0.step == nil }) else {
@@ -50,17 +50,17 @@ package struct Scancel {
 
     /// The jobs to cancel, in batches; pending ones come first, or they would start on the freed capacity.
     package func targets(among found: [SlurmJob]) -> [[String]] {
-        var rounds = [[String](), []]
+        var batches = [[String](), []]
         var seen = Set<String>()
         let jobs = selection.select(found)
         // These filters can match only some of an array's tasks.
         let splitsArrays = ["state", "nodelist", "partition", "account", "reservation"].contains(where: arguments.has)
         for job in jobs.filter({ $0.state == .pending }) + jobs {
-            let isNamedWhole = selection.specifiers["\(job.order.0)"]?.contains { $0.indices == nil } == true
+            let namesWholeArray = selection.specifiers["\(job.order.0)"]?.contains { $0.indices == nil } == true
             let reference =
-                !splitsArrays && (selection.specifiers.isEmpty || isNamedWhole) ? job.wholeReference : job.reference
-            if seen.insert(reference).inserted { rounds[job.state == .pending ? 0 : 1].append(reference) }
+                !splitsArrays && (selection.specifiers.isEmpty || namesWholeArray) ? job.wholeReference : job.reference
+            if seen.insert(reference).inserted { batches[job.state == .pending ? 0 : 1].append(reference) }
         }
-        return rounds
+        return batches
     }
 }

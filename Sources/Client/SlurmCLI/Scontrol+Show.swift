@@ -10,9 +10,9 @@ extension Scontrol {
     /// The output of `show node`.
     package func lines(nodes names: [String], of cluster: SlurmCluster) throws(SlurmError) -> [String] {
         let members = cluster.partitions.map { (name: $0.name, nodes: Set($0.nodes.map(\.name))) }
-        return try chosen("Node", names, among: cluster.nodes, by: \.name).flatMap { node in
-            var working = node
-            working.isDraining = false
+        return try lookUp("Node", names, among: cluster.nodes, by: \.name).flatMap { node in
+            var undrainedNode = node
+            undrainedNode.isDraining = false
             let partitions = members.filter { $0.nodes.contains(node.name) }.map(\.name)
             return record([
                 "NodeName=\(node.name) CoresPerSocket=1",
@@ -20,7 +20,7 @@ extension Scontrol {
                 "AvailableFeatures=\(node.featureList)", "ActiveFeatures=\(node.featureList)", "Gres=\(node.gres)",
                 "NodeAddr=\(node.address) NodeHostName=\(node.name)",
                 "RealMemory=\(node.mebibytes) AllocMem=\(node.allocatedMebibytes) FreeMem=\(node.freeMebibytes)",
-                "State=\(working.state.long.uppercased())\(node.isDraining ? "+DRAIN" : "") ThreadsPerCore=1",
+                "State=\(undrainedNode.state.long.uppercased())\(node.isDraining ? "+DRAIN" : "") ThreadsPerCore=1",
                 "Partitions=\(partitions.joined(separator: ","))",
             ])
         }
@@ -28,7 +28,7 @@ extension Scontrol {
 
     /// The output of `show partition`.
     package func lines(partitions names: [String], of cluster: SlurmCluster) throws(SlurmError) -> [String] {
-        try chosen("Partition", names, among: cluster.partitions, by: \.name).flatMap { partition in
+        try lookUp("Partition", names, among: cluster.partitions, by: \.name).flatMap { partition in
             let nodes = partition.nodes
             return record([
                 "PartitionName=\(partition.name)",
@@ -42,7 +42,7 @@ extension Scontrol {
         }
     }
 
-    private func chosen<Item>(
+    private func lookUp<Item>(
         _ kind: String,
         _ names: [String],
         among all: [Item],

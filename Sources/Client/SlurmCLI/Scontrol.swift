@@ -61,10 +61,10 @@ package struct Scontrol {
         case "requeue": action = .requeue(try Self.jobs(rest))
         case "update": action = try Self.update(rest)
         default:
-            guard let own = Self.verbs[verb] else {
+            guard let godwitVerb = Self.verbs[verb] else {
                 throw SlurmError("invalid keyword: \(verb); --help lists the commands")
             }
-            action = .control(own, try Self.jobs(rest), Update())
+            action = .control(godwitVerb, try Self.jobs(rest), Update())
         }
     }
 
@@ -84,7 +84,7 @@ package struct Scontrol {
         switch entities.first(where: { !entity.isEmpty && $0.hasPrefix(entity) }) {
         case "jobs", "jobid":
             var selection = try SlurmSelection(jobs: list)
-            selection.endedSince = list.isEmpty ? caller.clock.callTime - Squeue.endedSeconds : 0
+            selection.endedSince = list.isEmpty ? caller.clock.callTime - Squeue.minJobAgeSeconds : 0
             return .showJobs(selection)
         case "nodes": return .showNodes(try HostList.names(list))
         case "partitions": return .showPartitions(list.commaSeparated)
@@ -100,34 +100,34 @@ package struct Scontrol {
 
     private static func update(_ words: [String]) throws(SlurmError) -> Action {
         var update = Update()
-        var named = [String]()
+        var jobIDs = [String]()
         for word in words {
-            let key = word.halves(at: "=").head.lowercased()
-            let value = word.halves(at: "=").tail ?? ""
-            func valid(_ number: Int?) throws(SlurmError) -> Int {
+            let key = word.splitOnce(at: "=").head.lowercased()
+            let value = word.splitOnce(at: "=").tail ?? ""
+            func requireValid(_ number: Int?) throws(SlurmError) -> Int {
                 guard let number else { throw SlurmError("Invalid value: \(word)") }
                 return number
             }
             switch key {
-            case "job", "jobid": named.append(value)
+            case "job", "jobid": jobIDs.append(value)
             case "timelimit" where value.first == "+" || value.first == "-":
                 throw SlurmError("\(word): a relative time limit is not supported; give the whole limit")
-            case "timelimit": update.timeLimit = try valid(SlurmClock.timeLimit(value))
+            case "timelimit": update.timeLimit = try requireValid(SlurmClock.timeLimit(value))
             case "partition": update.partition = value
             case "account": update.account = value
             case "reservation", "reservationname": update.reservation = value
-            case "nice": update.priority = try valid(SlurmJob.priority(ofNice: value))
-            case "arraytaskthrottle": update.atOnce = try valid(UInt32(value).map { Int($0) })
+            case "nice": update.priority = try requireValid(SlurmJob.priority(ofNice: value))
+            case "arraytaskthrottle": update.atOnce = try requireValid(UInt32(value).map { Int($0) })
             default: throw SlurmError("Update of this parameter is not supported: \(word); a job's \(keys) are")
             }
         }
-        return .control("update", try jobs(named), update)
+        return .control("update", try jobs(jobIDs), update)
     }
 
     private static func configuration(_ caller: SlurmCaller) -> [String] {
         let settings: KeyValuePairs = [
             "ClusterName": caller.cluster, "KillWait": "30 sec", "MaxArraySize": "\(TaskIndices.countLimit)",
-            "MinJobAge": "\(Squeue.endedSeconds) sec", "SLURM_VERSION": SlurmCluster.version,
+            "MinJobAge": "\(Squeue.minJobAgeSeconds) sec", "SLURM_VERSION": SlurmCluster.version,
         ]
         return ["Configuration data as of \(caller.clock.text(caller.clock.callTime))"]
             + settings.map { "\(cell($0.key, width: 23)) = \($0.value)" }

@@ -24,7 +24,7 @@ package struct Sinfo {
     /// The columns that aggregate over nodes.
     ///
     /// Nodes share an output line if all their other columns are equal.
-    private static let sums: Set<Character?> = ["A", "C", "D", "F", "N"]
+    private static let aggregateColumns: Set<Character?> = ["A", "C", "D", "F", "N"]
 
     /// The options and fields.
     package static var help: [String] { SlurmArguments.help(table) + ColumnFormat.help(columns) }
@@ -39,7 +39,7 @@ package struct Sinfo {
         let arguments = try SlurmArguments(words, table: Self.table)
         try caller.requireCluster(among: arguments["clusters"])
         let isLong = arguments.has("long")
-        let standard =
+        let defaultFormat =
             if arguments.has("summarize") {
                 "%#P %.5a %.10l %.16F %N"
             } else if arguments.has("Node") {
@@ -52,7 +52,7 @@ package struct Sinfo {
                 caller.environment("SINFO_FORMAT") ?? "%#P %.5a %.10l %.6D %.6t %N"
             }
         format = try ColumnFormat(
-            short: arguments["format"] ?? standard,
+            short: arguments["format"] ?? defaultFormat,
             long: arguments["Format"],
             among: Self.columns
         )
@@ -63,24 +63,24 @@ package struct Sinfo {
 
     /// The output for a cluster.
     package func lines(_ cluster: SlurmCluster) throws(SlurmError) -> [String] {
-        let wanted = arguments.list("partition")
+        let requestedPartitions = arguments.list("partition")
         let isByNode = arguments.has("Node")
-        let keys = format.columns.filter { !Self.sums.contains($0.letter) }
+        let keys = format.columns.filter { !Self.aggregateColumns.contains($0.letter) }
         let showsEmpty = !isByNode && keys.contains { $0.header == "PARTITION" }
         var groups = [Group]()
-        var places = [[String]: Int]()
+        var groupIndices = [[String]: Int]()
         var seen = Set<[String]>()
-        for partition in cluster.partitions where wanted.isEmpty || wanted.contains(partition.name) {
+        for partition in cluster.partitions where requestedPartitions.isEmpty || requestedPartitions.contains(partition.name) {
             let nodes = partition.nodes.filter(selects)
             if nodes.isEmpty, showsEmpty { groups.append(Group(partition: partition, nodes: [])) }
             for node in nodes {
                 let single = Group(partition: partition, nodes: [node])
                 let key = isByNode ? [partition.name, node.name] : keys.map { $0.value(single) }
                 guard seen.insert(key + [node.name]).inserted else { continue }
-                if let place = places[key] {
-                    groups[place].nodes.append(node)
+                if let groupIndex = groupIndices[key] {
+                    groups[groupIndex].nodes.append(node)
                 } else {
-                    places[key] = groups.count
+                    groupIndices[key] = groups.count
                     groups.append(single)
                 }
             }

@@ -40,7 +40,7 @@ struct SlurmArguments {
             let isLong = word.hasPrefix("--")
             let (name, attached) =
                 isLong
-                ? String(word.dropFirst(2)).halves(at: "=")
+                ? String(word.dropFirst(2)).splitOnce(at: "=")
                 : (String(word.dropFirst().prefix(1)), word.count > 2 ? String(word.dropFirst(2)) : nil)
             var matches = options.filter { $0.names.contains(name) }
             if matches.isEmpty, isLong { matches = options.filter { $0.names.contains { $0.hasPrefix(name) } } }
@@ -86,7 +86,7 @@ extension String {
     /// Splits at the first separator.
     ///
     /// `tail` is nil if there is none.
-    func halves(at separator: Character) -> (head: String, tail: String?) {
+    func splitOnce(at separator: Character) -> (head: String, tail: String?) {
         guard let position = firstIndex(of: separator) else { return (self, nil) }
         return (String(self[..<position]), String(self[position...].dropFirst()))
     }

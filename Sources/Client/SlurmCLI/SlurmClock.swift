@@ -42,12 +42,12 @@ package struct SlurmClock: Sendable {
         if text.hasPrefix("now") { return relative(text.dropFirst(3)) }
         let local = callTime + offset(callTime)
         let today = local - local % Self.day
-        var reading = ["today": today, "tomorrow": today + Self.day][text] ?? date(text, isPast: isPast)
-        if reading == nil, let time = Self.timeOfDay(text) {
+        var localTime = ["today": today, "tomorrow": today + Self.day][text] ?? date(text, isPast: isPast)
+        if localTime == nil, let time = Self.timeOfDay(text) {
             let hasPassed = today + time <= local
-            reading = today + time + (hasPassed == isPast ? 0 : isPast ? -Self.day : Self.day)
+            localTime = today + time + (hasPassed == isPast ? 0 : isPast ? -Self.day : Self.day)
         }
-        return reading.map { $0 - offset($0 - offset($0)) }
+        return localTime.map { $0 - offset($0 - offset($0)) }
     }
 
     private func relative(_ text: Substring) -> Int? {
@@ -63,38 +63,38 @@ package struct SlurmClock: Sendable {
 
     /// Parses `YYYY-MM-DD[THH[:MM[:SS]]]` or `MM/DD[/YY][-HH:MM[:SS]]`, where the slashes may be dots or omitted.
     private func date(_ text: String, isPast: Bool) -> Int? {
-        func start(of date: String) -> Int? { WrittenMoment(text: date + "T00:00").map { Int($0.clock.seconds) } }
+        func start(of date: String) -> Int? { ParsedDateTime(text: date + "T00:00").map { Int($0.clock.seconds) } }
         if let day = start(of: String(text.prefix(10))) {
             let time = String(text.dropFirst(11))
             return time.isEmpty ? day : Self.timeOfDay(time.count == 2 ? time + ":00" : time).map { day + $0 }
         }
-        let (written, clock) = text.halves(at: "-")
+        let (written, clock) = text.splitOnce(at: "-")
         let digits = written.filter { !"/.".contains($0) }
         guard [4, 6].contains(digits.count), let time = Self.timeOfDay(clock ?? "0:00") else { return nil }
         let monthAndDay = "-\(digits.prefix(2))-\(digits.dropFirst(2).prefix(2))"
-        let present = self.text(callTime).prefix(10)
-        let today = String(present.dropFirst(4))
-        let year = Int(present.prefix(4)) ?? 0
-        let nearest = isPast ? (monthAndDay > today ? year - 1 : year) : monthAndDay < today ? year + 1 : year
-        return start(of: (digits.count == 6 ? "20\(digits.suffix(2))" : "\(nearest)") + monthAndDay).map { $0 + time }
+        let currentDate = self.text(callTime).prefix(10)
+        let today = String(currentDate.dropFirst(4))
+        let year = Int(currentDate.prefix(4)) ?? 0
+        let nearestYear = isPast ? (monthAndDay > today ? year - 1 : year) : monthAndDay < today ? year + 1 : year
+        return start(of: (digits.count == 6 ? "20\(digits.suffix(2))" : "\(nearestYear)") + monthAndDay).map { $0 + time }
     }
 
     private static func timeOfDay(_ text: String) -> Int? {
         if let hour = hours[text] { return hour * 3600 }
-        let half = ["am", "pm"].firstIndex(where: text.hasSuffix)
-        let parts = text.dropLast(half == nil ? 0 : 2).filter { $0 != " " }.split(separator: ":")
+        let meridiem = ["am", "pm"].firstIndex(where: text.hasSuffix)
+        let parts = text.dropLast(meridiem == nil ? 0 : 2).filter { $0 != " " }.split(separator: ":")
         var numbers = parts.compactMap { UInt8($0) }.map { Int($0) }
         guard numbers.count == parts.count, (2...3).contains(parts.count), numbers[0] < 24,
             numbers.allSatisfy({ $0 < 60 })
         else { return nil }
-        if let half { numbers[0] = numbers[0] % 12 + half * 12 }
+        if let meridiem { numbers[0] = numbers[0] % 12 + meridiem * 12 }
         return zip(numbers, [3600, 60, 1]).reduce(0) { $0 + $1.0 * $1.1 }
     }
 
     /// The seconds of `M`, `M:S`, `H:M:S`, `D-H`, `D-H:M` or `D-H:M:S`, rounded up to minutes; 0 means no limit.
     package static func timeLimit(_ text: String) -> Int? {
         if ["-1", "unlimited", "infinite"].contains(text.lowercased()) { return 0 }
-        let (head, tail) = text.halves(at: "-")
+        let (head, tail) = text.splitOnce(at: "-")
         let parts = (tail ?? head).split(separator: ":", omittingEmptySubsequences: false)
         let numbers = parts.compactMap { UInt32($0) }.map { Int($0) }
         guard numbers.count == parts.count, parts.count <= 3, let days = tail == nil ? 0 : UInt16(head) else {

@@ -42,14 +42,14 @@ struct JobSpecifier: Sendable {
     let step: String?
 
     init(_ text: String) throws(SlurmError) {
-        let (whole, step) = text.halves(at: ".")
-        let (job, tasks) = whole.halves(at: "_")
-        let list = tasks.flatMap { $0 == "*" ? nil : $0.filter { !"[]".contains($0) }.halves(at: "%").head }
+        let (whole, step) = text.splitOnce(at: ".")
+        let (job, tasks) = whole.splitOnce(at: "_")
+        let list = tasks.flatMap { $0 == "*" ? nil : $0.filter { !"[]".contains($0) }.splitOnce(at: "%").head }
         self.job = JobNumber(job)?.description ?? job
         self.step = step
         indices = list.flatMap { try? TaskIndices(text: $0) }
         // The ID of a task or of a schedule's run is that of its parent, a dash and an index.
-        let isID = job.halves(at: "-").head.count == 12 && isLabel(job)
+        let isID = job.splitOnce(at: "-").head.count == 12 && isLabel(job)
         guard JobNumber(job) != nil || isID, (indices == nil) == (list == nil) else {
             throw SlurmError("Invalid job id \(text)")
         }
@@ -57,10 +57,10 @@ struct JobSpecifier: Sendable {
 
     /// Splits at blanks, and at commas outside brackets.
     static func all(in text: String) throws(SlurmError) -> [JobSpecifier] {
-        var isInside = false
+        var isInBrackets = false
         let words = text.split { character in
-            if "[]".contains(character) { isInside = character == "[" }
-            return character.isWhitespace || character == "," && !isInside
+            if "[]".contains(character) { isInBrackets = character == "[" }
+            return character.isWhitespace || character == "," && !isInBrackets
         }
         return try words.map { word throws(SlurmError) in try JobSpecifier(String(word)) }
     }
@@ -128,7 +128,7 @@ package struct SlurmSelection: Sendable {
     }
 
     func specifiers(of job: SlurmJob) -> [JobSpecifier] {
-        Set([job.id.halves(at: "-").head, job.id, job.rawID, "\(job.order.0)"]).flatMap { specifiers[$0] ?? [] }
+        Set([job.id.splitOnce(at: "-").head, job.id, job.rawID, "\(job.order.0)"]).flatMap { specifiers[$0] ?? [] }
     }
 
     /// The selected jobs in the order of their numbers; waiting tasks are narrowed to those that are named.
@@ -146,9 +146,9 @@ package struct SlurmSelection: Sendable {
     private func narrowed(_ job: SlurmJob) -> SlurmJob? {
         let ranges = specifiers(of: job).map(\.indices)
         if specifiers.isEmpty || ranges.contains(nil) { return job }
-        guard let own = job.array?.indices else { return nil }
-        let positions = RangeSet(ranges.compactMap(\.self).flatMap(own.positions(of:)).map { $0..<$0 + 1 })
-        let text = positions.ranges.map { own[$0].description }.joined(separator: ",")
+        guard let taskIndices = job.array?.indices else { return nil }
+        let positions = RangeSet(ranges.compactMap(\.self).flatMap(taskIndices.positions(of:)).map { $0..<$0 + 1 })
+        let text = positions.ranges.map { taskIndices[$0].description }.joined(separator: ",")
         guard !text.isEmpty, let indices = try? TaskIndices(text: text) else { return nil }
         var part = job
         part.array?.indices = indices

@@ -1,7 +1,7 @@
 /// Parses the command line of `squeue` and formats its output.
 package struct Squeue {
     /// How long ended jobs are listed: Slurm's `MinJobAge`.
-    static let endedSeconds = 300
+    static let minJobAgeSeconds = 300
 
     private static let table = """
         account|A= all|a array|r clusters|M= format|o= Format|O= jobs|job|j= local long|l me name|n= nodelist|nodes|w= \
@@ -27,15 +27,15 @@ package struct Squeue {
         self.arguments = arguments
         self.caller = caller
         columns = Self.columns(caller.clock, cluster: caller.cluster)
-        var standard = caller.environment("SQUEUE_FORMAT") ?? "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R"
-        if arguments.has("long") { standard = "%.18i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R" }
-        if arguments.has("start") { standard = "%.18i %.9P %.8j %.8u %.2t %.19S %.6D %20Y %R" }
-        format = try ColumnFormat(short: arguments["format"] ?? standard, long: arguments["Format"], among: columns)
+        var defaultFormat = caller.environment("SQUEUE_FORMAT") ?? "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R"
+        if arguments.has("long") { defaultFormat = "%.18i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R" }
+        if arguments.has("start") { defaultFormat = "%.18i %.9P %.8j %.8u %.2t %.19S %.6D %20Y %R" }
+        format = try ColumnFormat(short: arguments["format"] ?? defaultFormat, long: arguments["Format"], among: columns)
         selection = try SlurmSelection(arguments, jobs: arguments.list("jobs"), caller: caller)
-        let usual = SlurmJob.State.allCases.filter { arguments.has("start") ? $0 == .pending : !$0.isFinal }
-        let states = selection.states ?? Set(usual)
+        let defaultStates = SlurmJob.State.allCases.filter { arguments.has("start") ? $0 == .pending : !$0.isFinal }
+        let states = selection.states ?? Set(defaultStates)
         selection.states = states
-        if states.contains(where: \.isFinal) { selection.endedSince = caller.clock.callTime - Self.endedSeconds }
+        if states.contains(where: \.isFinal) { selection.endedSince = caller.clock.callTime - Self.minJobAgeSeconds }
         if !selection.specifiers.isEmpty { selection.endedSince = 0 }
     }
 

@@ -42,25 +42,25 @@ struct APICall: Sendable {
 
     var contentLength: Int? { request.headers.first(name: "content-length").flatMap { Int($0) } }
 
-    /// Streams the body to `take`.
+    /// Streams the body to `receive`.
     ///
     /// A body whose declared length exceeds the limit is refused without being read.
-    func forEachPiece(limit: Int, _ take: (ByteBuffer) async throws -> Void) async throws {
+    func forEachChunk(limit: Int, _ receive: (ByteBuffer) async throws -> Void) async throws {
         let size = limit >= 1 << 20 ? "\(limit >> 20) MiB" : "\(limit >> 10) KiB"
         let refusal = APIError(.payloadTooLarge, "the body of this request may have at most \(size)")
         guard contentLength ?? 0 <= limit else { throw refusal }
         var count = 0
-        while let piece = try await request.readBody() {
-            count += piece.readableBytes
+        while let chunk = try await request.readBody() {
+            count += chunk.readableBytes
             guard count <= limit else { throw refusal }
-            try await take(piece)
+            try await receive(chunk)
         }
     }
 
     /// Reads the whole body; an unauthenticated caller has a lower limit.
     func wholeBody(limit: Int = bodyLimit) async throws -> [UInt8] {
         var bytes: [UInt8] = []
-        try await forEachPiece(limit: authenticated == nil ? 4 << 10 : limit) { bytes += $0.readableBytesView }
+        try await forEachChunk(limit: authenticated == nil ? 4 << 10 : limit) { bytes += $0.readableBytesView }
         return bytes
     }
 }
@@ -80,11 +80,11 @@ extension Response {
         type: String,
         _ produce: @escaping @Sendable (@escaping Writer) async throws -> Void
     ) -> Self {
-        let plain = name.unicodeScalars.map { scalar in
+        let safeCharacters = name.unicodeScalars.map { scalar in
             scalar.isASCII && (scalar.properties.isAlphabetic || "0123456789.-".unicodeScalars.contains(scalar))
                 ? String(scalar) : "_"
         }
-        let disposition = "attachment; filename=\"\(plain.suffix(200).joined())\""
+        let disposition = "attachment; filename=\"\(safeCharacters.suffix(200).joined())\""
         return stream(headers: ["content-type": type, "content-disposition": disposition], produce)
     }
 

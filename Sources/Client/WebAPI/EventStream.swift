@@ -7,9 +7,9 @@ import Synchronization
 /// Writes server-sent events.
 final class EventStream: Sendable {
     /// How long the headers are delayed, so that an early error gets its own HTTP status.
-    fileprivate static let firstComment = Duration.seconds(1)
+    fileprivate static let firstKeepAliveDelay = Duration.seconds(1)
     /// Keeps proxies from closing a silent stream.
-    fileprivate static let commentInterval = Duration.seconds(15)
+    fileprivate static let keepAliveInterval = Duration.seconds(15)
 
     private let writer: Response.Writer
     fileprivate let hasBegun = Atomic(false)
@@ -52,10 +52,10 @@ extension Response {
                 try await withThrowingTaskGroup { group in
                     group.addTask { try await produce(events) }
                     group.addTask {
-                        try await Task.sleep(for: EventStream.firstComment)
+                        try await Task.sleep(for: EventStream.firstKeepAliveDelay)
                         while true {
                             try await events.write(":\n\n")
-                            try await Task.sleep(for: EventStream.commentInterval)
+                            try await Task.sleep(for: EventStream.keepAliveInterval)
                         }
                     }
                     defer { group.cancelAll() }

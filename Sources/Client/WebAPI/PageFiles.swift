@@ -27,10 +27,10 @@ final class PageFiles: Sendable {
             refusal.headers.add(name: "allow", value: "GET, HEAD")
             throw refusal
         }
-        let wanted = path.count > 2 && path[0] == "version" ? path[1] : nil
-        let name = path.isEmpty ? "index.html" : path.dropFirst(wanted == nil ? 0 : 2).joined(separator: "/")
-        guard path.allSatisfy(Self.isPlain), let ending = name.split(separator: ".").last,
-            let type = Self.mediaTypes[String(ending)], var bytes = try? FileSystem.read(folder + "/" + name)
+        let requestedVersion = path.count > 2 && path[0] == "version" ? path[1] : nil
+        let name = path.isEmpty ? "index.html" : path.dropFirst(requestedVersion == nil ? 0 : 2).joined(separator: "/")
+        guard path.allSatisfy(Self.isSafeComponent), let fileExtension = name.split(separator: ".").last,
+            let type = Self.mediaTypes[String(fileExtension)], var bytes = try? FileSystem.read(folder + "/" + name)
         else { throw APIError(.notFound, "the page has no such file; the API is below api/v1") }
         if name == "index.html" {
             bytes = Array(
@@ -42,7 +42,7 @@ final class PageFiles: Sendable {
         digest.update(bytes)
         let tag = "\"\(digest.text().prefix(32))\""
         // A page loaded before an upgrade receives the new files, but must not cache them under the old version's URL.
-        let isCurrent = wanted == lastVersion.withLock { $0 }
+        let isCurrent = requestedVersion == lastVersion.withLock { $0 }
         let caching = isCurrent ? "max-age=31536000, immutable" : "no-cache"
         let headers: HTTPHeaders = ["content-type": type, "etag": tag, "cache-control": caching]
         if request.headers["if-none-match"].contains(tag) { return Response(.notModified, headers: headers) }
@@ -59,7 +59,7 @@ final class PageFiles: Sendable {
         return version
     }
 
-    private static func isPlain(_ part: String) -> Bool {
+    private static func isSafeComponent(_ part: String) -> Bool {
         !part.hasPrefix(".") && part.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) }
     }
 }

@@ -43,7 +43,7 @@ package final class WebServer: Sendable {
     /// Shows the owner's first login token.
     ///
     /// Call this only once the listener accepts connections.
-    package func inviteOwner() async throws { try await sessions.inviteOwner() }
+    package func issueOwnerLoginToken() async throws { try await sessions.issueOwnerLoginToken() }
 
     /// Answers one request.
     package func respond(to request: HTTPListener.Request) async -> HTTPListener.Response {
@@ -96,7 +96,7 @@ package final class WebServer: Sendable {
         let host = request.host?.lowercased() ?? ""
         // A private server accepts any loopback port, because the user may reach it through a tunnel.
         let isKnown =
-            settings.address.map { WebSettings.Address.withoutUsualPort(host, isSecure: $0.isSecure) == $0.host }
+            settings.address.map { WebSettings.Address.withoutDefaultPort(host, isSecure: $0.isSecure) == $0.host }
             ?? isLoopbackHost(host)
         guard isKnown else {
             throw APIError(

@@ -27,11 +27,11 @@ package struct WebSettings: Sendable {
             guard isSecure || isLoopbackHost(name) else {
                 throw RPCFailure(.invalid, "tokens would cross the network unencrypted; use an https:// address")
             }
-            host = Self.withoutUsualPort(name, isSecure: isSecure)
+            host = Self.withoutDefaultPort(name, isSecure: isSecure)
             path = Array(parts.dropFirst())
         }
 
-        static func withoutUsualPort(_ host: String, isSecure: Bool) -> String {
+        static func withoutDefaultPort(_ host: String, isSecure: Bool) -> String {
             let port = isSecure ? ":443" : ":80"
             return host.hasSuffix(port) ? String(host.dropLast(port.count)) : host
         }

@@ -60,7 +60,7 @@ extension AgentConfiguration {
 
     /// Applies one override, and returns its errors, each labelled with the override's origin.
     package mutating func apply(_ override: Override) -> [DocumentProblem] {
-        let place = DocumentPlace(line: 1, column: 1)
+        let place = SourcePosition(line: 1, column: 1)
         guard let field = ConfigurationField.all.first(where: { $0.path == override.path }) else {
             let closest = closestText(to: override.path, among: ConfigurationField.all.map(\.path))
             let remedy = closest.map { "did you mean '\($0)'?" } ?? Self.listOfKeys
@@ -91,18 +91,18 @@ extension AgentConfiguration {
             }
             // Godwit's other programs use the same prefix, so a variable is reported only if it names a section or
             // resembles a key.
-            let isOurs = ConfigurationSection.allCases.contains { name.hasPrefix($0.variablePrefix) }
-            let bare = closestText(
+            let namesSection = ConfigurationSection.allCases.contains { name.hasPrefix($0.variablePrefix) }
+            let closestSuffix = closestText(
                 to: String(name.dropFirst(prefix.count)),
                 among: fields.map { String($0.variable.dropFirst(prefix.count)) },
                 matchesPrefixes: false
             )
-            let closest = bare.map { prefix + $0 }
-            guard isOurs || closest != nil else { continue }
+            let closest = closestSuffix.map { prefix + $0 }
+            guard namesSection || closest != nil else { continue }
             let remedy = closest.map { "did you mean \($0)?" } ?? Self.listOfKeys
             problems.append(
                 DocumentProblem(
-                    place: DocumentPlace(line: 1, column: 1),
+                    place: SourcePosition(line: 1, column: 1),
                     path: name,
                     message: "unknown environment variable; \(remedy)"
                 )
@@ -119,7 +119,7 @@ extension AgentConfiguration {
             guard let equals = flag.firstIndex(of: "="), equals != flag.startIndex else {
                 problems.append(
                     DocumentProblem(
-                        place: DocumentPlace(line: 1, column: 1),
+                        place: SourcePosition(line: 1, column: 1),
                         path: "--set \(flag)",
                         message: "expected section.key=value, for example listen.port=7420"
                     )
@@ -155,11 +155,11 @@ extension AgentConfiguration {
             lines.append("\(section.rawValue):")
             for field in ConfigurationField.all where field.section == section {
                 let value = field.text(in: self)
-                let standard = field.text(in: defaults)
-                let facts = [field.unit, field.range, "default \(standard)"].filter { !$0.isEmpty }.joined(
+                let defaultText = field.text(in: defaults)
+                let details = [field.unit, field.range, "default \(defaultText)"].filter { !$0.isEmpty }.joined(
                     separator: "; "
                 )
-                lines += wrapped("\(field.effect) (\(facts))", prefix: "  # ")
+                lines += wrapped("\(field.helpText) (\(details))", prefix: "  # ")
                 lines.append("  \(field.key): \(value)")
             }
         }

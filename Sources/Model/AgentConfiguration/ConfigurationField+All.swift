@@ -39,7 +39,7 @@ extension ConfigurationField {
             key: "issuer",
             unit: "absolute path",
             range: "or nothing",
-            effect:
+            helpText:
                 "Folder with the ca.crt and ca.key from `godwit ca intermediate`, with which this agent issues "
                 + "and renews node certificates; it must be readable only by root. Set it only on one or two "
                 + "well-protected gateways or voters."
@@ -90,7 +90,7 @@ extension ConfigurationField {
             key: "join",
             unit: "list of HOST[:PORT]",
             range: "at most \(ClusterConfiguration.joinLimit)",
-            effect: "Agents of the cluster to join; one that answers is enough. An empty list creates a single-node "
+            helpText: "Agents of the cluster to join; one that answers is enough. An empty list creates a single-node "
                 + "cluster. An existing member finds its peers without it."
         ) {
             "[" + $0.cluster.join.map { yamlScalar($0.description, isQuoted: true) }.joined(separator: ", ") + "]"
@@ -102,7 +102,7 @@ extension ConfigurationField {
             key: "advertise",
             unit: "HOST[:PORT]",
             range: "or nothing",
-            effect:
+            helpText:
                 "The address at which other agents reach this one. If empty, the listen address, or the "
                 + "machine's first address that is not loopback. A gateway then switches to the address on its "
                 + "route to the workers of its site."
@@ -258,7 +258,7 @@ extension ConfigurationField {
             key: "shim",
             unit: "absolute path",
             range: "or nothing",
-            effect: "The per-container supervisor; if empty, godwit-shim next to godwitd."
+            helpText: "The per-container supervisor; if empty, godwit-shim next to godwitd."
         ) {
             $0.programs.shim.isEmpty ? "\"\"" : yamlScalar($0.programs.shim, isQuoted: true)
         } read: { node, path, configuration, reader in
@@ -305,7 +305,7 @@ extension ConfigurationField {
 
 /// Reads agent addresses from a list, or from the comma-separated text of a flag or environment variable.
 private func addresses(_ node: DocumentNode, _ path: String, _ reader: inout DocumentReader) -> [PeerAddress]? {
-    var elements: [(text: String, place: DocumentPlace)] = []
+    var elements: [(text: String, place: SourcePosition)] = []
     switch node.content {
     case .sequence(let nodes):
         for node in nodes {
@@ -329,12 +329,12 @@ private func addresses(_ node: DocumentNode, _ path: String, _ reader: inout Doc
         return nil
     }
     var addresses: [PeerAddress] = []
-    var isGood = true
+    var isValid = true
     for (text, place) in elements {
         do throws(PeerAddress.Problem) { addresses.append(try PeerAddress(text)) } catch {
             reader.report(place, path, error.message)
-            isGood = false
+            isValid = false
         }
     }
-    return isGood ? addresses : nil
+    return isValid ? addresses : nil
 }

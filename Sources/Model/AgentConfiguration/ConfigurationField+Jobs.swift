@@ -327,7 +327,7 @@ extension ConfigurationField {
             key: "capabilities",
             unit: "list of names such as IPC_LOCK",
             range: "",
-            effect: "Linux capabilities that any user's job may add on this node. Many of them let a container gain "
+            helpText: "Linux capabilities that any user's job may add on this node. Many of them let a container gain "
                 + "root on the node."
         ) {
             "[" + $0.limits.capabilities.joined(separator: ", ") + "]"
@@ -339,7 +339,7 @@ extension ConfigurationField {
             key: "devices",
             unit: "list of CDI names or kinds such as example.com/infiniband",
             range: "",
-            effect: "The devices of this node that any user's job may name in `devices`. Jobs share them."
+            helpText: "The devices of this node that any user's job may name in `devices`. Jobs share them."
         ) {
             "[" + $0.limits.devices.joined(separator: ", ") + "]"
         } read: { node, path, configuration, reader in

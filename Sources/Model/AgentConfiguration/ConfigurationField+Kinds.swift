@@ -9,11 +9,11 @@ extension ConfigurationField {
         _ section: ConfigurationSection,
         _ key: String,
         _ property: any Path<String>,
-        _ effect: String,
+        _ helpText: String,
         isAbsolute: Bool = true
     ) -> Self {
         let unit = isAbsolute ? "absolute path" : "absolute path, or a name in PATH"
-        return Self(section: section, key: key, unit: unit, range: "", effect: effect) {
+        return Self(section: section, key: key, unit: unit, range: "", helpText: helpText) {
             yamlScalar($0[keyPath: property], isQuoted: true)
         } read: { node, path, configuration, reader in
             guard let text = reader.text(node, path: path, expected: "a path") else { return }
@@ -31,10 +31,10 @@ extension ConfigurationField {
         _ property: any Path<Value?>,
         unit: String,
         example: String,
-        _ effect: String,
+        _ helpText: String,
         _ parse: @escaping @Sendable (String) -> Value?
     ) -> Self {
-        Self(section: section, key: key, unit: unit, range: "or nothing", effect: effect) {
+        Self(section: section, key: key, unit: unit, range: "or nothing", helpText: helpText) {
             $0[keyPath: property].map { yamlScalar($0.description, isQuoted: true) } ?? "\"\""
         } read: { node, path, configuration, reader in
             guard let text = reader.text(node, path: path, expected: "\(unit), such as \(example)") else { return }
@@ -52,11 +52,11 @@ extension ConfigurationField {
         _ key: String,
         _ property: any Path<[String]>,
         like example: String,
-        _ effect: String,
+        _ helpText: String,
         _ parse: @escaping @Sendable (String) -> String?
     ) -> Self {
         let unit = "list such as [\(example)]"
-        return Self(section: section, key: key, unit: unit, range: "", effect: effect) {
+        return Self(section: section, key: key, unit: unit, range: "", helpText: helpText) {
             "[" + $0[keyPath: property].map { yamlScalar($0, isQuoted: true) }.joined(separator: ", ") + "]"
         } read: { node, path, configuration, reader in
             var elements = [node]
@@ -80,9 +80,9 @@ extension ConfigurationField {
         _ section: ConfigurationSection,
         _ key: String,
         _ property: any Path<String>,
-        _ effect: String
+        _ helpText: String
     ) -> Self {
-        Self(section: section, key: key, unit: "IP address", range: "IPv4 or IPv6", effect: effect) {
+        Self(section: section, key: key, unit: "IP address", range: "IPv4 or IPv6", helpText: helpText) {
             yamlScalar($0[keyPath: property], isQuoted: true)
         } read: { node, path, configuration, reader in
             guard let text = reader.text(node, path: path, expected: "an IP address") else { return }
@@ -100,10 +100,10 @@ extension ConfigurationField {
         _ property: any Path<Int>,
         _ range: ClosedRange<Int>,
         _ unit: String,
-        _ effect: String
+        _ helpText: String
     ) -> Self {
         let bounds = "\(range.lowerBound)...\(range.upperBound)"
-        return Self(section: section, key: key, unit: unit, range: bounds, effect: effect) {
+        return Self(section: section, key: key, unit: unit, range: bounds, helpText: helpText) {
             "\($0[keyPath: property])"
         } read: { node, path, configuration, reader in
             if let value = reader.integer(node, path: path, in: range) { configuration[keyPath: property] = value }
@@ -116,10 +116,10 @@ extension ConfigurationField {
         _ property: any Path<Double>,
         _ range: ClosedRange<Double>,
         _ unit: String,
-        _ effect: String
+        _ helpText: String
     ) -> Self {
         let bounds = "\(range.lowerBound.documentText)...\(range.upperBound.documentText)"
-        return Self(section: section, key: key, unit: unit, range: bounds, effect: effect) {
+        return Self(section: section, key: key, unit: unit, range: bounds, helpText: helpText) {
             $0[keyPath: property].documentText
         } read: { node, path, configuration, reader in
             if let value = reader.number(node, path: path, in: range) { configuration[keyPath: property] = value }
@@ -131,10 +131,10 @@ extension ConfigurationField {
         _ key: String,
         _ property: any Path<VCPUCount>,
         _ range: ClosedRange<VCPUCount>,
-        _ effect: String
+        _ helpText: String
     ) -> Self {
         let bounds = "\(range.lowerBound.rawValue.documentText)...\(range.upperBound.rawValue.documentText)"
-        return Self(section: section, key: key, unit: "vCPUs", range: bounds, effect: effect) {
+        return Self(section: section, key: key, unit: "vCPUs", range: bounds, helpText: helpText) {
             $0[keyPath: property].rawValue.documentText
         } read: { node, path, configuration, reader in
             if let value = reader.vcpus(node, path: path, in: range) { configuration[keyPath: property] = value }
@@ -146,10 +146,10 @@ extension ConfigurationField {
         _ key: String,
         _ property: any Path<Duration>,
         _ range: ClosedRange<Duration>,
-        _ effect: String
+        _ helpText: String
     ) -> Self {
         let bounds = "\(range.lowerBound.documentText)...\(range.upperBound.documentText)"
-        return Self(section: section, key: key, unit: "duration", range: bounds, effect: effect) {
+        return Self(section: section, key: key, unit: "duration", range: bounds, helpText: helpText) {
             $0[keyPath: property].documentText
         } read: { node, path, configuration, reader in
             if let value = reader.duration(node, path: path, in: range) { configuration[keyPath: property] = value }
@@ -161,10 +161,10 @@ extension ConfigurationField {
         _ key: String,
         _ property: any Path<ByteCount>,
         _ range: ClosedRange<ByteCount>,
-        _ effect: String
+        _ helpText: String
     ) -> Self {
         let bounds = "\(range.lowerBound.documentText)...\(range.upperBound.documentText)"
-        return Self(section: section, key: key, unit: "bytes", range: bounds, effect: effect) {
+        return Self(section: section, key: key, unit: "bytes", range: bounds, helpText: helpText) {
             $0[keyPath: property].documentText
         } read: { node, path, configuration, reader in
             if let value = reader.bytes(node, path: path, in: range) { configuration[keyPath: property] = value }
@@ -175,9 +175,9 @@ extension ConfigurationField {
         _ section: ConfigurationSection,
         _ key: String,
         _ property: any Path<Bool>,
-        _ effect: String
+        _ helpText: String
     ) -> Self {
-        Self(section: section, key: key, unit: "true or false", range: "", effect: effect) {
+        Self(section: section, key: key, unit: "true or false", range: "", helpText: helpText) {
             $0[keyPath: property] ? "true" : "false"
         } read: { node, path, configuration, reader in
             if let value = reader.flag(node, path: path) { configuration[keyPath: property] = value }
@@ -188,10 +188,10 @@ extension ConfigurationField {
         _ section: ConfigurationSection,
         _ key: String,
         _ property: any Path<Value>,
-        _ effect: String
+        _ helpText: String
     ) -> Self {
         let words = Value.allCases.map(\.rawValue).joined(separator: ", ")
-        return Self(section: section, key: key, unit: "one of \(words)", range: "", effect: effect) {
+        return Self(section: section, key: key, unit: "one of \(words)", range: "", helpText: helpText) {
             $0[keyPath: property].rawValue
         } read: { node, path, configuration, reader in
             if let value: Value = reader.choice(node, path: path) { configuration[keyPath: property] = value }

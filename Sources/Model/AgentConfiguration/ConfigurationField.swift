@@ -10,7 +10,7 @@ package struct ConfigurationField: Sendable {
     /// The allowed values, or an empty string if `unit` already describes them.
     package let range: String
     /// The help text that describes the key's effect.
-    package let effect: String
+    package let helpText: String
     let show: @Sendable (AgentConfiguration) -> String
     let read: @Sendable (DocumentNode, String, inout AgentConfiguration, inout DocumentReader) -> Void
 

@@ -16,10 +16,10 @@ package struct NetworkConfiguration: Sendable, Equatable {
     /// The network that the node offers to jobs, or nil if it has no bridge or the settings conflict.
     package var offered: NodeNetwork? {
         guard bridge != nil, let subnet, problems.isEmpty else { return nil }
-        return NodeNetwork(subnet: subnet, range: range ?? Self.whole(subnet), gateway: gateway)
+        return NodeNetwork(subnet: subnet, range: range ?? Self.hostRange(subnet), gateway: gateway)
     }
 
-    private static func whole(_ subnet: IPv4Prefix) -> IPv4Range {
+    private static func hostRange(_ subnet: IPv4Prefix) -> IPv4Range {
         IPv4Range(
             IPv4Address(rawValue: subnet.address.rawValue + 1),
             IPv4Address(rawValue: subnet.last.rawValue - 1)
@@ -29,16 +29,16 @@ package struct NetworkConfiguration: Sendable, Equatable {
     /// The contradictions between these keys.
     var problems: [DocumentProblem] {
         func problem(_ key: String, _ message: String) -> DocumentProblem {
-            DocumentProblem(place: DocumentPlace(line: 1, column: 1), path: "network.\(key)", message: message)
+            DocumentProblem(place: SourcePosition(line: 1, column: 1), path: "network.\(key)", message: message)
         }
         guard let subnet else {
             let missing = "is missing; write the network that the bridge is in, such as 10.42.0.0/16"
-            let needing = [
+            let dependentKeys = [
                 bridge.map { "network.bridge (\($0))" }, range.map { "network.range (\($0))" },
                 gateway.map { "network.gateway (\($0))" },
             ].compactMap { $0 }
-            return needing.isEmpty
-                ? [] : [problem("subnet", "\(missing), because \(needing.joined(separator: " and ")) needs it")]
+            return dependentKeys.isEmpty
+                ? [] : [problem("subnet", "\(missing), because \(dependentKeys.joined(separator: " and ")) needs it")]
         }
         var problems: [DocumentProblem] = []
         if bridge == nil {

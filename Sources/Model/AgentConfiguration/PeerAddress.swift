@@ -50,9 +50,9 @@ package struct PeerAddress: Sendable, Hashable, CustomStringConvertible {
 
     /// The address as `HOST:PORT`, the form that agents exchange.
     ///
-    /// `standard` is used if no port was configured.
-    package func text(port standard: Int = standardPort) -> String {
-        "\(host.contains(":") ? "[\(host)]" : host):\(port ?? standard)"
+    /// `fallbackPort` is used if no port was configured.
+    package func text(port fallbackPort: Int = standardPort) -> String {
+        "\(host.contains(":") ? "[\(host)]" : host):\(port ?? fallbackPort)"
     }
 
     /// The same host at another port, 1...65535.

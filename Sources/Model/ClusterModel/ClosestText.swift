@@ -35,20 +35,20 @@ private func folded(_ text: String) -> [Character] {
 /// Optimal string alignment distance (Boytsov, "Indexing methods for approximate dictionary searching", 2011, section
 /// 2.1).
 private func editDistance(_ left: [Character], _ right: [Character]) -> Int {
-    var before: [Int] = []
-    var last = Array(0...right.count)
+    var secondLastRow: [Int] = []
+    var lastRow = Array(0...right.count)
     for row in 0..<left.count {
-        var current = [row + 1]
+        var currentRow = [row + 1]
         for column in 0..<right.count {
-            var cost = last[column] + (left[row] == right[column] ? 0 : 1)
-            cost = min(cost, last[column + 1] + 1, current[column] + 1)
+            var cost = lastRow[column] + (left[row] == right[column] ? 0 : 1)
+            cost = min(cost, lastRow[column + 1] + 1, currentRow[column] + 1)
             if row > 0, column > 0, left[row] == right[column - 1], left[row - 1] == right[column] {
-                cost = min(cost, before[column - 1] + 1)
+                cost = min(cost, secondLastRow[column - 1] + 1)
             }
-            current.append(cost)
+            currentRow.append(cost)
         }
-        before = last
-        last = current
+        secondLastRow = lastRow
+        lastRow = currentRow
     }
-    return last[right.count]
+    return lastRow[right.count]
 }

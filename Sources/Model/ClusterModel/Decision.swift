@@ -44,7 +44,7 @@ package struct Decision: Sendable, Codable, Equatable {
     /// The machine-readable cause.
     ///
     /// It is nil only in entries from releases up to 0.4.0, which lack this field.
-    @Rare package var reason: Reason?
+    @BoxedOptional package var reason: Reason?
 
     /// The stored reason, or one inferred from the message if an earlier release wrote the entry.
     package var cause: Reason { reason ?? LegacyMessages.reason(ofDecision: kind.rawValue, sentence) }

@@ -24,8 +24,8 @@ package struct DocumentNode: Sendable, Equatable {
     }
 
     package var content: Content
-    package var place: DocumentPlace
-    package init(content: Content, place: DocumentPlace) {
+    package var place: SourcePosition
+    package init(content: Content, place: SourcePosition) {
         self.content = content
         self.place = place
     }
@@ -35,15 +35,15 @@ package struct DocumentNode: Sendable, Equatable {
 package struct DocumentKey: Sendable, Equatable {
     /// As written, without quotes.
     package var text: String
-    package var place: DocumentPlace
-    package init(text: String, place: DocumentPlace) {
+    package var place: SourcePosition
+    package init(text: String, place: SourcePosition) {
         self.text = text
         self.place = place
     }
 }
 
 /// Line and column, both from 1.
-package struct DocumentPlace: Sendable, Equatable {
+package struct SourcePosition: Sendable, Equatable {
     /// Counts from 1; 0 means the whole file.
     package var line: Int
     /// In characters, from 1.
@@ -56,13 +56,13 @@ package struct DocumentPlace: Sendable, Equatable {
 
 /// An error in a document, with its position and remedy.
 package struct DocumentProblem: Error, Sendable, Equatable, CustomStringConvertible {
-    package var place: DocumentPlace
+    package var place: SourcePosition
     /// Dotted path of keys, for example `resources.memory`; empty for the whole document.
     package var path: String
     /// What is wrong and the remedy, one line without a full stop.
     package var message: String
 
-    package init(place: DocumentPlace, path: String, message: String) {
+    package init(place: SourcePosition, path: String, message: String) {
         self.place = place
         self.path = path
         self.message = message

@@ -67,9 +67,9 @@ package func yamlScalar(_ text: String, isQuoted: Bool) -> String {
         text.first.map { $0.isASCII && ($0.isLetter || $0 == "/" || $0 == "_" || $0 == ".") } ?? false
         && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "_./-+=%@".contains($0)) }
     // YAML 1.1 or 1.2 reads these words as Booleans or null.
-    let taken = ["true", "false", "yes", "no", "on", "off", "y", "n", "null"]
+    let reservedWords = ["true", "false", "yes", "no", "on", "off", "y", "n", "null"]
     let isNumberLike = decimalNumber(text) != nil || text.hasPrefix(".")
-    return isWord && !isNumberLike && !taken.contains(text.lowercased()) || isPath(text) ? text : jsonString(text)
+    return isWord && !isNumberLike && !reservedWords.contains(text.lowercased()) || isPath(text) ? text : jsonString(text)
 }
 
 private func isPath(_ text: String) -> Bool {

@@ -5,34 +5,34 @@ package struct DocumentReader {
     /// The problems found so far, in schema order.
     package private(set) var problems: [DocumentProblem] = []
     /// Only the first problems get a suggestion, because the search is slow.
-    package static let adviceLimit = 100
+    package static let suggestionLimit = 100
     private let keys: [String]
-    private let otherWords: [String: String]
+    private let synonyms: [String: String]
     private let aliases: [String: String]
     private let companion: @Sendable (_ key: String, _ value: String) -> String?
 
     /// Creates a reader for a schema.
     ///
     /// `keys` lists the dotted paths of all allowed keys, in the order in which messages list them. `[]` stands for any
-    /// list entry, as in `mounts[].source`. `otherWords` maps other systems' key names to ours, as in `["volumes":
+    /// list entry, as in `mounts[].source`. `synonyms` maps other systems' key names to ours, as in `["volumes":
     /// "mounts"]`.
     ///
     /// `aliases` maps the path of an old key that is still accepted to its new name in the same mapping. `companion`
     /// returns an example of any other key that must accompany the given one, for suggestions.
     package init(
         keys: [String] = [],
-        otherWords: [String: String] = [:],
+        synonyms: [String: String] = [:],
         aliases: [String: String] = [:],
         companion: @escaping @Sendable (_ key: String, _ value: String) -> String? = { _, _ in nil }
     ) {
         self.keys = keys
-        self.otherWords = otherWords
+        self.synonyms = synonyms
         self.aliases = aliases
         self.companion = companion
     }
 
     /// Adds a problem.
-    package mutating func report(_ place: DocumentPlace, _ path: String, _ message: String) {
+    package mutating func report(_ place: SourcePosition, _ path: String, _ message: String) {
         problems.append(DocumentProblem(place: place, path: path, message: message))
     }
 
@@ -48,20 +48,20 @@ package struct DocumentReader {
         }
         var mapping = DocumentMapping(place: node.place, path: path, keys: known, values: [:])
         for (key, value) in pairs {
-            let full = path.isEmpty ? key.text : "\(path).\(key.text)"
-            let name = aliases[full] ?? key.text
+            let keyPath = path.isEmpty ? key.text : "\(path).\(key.text)"
+            let name = aliases[keyPath] ?? key.text
             guard known.contains(name) else {
                 let message =
-                    problems.count < Self.adviceLimit
-                    ? refusal(of: key.text, value, under: path, known, pairs.map(\.key.text))
+                    problems.count < Self.suggestionLimit
+                    ? unknownKeyMessage(of: key.text, value, under: path, known, pairs.map(\.key.text))
                     : "unknown key '\(key.text)'"
-                report(key.place, full, message)
+                report(key.place, keyPath, message)
                 continue
             }
             guard mapping.values[name] == nil else {
                 let other = pairs.map(\.key.text).first { $0 != key.text && aliases[mapping.path($0)] ?? $0 == name }
                 let fault = other.map { "'\($0)' is another name for this key" } ?? "the key occurs twice"
-                report(key.place, full, "\(fault); keep one of them")
+                report(key.place, keyPath, "\(fault); keep one of them")
                 continue
             }
             mapping.values[name] = value
@@ -70,42 +70,42 @@ package struct DocumentReader {
     }
 
     /// The message for an unknown or misplaced key.
-    private func refusal(
+    private func unknownKeyMessage(
         of key: String,
         _ value: DocumentNode,
         under path: String,
         _ known: [String],
-        _ neighbours: [String]
+        _ siblingKeys: [String]
     ) -> String {
-        let same = known.first { $0.lowercased() == key.lowercased() }
+        let caseInsensitiveMatch = known.first { $0.lowercased() == key.lowercased() }
         // Another system's word, such as `time`, wins over a key of that name at another level.
-        if same == nil, otherWords[key] == nil, let home = keys.first(where: { Self.name(of: $0) == key }) {
-            guard let dot = home.lastIndex(of: ".") else {
+        if caseInsensitiveMatch == nil, synonyms[key] == nil, let correctPath = keys.first(where: { Self.name(of: $0) == key }) {
+            guard let dot = correctPath.lastIndex(of: ".") else {
                 return "'\(key)' belongs at the top level, not under '\(path)'; move it there"
             }
-            let parent = home[..<dot]
+            let parent = correctPath[..<dot]
             // Suggests a one-line fix only if no other key belongs under that parent, which may appear only once.
-            let isAlone = !neighbours.contains { $0 != key && !known.contains($0) && keys.contains("\(parent).\($0)") }
-            guard path.isEmpty, isAlone, !neighbours.contains(String(parent)), !parent.contains("["),
+            let isAlone = !siblingKeys.contains { $0 != key && !known.contains($0) && keys.contains("\(parent).\($0)") }
+            guard path.isEmpty, isAlone, !siblingKeys.contains(String(parent)), !parent.contains("["),
                 case .scalar(let text, let isQuoted) = value.content
             else {
                 let place = parent.hasSuffix("[]") ? "to an entry of '\(parent.dropLast(2))'" : "under '\(parent)'"
                 return "'\(key)' belongs \(place); move it there"
             }
-            let beside = companion(home, text).map { ", \($0)" } ?? ""
+            let companionText = companion(correctPath, text).map { ", \($0)" } ?? ""
             return "'\(key)' belongs under '\(parent)'; write \(parent): {\(key): "
-                + "\(yamlScalar(text, isQuoted: isQuoted))\(beside)}"
+                + "\(yamlScalar(text, isQuoted: isQuoted))\(companionText)}"
         }
-        let here = Self.schemaPath(path)
+        let parentPath = Self.schemaPath(path)
         // A suggested key of this mapping is shown without its path.
-        let word = otherWords[key.lowercased()].map { $0 == "\(here).\(Self.name(of: $0))" ? Self.name(of: $0) : $0 }
-        let meant = same ?? word ?? closestText(to: key, among: known) ?? distant(key)
-        let remedy = meant.map { "did you mean '\($0)'?" } ?? "known keys here: \(known.joined(separator: ", "))"
+        let word = synonyms[key.lowercased()].map { $0 == "\(parentPath).\(Self.name(of: $0))" ? Self.name(of: $0) : $0 }
+        let suggestion = caseInsensitiveMatch ?? word ?? closestText(to: key, among: known) ?? closestKeyInSchema(key)
+        let remedy = suggestion.map { "did you mean '\($0)'?" } ?? "known keys here: \(known.joined(separator: ", "))"
         return "unknown key '\(key)'; \(remedy)"
     }
 
     /// Finds the closest match for a mistyped key anywhere in the schema.
-    private func distant(_ key: String) -> String? {
+    private func closestKeyInSchema(_ key: String) -> String? {
         let name = closestText(to: key, among: keys.map(Self.name(of:)))
         return name.flatMap { name in keys.first { Self.name(of: $0) == name } }
     }
@@ -269,7 +269,7 @@ package struct DocumentReader {
 
 /// A mapping whose keys have been checked against the schema.
 package struct DocumentMapping {
-    package var place: DocumentPlace
+    package var place: SourcePosition
     /// Dotted path of the mapping.
     package var path: String
     fileprivate let keys: [String]

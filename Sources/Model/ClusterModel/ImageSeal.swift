@@ -14,7 +14,7 @@ package struct ImageSeal: Sendable, Codable, Hashable {
     }
 
     /// Whether the digest is well-formed and the key number is set.
-    package var isPlausible: Bool {
+    package var isWellFormed: Bool {
         key != 0 && digest.utf8.count == 64
             && digest.utf8.allSatisfy {
                 switch $0 {

@@ -69,7 +69,7 @@ package enum LegacyMessages {
     }
 
     /// Whether two wait messages differ at most in amounts, their units, and numbered names.
-    package static func areSameWait(_ first: String, _ second: String) -> Bool {
+    package static func describeSameWait(_ first: String, _ second: String) -> Bool {
         func outline(_ message: String) -> [Substring] {
             message.split(separator: " ").filter { !$0.contains(where: \.isNumber) && !$0.contains("iB") }
         }
@@ -98,7 +98,7 @@ package enum LegacyMessages {
     }
 
     /// Whether two messages differ at most in their numbers; replicas of every release must agree on this.
-    package static func areAlike(_ first: String, _ second: String) -> Bool {
+    package static func differOnlyInNumbers(_ first: String, _ second: String) -> Bool {
         func withoutNumbers(_ message: String) -> [Substring] {
             message.split(separator: " ").filter { word in !word.utf8.allSatisfy { "0123456789.".utf8.contains($0) } }
         }

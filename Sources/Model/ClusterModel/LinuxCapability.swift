@@ -29,14 +29,14 @@ package enum LinuxCapability {
     }
 
     /// The names that are not in the default set.
-    package static func beyondStandard(_ names: [String]) -> [String] { names.filter { !standard.contains($0) } }
+    package static func beyondDefaults(_ names: [String]) -> [String] { names.filter { !standard.contains($0) } }
 }
 
 extension DocumentReader {
     /// Reads capability names from a list or comma-separated text, and sorts them.
     ///
-    /// `ALL` is valid only with `takesAll`.
-    package mutating func capabilities(_ node: DocumentNode, path: String, takesAll: Bool = false) -> [String] {
+    /// `ALL` is valid only with `allowsAll`.
+    package mutating func capabilities(_ node: DocumentNode, path: String, allowsAll: Bool = false) -> [String] {
         var elements = [node]
         if case .sequence(let nodes) = node.content { elements = nodes }
         var names: Set<String> = []
@@ -44,7 +44,7 @@ extension DocumentReader {
             let text = text(element, path: path, expected: "capabilities such as [IPC_LOCK]") ?? ""
             // A list from a flag or an environment variable still has its brackets.
             for word in text.split(whereSeparator: ", []".contains).map({ $0.uppercased() }) {
-                guard let name = takesAll && word == "ALL" ? word : LinuxCapability.name(word) else {
+                guard let name = allowsAll && word == "ALL" ? word : LinuxCapability.name(word) else {
                     let closest = closestText(to: String(word.trimmingPrefix("CAP_")), among: LinuxCapability.all)
                     let remedy = closest.map { "did you mean '\($0)'?" } ?? "name each as capabilities(7) does"
                     report(element.place, path, "'\(word.prefix(40))' is no capability; \(remedy)")

@@ -16,11 +16,11 @@ extension Problem {
             let remedy =
                 nodes.isEmpty
                 ? "Check the network between the voters, their disks and their certificates."
-                : "Start the \(form("agent", "agents")) of \(list), or fix the network. If a quorum is lost for good, "
+                : "Start the \(inflected("agent", "agents")) of \(nodeList), or fix the network. If a quorum is lost for good, "
                     + "stop every agent and run 'godwitd recover' on one remaining node."
             return "No quorum: \(answering) of \(count("voters")) \(count("voters") == 1 ? "voter" : "voters") "
                 + "\(answering == 1 ? "answers" : "answer"), \(count("quorum")) are needed. No job is accepted or "
-                + "placed, and after \(length("partitionTimeoutSeconds")) without a leader running jobs are frozen "
+                + "placed, and after \(durationText("partitionTimeoutSeconds")) without a leader running jobs are frozen "
                 + "unless they set 'onPartition: continue'. \(remedy)"
         case .noLeader:
             return "There is no leader, although \(answering) of \(count("voters")) voters answer: an election is "
@@ -28,32 +28,32 @@ extension Problem {
         case .leaderUnreachable:
             let freezing =
                 reason.numbers["freezesInSeconds"] == nil
-                ? "it has frozen its jobs" : "in \(length("freezesInSeconds")) it freezes its jobs"
+                ? "it has frozen its jobs" : "in \(durationText("freezesInSeconds")) it freezes its jobs"
             return "\(node.isEmpty ? "The agent" : node) has not heard from a leader for "
-                + "\(length("leaderlessSeconds")): \(freezing), except those that set 'onPartition: continue'. "
+                + "\(durationText("leaderlessSeconds")): \(freezing), except those that set 'onPartition: continue'. "
                 + "Ask another agent with --agent, and check this one's network."
         case .votersUnreachable:
-            return "\(form("Voter", "Voters")) \(list) \(form("does", "do")) not answer. \(tolerance) "
-                + "Start the \(form("agent", "agents")), or wait until the leader has chosen other voters."
+            return "\(inflected("Voter", "Voters")) \(nodeList) \(inflected("does", "do")) not answer. \(tolerance) "
+                + "Start the \(inflected("agent", "agents")), or wait until the leader has chosen other voters."
         case .votersPending:
-            return "\(list) \(form("does", "do")) not vote yet. \(tolerance) "
+            return "\(nodeList) \(inflected("does", "do")) not vote yet. \(tolerance) "
                 + "A node becomes a voter once it has answered for a minute (cluster.voterAfter)."
         case .nodesRevoked:
             return
-                "\(list) \(form("is", "are")) excluded because \(form("its certificate was", "their certificates were")) "
-                + "revoked; \(form("its", "their")) jobs restart elsewhere. Remove the \(form("node", "nodes")) with "
+                "\(nodeList) \(inflected("is", "are")) excluded because \(inflected("its certificate was", "their certificates were")) "
+                + "revoked; \(inflected("its", "their")) jobs restart elsewhere. Remove the \(inflected("node", "nodes")) with "
                 + "'godwit node remove', or issue new certificates with 'godwit ca issue'."
         case .nodesLost:
-            return "\(list) \(form("is", "are")) lost; \(form("its", "their")) jobs restart on other nodes where "
-                + "possible. Start the \(form("agent", "agents")) again when the \(form("machine is", "machines are")) back."
+            return "\(nodeList) \(inflected("is", "are")) lost; \(inflected("its", "their")) jobs restart on other nodes where "
+                + "possible. Start the \(inflected("agent", "agents")) again when the \(inflected("machine is", "machines are")) back."
         case .nodesSuspect:
-            let fate =
+            let consequence =
                 reason.numbers["partitionTimeoutSeconds"] == nil
                 ? ""
-                : " After \(length("partitionTimeoutSeconds")) of silence the jobs there are stopped, and then restart "
+                : " After \(durationText("partitionTimeoutSeconds")) of silence the jobs there are stopped, and then restart "
                     + "on other nodes where possible."
-            return "\(list) \(form("does not answer and gets", "do not answer and get")) no new jobs. If this lasts, "
-                + "check the \(form("machine", "machines")) and the network.\(fate)"
+            return "\(nodeList) \(inflected("does not answer and gets", "do not answer and get")) no new jobs. If this lasts, "
+                + "check the \(inflected("machine", "machines")) and the network.\(consequence)"
         case .nodeCertificateExpired, .ownCertificateExpiring:
             let when = reason.numbers["notAfterUnixSeconds"].map { " " + moment($0) } ?? ""
             let state = severity == .critical ? "expired\(when), so the other agents refuse it" : "expires\(when)"
@@ -62,8 +62,8 @@ extension Problem {
         case .tooFewVoters:
             let risk =
                 count("voters") == 1 ? "only 1 votes, and its loss stops the cluster" : "only \(count("voters")) vote"
-            return "\(count("namedVoters")) nodes are named as voters, but \(risk): \(list) \(form("is", "are")) not "
-                + "available. Bring \(form("it", "them")) back, or name other nodes with `godwit access voters`."
+            return "\(count("namedVoters")) nodes are named as voters, but \(risk): \(nodeList) \(inflected("is", "are")) not "
+                + "available. Bring \(inflected("it", "them")) back, or name other nodes with `godwit access voters`."
         case .drainBlocked:
             return "Node \(node) is being drained, but '\(job)' cannot leave it. \(detail) Cancel the job with "
                 + "`godwit job cancel \(job)`, or keep it there with `godwit node undrain \(node)`."
@@ -89,18 +89,18 @@ extension Problem {
     /// The nodes as `a, b and c`.
     ///
     /// At most five are named, and the rest are counted.
-    private var list: String {
+    private var nodeList: String {
         var shown = nodes.prefix(5).map(\.rawValue)
         if nodes.count > 5 { shown.append("\(nodes.count - 5) others") }
         guard let last = shown.popLast() else { return "" }
         return shown.isEmpty ? last : "\(shown.joined(separator: ", ")) and \(last)"
     }
 
-    private func form(_ singular: String, _ plural: String) -> String { nodes.count == 1 ? singular : plural }
+    private func inflected(_ singular: String, _ plural: String) -> String { nodes.count == 1 ? singular : plural }
     private func name(_ key: String) -> String { reason.names[key] ?? "" }
     private func count(_ key: String) -> Int { reason.numbers[key].flatMap { Int(exactly: $0) } ?? 0 }
 
-    private func length(_ key: String) -> String {
+    private func durationText(_ key: String) -> String {
         guard let seconds = reason.numbers[key], abs(seconds) < 9e9 else { return "an unknown time" }
         return Duration.seconds(seconds).text
     }

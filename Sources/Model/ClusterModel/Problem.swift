@@ -34,7 +34,7 @@ package struct Problem: Sendable, Hashable {
     }
 
     /// Whether the problem concerns only one user's workload, and therefore does not affect the cluster's health.
-    package var isOfWorkload: Bool { Self.workloadCodes.contains(reason.code.rawValue) }
+    package var isWorkloadProblem: Bool { Self.workloadCodes.contains(reason.code.rawValue) }
 
     /// The codes of workload problems.
     ///
@@ -57,7 +57,7 @@ package enum Health: String, Sendable {
     /// The health of a cluster that has these problems.
     package init(of problems: [Problem]) {
         // Omitted problems cannot change the result, because a truncated list keeps the most severe ones.
-        let counted = problems.filter { !$0.isOfWorkload && $0.reason.code != .moreProblems }
+        let counted = problems.filter { !$0.isWorkloadProblem && $0.reason.code != .moreProblems }
         self = counted.isEmpty ? .healthy : counted.contains { $0.severity == .critical } ? .critical : .degraded
     }
 

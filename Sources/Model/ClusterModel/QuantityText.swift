@@ -12,9 +12,9 @@ package struct QuantityTextError: Error, Sendable, Equatable, CustomStringConver
     static func comma(_ text: String) -> QuantityTextError {
         let whole = text.trimmed.replacing(",", with: "")
         let part = text.trimmed.replacing(",", with: ".")
-        let behind = text.split(separator: ",").last?.prefix(while: \.isDecimalDigit).count
+        let digitsAfterComma = text.split(separator: ",").last?.prefix(while: \.isDecimalDigit).count
         // A comma before three digits may be a thousands separator.
-        return QuantityTextError("'\(text)' has a comma; write \(behind == 3 ? "\(whole) or \(part)" : part)")
+        return QuantityTextError("'\(text)' has a comma; write \(digitsAfterComma == 3 ? "\(whole) or \(part)" : part)")
     }
 }
 
@@ -30,7 +30,7 @@ extension Duration {
         let nanoseconds: Int128
         if trimmed.first == "P" || trimmed.first == "p" {
             nanoseconds = try Self.iso8601(trimmed)
-        } else if let plain = Self.exact(trimmed[...], times: Self.second) {
+        } else if let plain = Self.scaledDecimal(trimmed[...], times: Self.second) {
             nanoseconds = plain
         } else if trimmed.contains(":") {
             nanoseconds = try Self.clock(trimmed)
@@ -50,7 +50,7 @@ extension Duration {
     /// Multiplies a decimal number by a unit, truncating to nanoseconds.
     ///
     /// Returns nil unless the text is a plain decimal.
-    private static func exact(_ text: Substring, times unit: Int128) -> Int128? {
+    private static func scaledDecimal(_ text: Substring, times unit: Int128) -> Int128? {
         let isNegative = text.first == "-"
         let digits = (isNegative ? text.dropFirst() : text).filter { $0 != "_" }
         let parts = digits.split(separator: ".", omittingEmptySubsequences: false)
@@ -73,17 +73,17 @@ extension Duration {
                 "'\(text)' can mean hours and minutes or minutes and seconds; write \(first)h\(last)m or \(first)m\(last)s"
             )
         }
-        let wrong = QuantityTextError("'\(text)' is not a duration; write it like 48:00:00 or 48h")
-        guard parts.count == 3 else { throw wrong }
+        let syntaxError = QuantityTextError("'\(text)' is not a duration; write it like 48:00:00 or 48h")
+        guard parts.count == 3 else { throw syntaxError }
         let start = parts[0].split(separator: "-", omittingEmptySubsequences: false)
         let days = start.count == 2 ? start[0] : "0"
         guard start.count <= 2, let hours = start.last,
             ([days, hours] + parts[1...1]).allSatisfy({ $0.allSatisfy(\.isDecimalDigit) }),
             parts[1].count == 2, parts[2].prefix(while: \.isDecimalDigit).count == 2,
-            let dayLength = exact(days, times: 86400 * second), let hourLength = exact(hours, times: 3600 * second),
-            let minuteLength = exact(parts[1], times: 60 * second), let rest = exact(parts[2], times: second),
+            let dayLength = scaledDecimal(days, times: 86400 * second), let hourLength = scaledDecimal(hours, times: 3600 * second),
+            let minuteLength = scaledDecimal(parts[1], times: 60 * second), let rest = scaledDecimal(parts[2], times: second),
             minuteLength < 3600 * second, rest < 60 * second
-        else { throw wrong }
+        else { throw syntaxError }
         return dayLength + hourLength + minuteLength + rest
     }
 
@@ -118,7 +118,7 @@ extension Duration {
             guard factor < smallest else {
                 throw QuantityTextError("'\(text)' does not go from large units to small ones; \(remedy)")
             }
-            guard let length = exact(digits, times: factor) else {
+            guard let length = scaledDecimal(digits, times: factor) else {
                 throw QuantityTextError("'\(text)' is not a duration; \(remedy)")
             }
             smallest = factor
@@ -129,55 +129,55 @@ extension Duration {
 
     /// Reads `P[nW][nD][T[nH][nM][nS]]`; years and months have no fixed length and are refused.
     private static func iso8601(_ text: String) throws(QuantityTextError) -> Int128 {
-        let wrong = QuantityTextError(
+        let syntaxError = QuantityTextError(
             "'\(text)' is not an ISO 8601 duration; write it like PT2M, PT1H30M or P1DT12H"
         )
         var rest = Substring(text.uppercased()).dropFirst()
         var total: Int128 = 0
         var isTime = false
-        var order = 0
-        guard !rest.isEmpty else { throw wrong }
+        var lastUnitRank = 0
+        guard !rest.isEmpty else { throw syntaxError }
         while let first = rest.first {
             if first == "T" {
                 rest = rest.dropFirst()
-                guard !isTime, !rest.isEmpty else { throw wrong }
+                guard !isTime, !rest.isEmpty else { throw syntaxError }
                 isTime = true
-                order = max(order, 2)
+                lastUnitRank = max(lastUnitRank, 2)
                 continue
             }
             let digits = rest.prefix { $0.isDecimalDigit || $0 == "." || $0 == "," }
             rest = rest.dropFirst(digits.count)
             guard let unit = rest.first, !digits.isEmpty else {
-                throw wrong
+                throw syntaxError
             }
             rest = rest.dropFirst()
-            let place: Int
+            let unitRank: Int
             let factor: Int128
             switch (unit, isTime) {
             case ("W", false):
-                place = 1
+                unitRank = 1
                 factor = 7 * 86400
             case ("D", false):
-                place = 2
+                unitRank = 2
                 factor = 86400
             case ("H", true):
-                place = 3
+                unitRank = 3
                 factor = 3600
             case ("M", true):
-                place = 4
+                unitRank = 4
                 factor = 60
             case ("S", true):
-                place = 5
+                unitRank = 5
                 factor = 1
             case ("Y", false), ("M", false):
                 throw QuantityTextError("'\(text)' has years or months, whose length varies; write days: P30D")
-            default: throw wrong
+            default: throw syntaxError
             }
-            guard place > order else { throw wrong }
-            guard let length = exact(Substring(digits.map { $0 == "," ? "." : $0 }), times: factor * second) else {
-                throw wrong
+            guard unitRank > lastUnitRank else { throw syntaxError }
+            guard let length = scaledDecimal(Substring(digits.map { $0 == "," ? "." : $0 }), times: factor * second) else {
+                throw syntaxError
             }
-            order = place
+            lastUnitRank = unitRank
             total += length
         }
         return total

@@ -3,12 +3,12 @@ extension BidirectionalCollection {
     package func suffix(wholeLines count: Int, isPartial: (Element) -> Bool) -> SubSequence {
         var start = endIndex
         // Text after the last newline counts as a line.
-        var left = last.map(isPartial) ?? false ? count - 1 : count
+        var remainingLines = last.map(isPartial) ?? false ? count - 1 : count
         while start > startIndex {
             let before = index(before: start)
             if !isPartial(self[before]) {
-                guard left > 0 else { break }
-                left -= 1
+                guard remainingLines > 0 else { break }
+                remainingLines -= 1
             }
             start = before
         }

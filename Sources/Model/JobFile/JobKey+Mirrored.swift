@@ -17,7 +17,7 @@ extension JobKey {
 
 extension JobSpecificationParser {
     /// The keys that a mirrored job (one that an external batch system runs) cannot have, each with the reason.
-    static let keysOfUnmirroredJobs: KeyValuePairs = [
+    static let keysRefusedWhenMirrored: KeyValuePairs = [
         "image": "the script uses the site's own software",
         "command": "the script is the command, and `arguments` are its arguments",
         "resources": "ask for them in #SBATCH lines",
@@ -54,7 +54,7 @@ extension JobSpecificationParser {
         let key = JobSpecification.batchScriptKey
         let target = JobSpecification.batchScriptPath
         guard let node = root[key] else { return }
-        for (other, why) in Self.keysOfUnmirroredJobs where !faultyKeys.contains(other) {
+        for (other, why) in Self.keysRefusedWhenMirrored where !invalidKeys.contains(other) {
             guard let place = root[other]?.place else { continue }
             reader.report(place, other, "a job with `\(key)` cannot have this key: \(why); remove it")
         }

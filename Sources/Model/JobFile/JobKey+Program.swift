@@ -80,10 +80,10 @@ extension JobKey {
             .help(
                 "Linux capabilities to add, if the node's `limits.capabilities` allows them"
             )
-            .optionalField(\.container.addedCapabilities, .capabilities(takesAll: false)),
+            .optionalField(\.container.addedCapabilities, .capabilities(allowsAll: false)),
         JobKey("capabilities.drop", "a list, or `ALL`", default: "none").since(9)
             .help("default capabilities to drop, unless they are also added")
-            .optionalField(\.container.droppedCapabilities, .capabilities(takesAll: true)),
+            .optionalField(\.container.droppedCapabilities, .capabilities(allowsAll: true)),
         JobKey("stop.signal", "a name such as `INT`, or 1 to 64", default: "the image's, or `TERM`").since(9)
             .help("the signal that stops the program on cancellation, on a drain, or when the next run replaces it")
             .optionalField(\.container.stopSignal, .signal),
@@ -92,7 +92,7 @@ extension JobKey {
                 "the grace period before SIGKILL, unless `job cancel --grace` overrides it; at most `10s` when "
                     + "a reservation begins"
             )
-            .optionalField(\.container.stopGrace, .duration(ContainerSetup.graces)),
+            .optionalField(\.container.stopGrace, .duration(ContainerSetup.gracePeriodRange)),
         JobKey("stop.allProcesses", "`true` or `false`", default: "`false`").since(10)
             .help("signals every process, and waits out the grace period even after the main program has exited")
             .optionalField(\.container.stopsAllProcesses, .trueOrNil),

@@ -42,12 +42,12 @@ extension JobKey {
     private static func check(
         _ name: String,
         _ field: any WritableKeyPath<ServiceSettings, HealthCheck?> & Sendable,
-        default standard: String,
-        _ effect: String
+        default defaultText: String,
+        _ helpText: String
     ) -> [JobKey] {
         [
-            JobKey(name, "one of `http`, `tcp` and `command`, and the other keys below", default: standard)
-                .help("the \(name == "health" ? "readiness" : name) check: \(effect)")
+            JobKey(name, "one of `http`, `tcp` and `command`, and the other keys below", default: defaultText)
+                .help("the \(name == "health" ? "readiness" : name) check: \(helpText)")
                 .optionalSetting(field, ValueFormat(read: { $0.healthCheck($1, $2) }, write: { $0.document })),
             JobKey("\(name).http", "a path: `/healthz`").help("passes if a GET returns a status from 200 to 399"),
             JobKey("\(name).headers", "at most 16 names with values", default: "`Host` is the first route's host")

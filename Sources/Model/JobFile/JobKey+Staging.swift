@@ -73,7 +73,7 @@ extension JobSpecificationParser {
     /// Like ``source(_:_:)``, but also accepts a `file://` path on the node or a folder in S3.
     mutating func stagedSource(_ node: DocumentNode, _ path: String) -> InputFile.Source? {
         guard case .scalar(let text, _) = node.content else { return source(node, path) }
-        if let place = StoragePlace(text: text), text.hasSuffix("/") || place.key.isEmpty {
+        if let place = S3Location(text: text), text.hasSuffix("/") || place.key.isEmpty {
             return .storageFolder(place)
         }
         guard text.hasPrefix("file:///") else { return source(node, path) }

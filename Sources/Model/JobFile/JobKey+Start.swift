@@ -26,7 +26,7 @@ extension JobKey {
 extension JobSpecificationParser {
     fileprivate mutating func startBound(_ node: DocumentNode, _ path: String) -> String? {
         guard let text = reader.text(node, path: path), requireSingleRun(node, path) else { return nil }
-        if let moment = WrittenMoment(text: text)?.moment { return moment.secondsText }
+        if let moment = ParsedDateTime(text: text)?.moment { return moment.secondsText }
         reader.report(node.place, path, "write a date and time with its offset, such as 2027-12-19 18:00 +01:00")
         return nil
     }

@@ -80,25 +80,25 @@ package struct JobKey: Sendable {
     /// The allowed values, with their unit and bounds.
     package let value: String
     /// The default, as the help describes it; empty if there is none.
-    package let standard: String
+    package let defaultText: String
     /// The help text, without a final full stop.
-    package private(set) var effect = ""
+    package private(set) var helpText = ""
     /// Whether its value, or a part of it, is encrypted and hidden from other users.
     package private(set) var isPrivate = false
     private var ownVersion = 1
     /// How the key is read and written; nil if its parent key's binding covers it.
     var binding: Binding?
 
-    init(_ path: String, _ value: String, default standard: String = "") {
+    init(_ path: String, _ value: String, default defaultText: String = "") {
         self.path = path
         self.value = value
-        self.standard = standard
+        self.defaultText = defaultText
     }
 
     /// A mapping whose keys depend on each other and are read together; the help lists only those keys.
     static func mapping(_ path: String) -> JobKey { JobKey(path, "") }
 
-    func help(_ effect: String) -> JobKey { with { $0.effect = effect } }
+    func help(_ helpText: String) -> JobKey { with { $0.helpText = helpText } }
 
     /// Names the state version that introduced the key and all keys below it.
     func since(_ version: Int) -> JobKey { with { $0.ownVersion = version } }
@@ -153,7 +153,7 @@ package struct JobKey: Sendable {
     package static func compatibleName(of name: String) -> String { name == "timeLimit" ? "longestRun" : name }
 
     /// The names of keys in other systems, from which corrections are suggested.
-    package static let otherWords = [
+    package static let synonyms = [
         "args": "arguments", "entrypoint": "command", "cmd": "command", "script": "command",
         "binds": "mounts", "workdir": "workingDirectory", "cwd": "workingDirectory", "ram": "resources.memory",
         "cpu": "resources.cpus", "cores": "resources.cpus", "threads": "resources.cpus", "ntasks": "resources.cpus",

@@ -8,7 +8,7 @@ extension JobSpecification {
         .mapping(
             JobKey.writeOrder.map { section in
                 if isWarm, JobSpecificationParser.containerKeys.contains(section.name) { return (section.name, nil) }
-                if isMirrored, JobSpecificationParser.keysOfUnmirroredJobs.contains(where: { $0.key == section.name }) {
+                if isMirrored, JobSpecificationParser.keysRefusedWhenMirrored.contains(where: { $0.key == section.name }) {
                     return (section.name, nil)
                 }
                 let pairs = section.bindings.map { ($0.name, $0.binding.write(self)) }
@@ -140,7 +140,7 @@ extension JobSpecification.Retries {
 
 extension DocumentNode {
     /// The placeholder position of generated nodes, which are in no file.
-    private static let nowhere = DocumentPlace(line: 1, column: 1)
+    private static let nowhere = SourcePosition(line: 1, column: 1)
 
     static func text(_ text: String) -> DocumentNode {
         DocumentNode(content: .scalar(text: text, isQuoted: true), place: nowhere)

@@ -11,8 +11,8 @@ extension JobSpecificationParser {
         return text
     }
 
-    mutating func capabilities(_ node: DocumentNode, _ path: String, takesAll: Bool) -> [String]? {
-        let names = reader.capabilities(node, path: path, takesAll: takesAll)
+    mutating func capabilities(_ node: DocumentNode, _ path: String, allowsAll: Bool) -> [String]? {
+        let names = reader.capabilities(node, path: path, allowsAll: allowsAll)
         return names.isEmpty ? nil : names
     }
 

@@ -30,22 +30,22 @@ extension JobSpecificationParser {
         let targets =
             (files.inputs ?? []).filter { !$0.unpacks }.map(\.target) + (files.secrets ?? []).compactMap(\.target)
         var seen: Set<String> = []
-        if let twice = targets.first(where: { !seen.insert($0).inserted }) {
+        if let duplicate = targets.first(where: { !seen.insert($0).inserted }) {
             reader.report(
                 (root["files"] ?? root["secrets"])?.place ?? root.place,
                 "files",
-                "\(twice) is the destination of two entries; keep one"
+                "\(duplicate) is the destination of two entries; keep one"
             )
         }
-        let stored = files.output?.paths ?? []
-        for path in stored + (files.secrets ?? []).compactMap(\.target) {
+        let storedPaths = files.output?.paths ?? []
+        for path in storedPaths + (files.secrets ?? []).compactMap(\.target) {
             guard
-                let outer = stored.first(where: {
+                let outer = storedPaths.first(where: {
                     path.hasPrefix($0 + "/") || path == $0 && files.secrets?.contains { $0.target == path } == true
                 })
             else { continue }
             let remedy =
-                stored.contains(path) && path != outer
+                storedPaths.contains(path) && path != outer
                 ? "leave it out" : "a secret would be stored unencrypted; put it elsewhere"
             reader.report(root["output"]?.place ?? root.place, "output.paths", "\(path) is part of \(outer); \(remedy)")
         }
@@ -124,7 +124,7 @@ extension JobSpecificationParser {
     mutating func source(_ node: DocumentNode, _ path: String) -> InputFile.Source? {
         guard let text = reader.text(node, path: path, expected: "a path or a URL") else { return nil }
         guard text.contains("://") else { return nodePath(node, path).map { .upload(path: $0) } }
-        if let place = StoragePlace(text: text), !place.key.isEmpty, !text.hasSuffix("/") { return .storage(place) }
+        if let place = S3Location(text: text), !place.key.isEmpty, !text.hasSuffix("/") { return .storage(place) }
         if let url = URLParts(http: text), !url.segments[0].contains("@"), text.utf8.count <= 4096 {
             return .url(text)
         }
@@ -195,7 +195,7 @@ extension JobSpecificationParser {
         }
         guard let place, let text = reader.text(place, path: "output.to", expected: "a folder") else { return nil }
         var output: JobOutput
-        if let storage = StoragePlace(text: text) {
+        if let storage = S3Location(text: text) {
             output = JobOutput(.storage(storage))
             if login == nil { reader.report(place.place, "output.login", Self.storageNeedsLogin) }
         } else if text.contains("://") {
@@ -241,11 +241,11 @@ extension JobSpecificationParser {
     /// Reads a path in the container's own file system, and refuses one that a mount would hide.
     mutating func unmountedPath(_ node: DocumentNode, _ path: String) -> String? {
         guard let text = containerPath(node, path) else { return nil }
-        let covered =
+        let mountPoints =
             job.mounts.map(\.target) + job.volumes.map(\.target) + [
                 "/proc", "/sys", "/dev", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf",
             ]
-        if job.execution.hasRootFolder, let mount = covered.first(where: { text == $0 || text.hasPrefix($0 + "/") }) {
+        if job.execution.hasRootFolder, let mount = mountPoints.first(where: { text == $0 || text.hasPrefix($0 + "/") }) {
             reader.report(
                 node.place,
                 path,

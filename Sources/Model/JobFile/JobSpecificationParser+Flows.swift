@@ -41,7 +41,7 @@ extension JobSpecificationParser {
         _ key: String,
         of node: DocumentNode,
         _ path: String
-    ) -> (text: String, place: DocumentPlace, rest: DocumentMapping?)? {
+    ) -> (text: String, place: SourcePosition, rest: DocumentMapping?)? {
         if case .scalar(let text, _) = node.content { return (text, node.place, nil) }
         guard let mapping = reader.mapping(node, path: path) else { return nil }
         guard let value = mapping[key] else {

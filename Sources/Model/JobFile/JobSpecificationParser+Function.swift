@@ -63,8 +63,8 @@ extension JobSpecificationParser {
             reader.report(node.place, "trigger.suffix", "a suffix is not a pattern; write it without the *")
         }
         trigger.existing = mapping["existing"].flatMap { reader.choice($0, path: "trigger.existing") } ?? .process
-        func duration(_ key: String, from least: Duration) -> Duration? {
-            mapping[key].flatMap { reader.duration($0, path: mapping.path(key), in: least ... .seconds(86400)) }
+        func duration(_ key: String, from lowerBound: Duration) -> Duration? {
+            mapping[key].flatMap { reader.duration($0, path: mapping.path(key), in: lowerBound ... .seconds(86400)) }
         }
         trigger.interval = duration("interval", from: .milliseconds(100)) ?? trigger.interval
         trigger.settleTime = duration("settle", from: .zero) ?? trigger.settleTime
@@ -82,7 +82,7 @@ extension JobSpecificationParser {
         case (let node?, nil, nil): return nodePath(node, "trigger.folder").map { .folder(path: $0) }
         case (nil, let node?, nil):
             guard let text = reader.text(node, path: "trigger.s3") else { return nil }
-            if let place = StoragePlace(text: text.contains("://") ? text : "s3://\(text)") { return .storage(place) }
+            if let place = S3Location(text: text.contains("://") ? text : "s3://\(text)") { return .storage(place) }
             reader.report(node.place, "trigger.s3", "write s3://BUCKET/PREFIX; the server's URL belongs in the `login`")
         case (nil, nil, let node?):
             guard let text = reader.text(node, path: "trigger.dicom") else { return nil }
@@ -137,8 +137,8 @@ extension JobSpecificationParser {
         if let node = mapping["description"] {
             parameter.description = shortText(node, mapping.path("description"), limit: 200) ?? ""
         }
-        func bound(_ key: String, from least: Double?) -> Double? {
-            mapping[key].flatMap { reader.number($0, path: mapping.path(key), in: (least ?? -1e15)...1e15) }
+        func bound(_ key: String, from lowerBound: Double?) -> Double? {
+            mapping[key].flatMap { reader.number($0, path: mapping.path(key), in: (lowerBound ?? -1e15)...1e15) }
         }
         parameter.minimum = bound("min", from: nil)
         parameter.maximum = bound("max", from: parameter.minimum)
@@ -175,7 +175,7 @@ extension JobSpecificationParser {
     mutating func checkFunction(_ root: DocumentMapping) {
         guard let function = job.function else { return }
         func report(_ key: String, if isWrong: Bool = true, _ message: String) {
-            guard isWrong, let node = root[key], !faultyKeys.contains(key) else { return }
+            guard isWrong, let node = root[key], !invalidKeys.contains(key) else { return }
             reader.report(node.place, key, message)
         }
         for (key, why) in Self.jobOnlyKeys { report(key, "a function cannot have this key: \(why); remove it") }
@@ -193,8 +193,8 @@ extension JobSpecificationParser {
             return report("output", "results of direct calls are kept for their callers; remove it, or add a `trigger`")
         }
         report("trigger", if: function.input == .none, "a function with `input: none` takes no files; remove it")
-        if let open = function.parameters.first(where: { $0.defaultValue == nil }) {
-            report("parameters", "the trigger's calls need a value for \(open.name); give it a `default`")
+        if let requiredParameter = function.parameters.first(where: { $0.defaultValue == nil }) {
+            report("parameters", "the trigger's calls need a value for \(requiredParameter.name); give it a `default`")
         }
     }
 

@@ -18,7 +18,7 @@ extension JobSpecificationParser {
     }
 
     private mutating func objective(_ node: DocumentNode, _ mapping: DocumentMapping) -> JobSpecification.Objective? {
-        let resources = faultyKeys.contains("resources") ? nil : job.resources
+        let resources = invalidKeys.contains("resources") ? nil : job.resources
         switch (mapping["cpuTime"], mapping["iterations"]) {
         case (let cpuTime?, nil):
             refuse(
@@ -76,7 +76,7 @@ extension JobSpecificationParser {
     }
 
     /// The allowed times from the submission to the deadline.
-    private static let spans: ClosedRange<Duration> = .seconds(1) ... .seconds(10 * 365 * 86400)
+    private static let deadlineRange: ClosedRange<Duration> = .seconds(1) ... .seconds(10 * 365 * 86400)
 
     private mutating func cpuTimeObjective(
         _ node: DocumentNode,
@@ -96,16 +96,16 @@ extension JobSpecificationParser {
         guard let amount, let frame else { return nil }
         if let resources {
             let limit = resources.cpuLimit ?? resources.cpus
-            let most = min(resources.cpus, limit)
-            let needed = amount.inSeconds / frame.inSeconds
+            let usableCPUs = min(resources.cpus, limit)
+            let neededCPUs = amount.inSeconds / frame.inSeconds
             // Tolerate the division's rounding error.
-            guard needed <= most.rawValue * (1 + 1e-9) else {
+            guard neededCPUs <= usableCPUs.rawValue * (1 + 1e-9) else {
                 let key = limit < resources.cpus ? "resources.cpuLimit" : "resources.cpus"
                 reader.report(
                     node.place,
                     "objective.cpuTime",
-                    "impossible: \(amount.text) of CPU time within \(frame.text) needs \(VCPUCount(needed)) vCPUs, and the job can use "
-                        + "at most \(most); raise \(key) or the deadline, or lower cpuTime"
+                    "impossible: \(amount.text) of CPU time within \(frame.text) needs \(VCPUCount(neededCPUs)) vCPUs, and the job can use "
+                        + "at most \(usableCPUs); raise \(key) or the deadline, or lower cpuTime"
                 )
                 return nil
             }
@@ -143,12 +143,12 @@ extension JobSpecificationParser {
     }
 
     /// The message for a text that looks like a date and time but is invalid.
-    private static func fault(ofMoment text: String) -> String {
+    private static func errorMessage(forDateTime text: String) -> String {
         let words = text.split { $0 == " " || $0 == "T" }
         guard let date = words.first, date.split(separator: "-").compactMap({ Int($0) }).count == 3 else {
             return "'\(text)' is neither a time such as 2027-12-19 18:00 nor a duration such as 90s or 1h30m"
         }
-        if WrittenMoment(text: "\(date) 00:00") == nil {
+        if ParsedDateTime(text: "\(date) 00:00") == nil {
             return "'\(date)' is not a date; write one like 2027-12-19"
         }
         if words.count == 1 { return "'\(text)' has no time of day; write \(text) 18:00" }
@@ -159,14 +159,14 @@ extension JobSpecificationParser {
     /// Reads a deadline, given as a duration or a future time, and returns its distance from the submission.
     mutating func deadline(_ node: DocumentNode) -> Duration? {
         let path = "objective.deadline"
-        guard case .scalar(let text, _) = node.content, let written = WrittenMoment(text: text) else {
+        guard case .scalar(let text, _) = node.content, let written = ParsedDateTime(text: text) else {
             if case .scalar(let text, _) = node.content, text.contains(where: { "-/.:".contains($0) }),
                 (try? Duration(text: text)) == nil
             {
-                reader.report(node.place, path, Self.fault(ofMoment: text))
+                reader.report(node.place, path, Self.errorMessage(forDateTime: text))
                 return nil
             }
-            return reader.duration(node, path: path, in: Self.spans)
+            return reader.duration(node, path: path, in: Self.deadlineRange)
         }
         guard let moment = written.moment else {
             reader.report(
@@ -177,19 +177,19 @@ extension JobSpecificationParser {
             )
             return nil
         }
-        let left = moment - now
-        guard left <= Self.spans.upperBound else {
+        let timeLeft = moment - now
+        guard timeLeft <= Self.deadlineRange.upperBound else {
             reader.report(node.place, path, "\(text) is more than 10 years ahead; choose an earlier time")
             return nil
         }
-        guard left >= .seconds(1) else {
+        guard timeLeft >= .seconds(1) else {
             reader.report(
                 node.place,
                 path,
-                "\(text) was \((.zero - left).text) ago; choose a later time or write a duration"
+                "\(text) was \((.zero - timeLeft).text) ago; choose a later time or write a duration"
             )
             return nil
         }
-        return left
+        return timeLeft
     }
 }

@@ -80,7 +80,7 @@ extension JobSpecificationParser {
             if let port = mapping["port"] {
                 reader.report(port.place, mapping.path("port"), "a command has no port; remove it")
             }
-        } else if mapping["port"] == nil, job.service?.port == nil, !faultyKeys.contains("port") {
+        } else if mapping["port"] == nil, job.service?.port == nil, !invalidKeys.contains("port") {
             reader.report(node.place, path, "there is no port to check; add for example port: 8080")
         }
         return check
@@ -240,7 +240,7 @@ extension JobSpecificationParser {
     mutating func checkService(_ root: DocumentMapping) {
         guard let service = job.service else { return }
         func report(_ key: String, _ path: String? = nil, if isWrong: Bool, _ message: String) {
-            guard isWrong, let node = root[key], !faultyKeys.contains(key) else { return }
+            guard isWrong, let node = root[key], !invalidKeys.contains(key) else { return }
             reader.report(node.place, path ?? key, message)
         }
         for (key, why) in Self.jobOnlyKeys {
@@ -259,7 +259,7 @@ extension JobSpecificationParser {
             if: job.checkpoint.recovery == .fail,
             "a lost instance is always replaced; write restart or restore"
         )
-        let lacksPort = !service.routes.isEmpty && service.port == nil && !faultyKeys.contains("port")
+        let lacksPort = !service.routes.isEmpty && service.port == nil && !invalidKeys.contains("port")
         report("route", if: lacksPort, "a route needs the port that the program listens on; add for example port: 8080")
         let update = service.update
         report(
@@ -279,7 +279,7 @@ extension JobSpecificationParser {
             if: update.readyFor >= update.progressTimeout,
             "every update would time out; write less than progressTimeout"
         )
-        guard !faultyKeys.contains("route") else { return }
+        guard !invalidKeys.contains("route") else { return }
         switch service.target {
         case .latency:
             let hasHost = service.routes.contains { if case .http = $0 { true } else { false } }

@@ -6,7 +6,7 @@ package import JobModel
 package struct JobSpecificationParser {
     var reader = DocumentReader(
         keys: JobKey.all.map(\.path),
-        otherWords: JobKey.otherWords,
+        synonyms: JobKey.synonyms,
         aliases: JobKey.aliases,
         companion: companion
     )
@@ -15,7 +15,7 @@ package struct JobSpecificationParser {
     /// The specification built so far.
     var job = defaults
     /// The top-level keys that had a problem.
-    private(set) var faultyKeys: Set<String> = []
+    private(set) var invalidKeys: Set<String> = []
 
     /// A job that sets no key.
     static let defaults = JobSpecification(name: "", kind: .batch, image: .rootFolder(path: "/"))
@@ -48,7 +48,7 @@ package struct JobSpecificationParser {
             let mapping =
                 section.isMapping ? root[section.name].flatMap { reader.mapping($0, path: section.name) } : root
             if let mapping { for (_, binding) in section.bindings { binding.read(&self, mapping) } }
-            if reader.problems.count > problemCount { faultyKeys.insert(section.name) }
+            if reader.problems.count > problemCount { invalidKeys.insert(section.name) }
         }
     }
 }
@@ -141,12 +141,12 @@ extension JobSpecificationParser {
         }
     }
 
-    private static let archiveEndings = [".tar", ".tar.gz", ".tgz"]
+    private static let archiveExtensions = [".tar", ".tar.gz", ".tgz"]
 
     /// Reads the short form of `image`: a registry name or a path.
     ///
     /// A path is a SIF file or an OCI archive if it has such an extension, and otherwise an OCI folder.
-    private mutating func shorthand(_ text: String, at place: DocumentPlace) -> JobSpecification.ImageSource? {
+    private mutating func shorthand(_ text: String, at place: SourcePosition) -> JobSpecification.ImageSource? {
         let isPath =
             text.hasPrefix("/") || text.hasPrefix("./") || text.hasPrefix("../") || text.hasPrefix("~/") || text == "."
             || (!text.contains("://") && JobSpecification.ImageSource.rootArchive(path: text).isSIF)
@@ -165,7 +165,7 @@ extension JobSpecificationParser {
         var reference: String?
         let base = text.split(separator: "/", omittingEmptySubsequences: false).last ?? ""
         // Split after the archive's extension, because a reference from `docker save` may contain slashes and a colon.
-        if let end = Self.archiveEndings.compactMap({ text.firstRange(of: "\($0):") }).first {
+        if let end = Self.archiveExtensions.compactMap({ text.firstRange(of: "\($0):") }).first {
             path = String(text[..<text.index(before: end.upperBound)])
             reference = String(text[end.upperBound...])
         } else if let colon = base.lastIndex(of: ":") {
@@ -175,7 +175,7 @@ extension JobSpecificationParser {
         guard let resolved = resolve(path, at: place, "image") else { return nil }
         let file = JobSpecification.ImageSource.rootArchive(path: resolved)
         if file.isSIF, reference == nil { return file }
-        let isArchive = Self.archiveEndings.contains { path.hasSuffix($0) }
+        let isArchive = Self.archiveExtensions.contains { path.hasSuffix($0) }
         return isArchive
             ? .ociArchive(path: resolved, reference: reference) : .ociFolder(path: resolved, reference: reference)
     }
@@ -352,7 +352,7 @@ extension JobSpecificationParser {
         return resolve(text, at: node.place, path)
     }
 
-    private mutating func resolve(_ text: String, at place: DocumentPlace, _ path: String) -> String? {
+    private mutating func resolve(_ text: String, at place: SourcePosition, _ path: String) -> String? {
         guard !text.isEmpty else {
             reader.report(place, path, "the path is empty")
             return nil
@@ -374,7 +374,7 @@ extension JobSpecificationParser {
     }
 
     /// Refuses a text with a zero byte, which no system call accepts.
-    private mutating func hasNoZeroByte(_ text: String, at place: DocumentPlace, _ path: String) -> Bool {
+    private mutating func hasNoZeroByte(_ text: String, at place: SourcePosition, _ path: String) -> Bool {
         guard text.utf8.contains(0) else { return true }
         reader.report(place, path, "the text contains a zero byte, which no program can receive; remove it")
         return false

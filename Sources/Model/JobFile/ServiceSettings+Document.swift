@@ -10,7 +10,7 @@ extension ServiceSettings.Instances {
 
 extension HealthCheck {
     var document: DocumentNode {
-        let standard = HealthCheck(probe)
+        let defaults = HealthCheck(probe)
         let probeEntry: (String, DocumentNode?) =
             switch probe {
             case .http(let path): ("http", .text(path))
@@ -20,10 +20,10 @@ extension HealthCheck {
         return .mapping([
             probeEntry, ("port", port.map { .plain("\($0)") }),
             ("headers", headers.map { .mapping($0.map { ($0.key, .text($0.value)) }) }),
-            ("interval", interval == standard.interval ? nil : .duration(interval)),
-            ("timeout", timeout == standard.timeout ? nil : .duration(timeout)),
-            ("failures", failures == standard.failures ? nil : .plain("\(failures)")),
-            ("startPeriod", startPeriod == standard.startPeriod ? nil : .duration(startPeriod)),
+            ("interval", interval == defaults.interval ? nil : .duration(interval)),
+            ("timeout", timeout == defaults.timeout ? nil : .duration(timeout)),
+            ("failures", failures == defaults.failures ? nil : .plain("\(failures)")),
+            ("startPeriod", startPeriod == defaults.startPeriod ? nil : .duration(startPeriod)),
         ])
     }
 }

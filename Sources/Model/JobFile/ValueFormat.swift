@@ -65,8 +65,8 @@ extension ValueFormat<[Label]> {
 }
 
 extension ValueFormat<[String]> {
-    static func capabilities(takesAll: Bool) -> Self {
-        Self(read: { $0.capabilities($1, $2, takesAll: takesAll) }, write: { .texts($0) })
+    static func capabilities(allowsAll: Bool) -> Self {
+        Self(read: { $0.capabilities($1, $2, allowsAll: allowsAll) }, write: { .texts($0) })
     }
 }
 

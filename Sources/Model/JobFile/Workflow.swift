@@ -20,7 +20,7 @@ package struct Workflow: Sendable, Equatable {
         }
         var reader = DocumentReader(
             keys: keys + ["schedule"],
-            otherWords: ["name": "workflow", "steps": "jobs", "tasks": "jobs"]
+            synonyms: ["name": "workflow", "steps": "jobs", "tasks": "jobs"]
         )
         let root = reader.mapping(document, path: "")
         name = root?["workflow"].flatMap { reader.text($0, path: "workflow") } ?? ""
@@ -39,7 +39,7 @@ package struct Workflow: Sendable, Equatable {
         }
         var positions: [String: Int] = [:]
         for (position, node) in nodes.prefix(Self.jobLimit).enumerated()
-        where reader.problems.count < DocumentReader.adviceLimit {
+        where reader.problems.count < DocumentReader.suggestionLimit {
             let path = "jobs[\(position)]"
             do {
                 let job = try JobSpecificationParser.parse(node, folder: folder, now: now)
@@ -72,7 +72,7 @@ package struct Workflow: Sendable, Equatable {
     }
 
     /// Refuses the keys that the jobs of a scheduled workflow cannot have.
-    private func requireRepeatable(_ positions: [String: Int], places: [DocumentPlace]) throws(DocumentProblems) {
+    private func requireRepeatable(_ positions: [String: Int], places: [SourcePosition]) throws(DocumentProblems) {
         var problems: [DocumentProblem] = []
         for (position, job) in jobs.enumerated() {
             func report(_ key: String, _ message: String) {
@@ -82,7 +82,7 @@ package struct Workflow: Sendable, Equatable {
             if job.network?.address != nil {
                 report("network.address", "runs cannot share an address; write automatic")
             }
-            if let other = job.after?.first(where: { positions[$0.wholeJob] == nil }) {
+            if let other = job.after?.first(where: { positions[$0.jobWithoutIndex] == nil }) {
                 report("after", "'\(other.job)' is not in this workflow, which has a schedule; add that job to it")
             }
         }
@@ -93,29 +93,29 @@ package struct Workflow: Sendable, Equatable {
         var result = job
         result.name = "\(name).\(job.name)"
         result.after = job.after?.map {
-            positions["\(name).\($0.wholeJob)"] == nil ? $0 : .init(job: "\(name).\($0.job)", on: $0.on)
+            positions["\(name).\($0.jobWithoutIndex)"] == nil ? $0 : .init(job: "\(name).\($0.job)", on: $0.on)
         }
         return result
     }
 
     /// Sorts the jobs topologically with a depth-first search, and refuses a cycle.
-    private mutating func sort(_ positions: [String: Int], places: [DocumentPlace]) throws(DocumentProblems) {
+    private mutating func sort(_ positions: [String: Int], places: [SourcePosition]) throws(DocumentProblems) {
         var order = [Int]()
-        var isPlaced = jobs.map { _ in false }
+        var isSorted = jobs.map { _ in false }
         // A job that depends on its own workflow depends on itself.
-        let before = jobs.enumerated().map { position, job in
-            (job.after ?? []).compactMap { $0.wholeJob == name ? position : positions[$0.wholeJob] }
+        let dependencies = jobs.enumerated().map { position, job in
+            (job.after ?? []).compactMap { $0.jobWithoutIndex == name ? position : positions[$0.jobWithoutIndex] }
         }
-        for first in jobs.indices where !isPlaced[first] {
+        for first in jobs.indices where !isSorted[first] {
             var path = [first]
             while let last = path.last {
-                guard let next = before[last].first(where: { !isPlaced[$0] }) else {
-                    isPlaced[last] = true
+                guard let next = dependencies[last].first(where: { !isSorted[$0] }) else {
+                    isSorted[last] = true
                     order.append(path.removeLast())
                     continue
                 }
-                if let again = path.firstIndex(of: next) {
-                    let cycle = (path[again...] + [next]).map { jobs[$0].name }.joined(separator: " after ")
+                if let cycleStart = path.firstIndex(of: next) {
+                    let cycle = (path[cycleStart...] + [next]).map { jobs[$0].name }.joined(separator: " after ")
                     let message = "this is a cycle: \(cycle); remove one of these dependencies"
                     throw DocumentProblems([.init(place: places[last], path: "jobs[\(last)].after", message: message)])
                 }
@@ -127,5 +127,5 @@ package struct Workflow: Sendable, Equatable {
 }
 
 extension JobSpecification.Dependency {
-    fileprivate var wholeJob: String { String(job.prefix { $0 != "[" }) }
+    fileprivate var jobWithoutIndex: String { String(job.prefix { $0 != "[" }) }
 }

@@ -4,7 +4,7 @@ package import JobModel
 ///
 /// It is a service file with `workspace` in place of `service`, and four additional keys.
 package struct WorkspaceFile: Sendable {
-    private static let ownKeys = ["workspace", "description", "path", "home", "busy"]
+    private static let templateKeys = ["workspace", "description", "path", "home", "busy"]
 
     /// Keys of other files that a template cannot have, with the reason.
     private static let refusedKeys: [String: String] = [
@@ -37,7 +37,7 @@ package struct WorkspaceFile: Sendable {
             parser.reader.report(clones.place, "sleep.clones", "a work space has one instance; remove this key")
         }
         guard parser.reader.problems.isEmpty else { throw DocumentProblems(parser.reader.problems) }
-        for key in Self.ownKeys { service[key] = nil }
+        for key in Self.templateKeys { service[key] = nil }
     }
 
     private mutating func read(_ key: DocumentKey, _ node: DocumentNode, _ parser: inout JobSpecificationParser) {

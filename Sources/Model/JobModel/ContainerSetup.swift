@@ -1,11 +1,11 @@
 /// A job's changes to the default container; nil keeps a default.
 package struct ContainerSetup: Sendable, Codable, Equatable {
     /// The default grace period between the stop signal and SIGKILL.
-    package static let standardGrace = Duration.seconds(10)
+    package static let defaultGracePeriod = Duration.seconds(10)
     /// The allowed grace periods, which are bounded because a drain waits for them.
-    package static let graces = Duration.zero ... .seconds(3600)
+    package static let gracePeriodRange = Duration.zero ... .seconds(3600)
     /// The maximum grace period after a time limit, so that a job cannot use it to evade an administrator's limit.
-    package static let longestOvertime = Duration.seconds(300)
+    package static let maximumTimeLimitGrace = Duration.seconds(300)
 
     /// The container's host name, of at most 63 letters, digits and `-_.`.
     package var hostname: String?
@@ -73,13 +73,13 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
     }
 
     /// The added capabilities beyond the default set, which the node must allow.
-    package var furtherCapabilities: [String] { LinuxCapability.beyondStandard(addedCapabilities ?? []) }
+    package var nonDefaultCapabilities: [String] { LinuxCapability.beyondDefaults(addedCapabilities ?? []) }
 
     /// The first added capability that a node with these labels does not allow.
     package func capability(refusedBy labels: [Label]) -> String? {
         guard addedCapabilities != nil else { return nil }
         let allowed = labels.first { $0.key == LinuxCapability.labelKey }?.value.split(separator: ",") ?? []
-        return furtherCapabilities.first { !allowed.contains($0[...]) }
+        return nonDefaultCapabilities.first { !allowed.contains($0[...]) }
     }
 
     /// Whether a text can be a host name, and a word of `/etc/hosts`.
@@ -152,7 +152,7 @@ extension JobSpecification {
 
     /// The grace period after the job's time limit, or nil if the limit kills the job immediately.
     package var overtime: Duration? {
-        container.stopsAtTimeLimit == true ? min(stopGrace, ContainerSetup.longestOvertime) : nil
+        container.stopsAtTimeLimit == true ? min(stopGrace, ContainerSetup.maximumTimeLimitGrace) : nil
     }
 
     /// The file with the messages of the job, or of the task with this index.
@@ -164,5 +164,5 @@ extension JobSpecification {
     package var hostname: String { container.hostname ?? nameAsLabel }
 
     /// The grace period between the stop signal and SIGKILL.
-    package var stopGrace: Duration { container.stopGrace ?? ContainerSetup.standardGrace }
+    package var stopGrace: Duration { container.stopGrace ?? ContainerSetup.defaultGracePeriod }
 }

@@ -55,16 +55,16 @@ extension JobSpecification {
     }
 
     /// Sets the container's environment, and expands its variables in the command if the job asks for that.
-    package mutating func start(with variables: [EnvironmentVariable]) throws(UnsetVariable) {
+    package mutating func start(with variables: [EnvironmentVariable]) throws(TemplateError) {
         environment = variables
         guard files.expandsCommand == true else { return }
         let values = Dictionary(variables.map { ($0.name, $0.value) }) { $1 }
         var byteCount = 0
-        func expanded(_ word: String) throws(UnsetVariable) -> String {
+        func expanded(_ word: String) throws(TemplateError) -> String {
             let bytes = try InputFile.filled(Array(word.utf8), with: values)
             byteCount += bytes.count
             // An error without a name means that the expanded command exceeds 16 MiB.
-            guard byteCount <= 16 << 20 else { throw UnsetVariable(name: nil) }
+            guard byteCount <= 16 << 20 else { throw TemplateError(name: nil) }
             return String(decoding: bytes, as: UTF8.self)
         }
         let expandedCommand = try command.map(expanded)

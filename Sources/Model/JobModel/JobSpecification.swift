@@ -41,8 +41,8 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     package var checkpoint: CheckpointRules
     /// Text that users attach, sorted by key.
     package var labels: [Label]
-    @Rare package var array: TaskArray?
-    @Rare package var schedule: Schedule?
+    @BoxedOptional package var array: TaskArray?
+    @BoxedOptional package var schedule: Schedule?
     /// The job's dependencies; nil rather than empty.
     package var after: [Dependency]?
     /// What happens if a dependency can no longer be met; nil cancels the job.
@@ -50,27 +50,27 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     // In these fields nil stands for the default, so that older specifications are read and written unchanged.
     // A `given` field stores the value behind the computed property of the same name.
     var partitionRule: PartitionRule?
-    @Rare var givenConstraints: Constraints?
+    @BoxedOptional var givenConstraints: Constraints?
     var givenSpread: Spread?
-    @Rare var givenScheduling: SchedulingOptions?
+    @BoxedOptional var givenScheduling: SchedulingOptions?
     var givenArguments: [String]?
-    @Rare var givenContainer: ContainerSetup?
-    @Rare var givenFiles: JobFiles?
+    @BoxedOptional var givenContainer: ContainerSetup?
+    @BoxedOptional var givenFiles: JobFiles?
     var givenExtraKeys: [String: ExtraKey]?
     /// The notifications about the job's end, if any.
-    @Rare package var notify: Notify?
+    @BoxedOptional package var notify: Notify?
     /// The settings of a service, which its versions and instances also carry.
     ///
     /// Stored since state format 10.
-    @Rare package var service: ServiceSettings?
+    @BoxedOptional package var service: ServiceSettings?
     /// The settings of a function, which its calls also carry.
     ///
     /// Stored since state format 10.
-    @Rare package var function: FunctionSettings?
+    @BoxedOptional package var function: FunctionSettings?
     /// The settings of a gang (multi-node job), which its members also carry.
     ///
     /// Stored since state format 10.
-    @Rare package var gang: GangSettings?
+    @BoxedOptional package var gang: GangSettings?
     /// The data sets that the job reads, or nil if there are none.
     ///
     /// Stored since state format 10.
@@ -80,7 +80,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     /// The cluster derives this from the data that the job uses.
     package var allowedSites: [SiteID]?
     /// The container's own IP address; nil means that it shares the node's network.
-    @Rare package var network: Network?
+    @BoxedOptional package var network: Network?
 
     // The field names in stored records.
     private enum CodingKeys: String, CodingKey {

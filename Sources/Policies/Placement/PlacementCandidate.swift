@@ -52,7 +52,7 @@ package struct PlacementCandidate: Sendable {
     private(set) var holdsCPU = false
     /// The number of its GPUs, whole or shared.
     let devices: Int
-    @Rare private(set) var gpuRequest: GPURequest?
+    @BoxedOptional private(set) var gpuRequest: GPURequest?
     /// The job's GPU claims on each node where it is placed.
     var heldGPUs: [NodeID: [GPUClaim]] = [:]
     private(set) var spread: JobSpecification.Spread
@@ -142,7 +142,7 @@ package struct PlacementCandidate: Sendable {
         rate = pinned?.rawValue ?? demand.map { min($0.limit, $0.work / $0.deadline) } ?? 0
         parallelism = specification.execution.usesClusterResources ? specification.resources.cpus.rawValue : 0
         devices = specification.resources.gpus
-        _gpuRequest = Rare(wrappedValue: specification.resources.gpuRequest)
+        _gpuRequest = BoxedOptional(wrappedValue: specification.resources.gpuRequest)
         spread = specification.spread
         let isRestricted = specification.allowedSites != nil
         isUnconstrained =

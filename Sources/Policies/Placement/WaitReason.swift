@@ -180,7 +180,7 @@ extension JobRecord {
         if message == self.message { return true }
         if let reportedWait { return reportedWait.significant == reason.significant }
         // Before state version 10 only the sentence is stored.
-        return LegacyMessages.areSameWait(message, self.message)
+        return LegacyMessages.describeSameWait(message, self.message)
     }
 }
 

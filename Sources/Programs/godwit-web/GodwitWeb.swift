@@ -122,7 +122,7 @@ struct GodwitWeb: AsyncParsableCommand {
         } else if let address = channel.localAddress {
             link.setAddress( address)
             report("each link below signs one browser in; Ctrl-C stops the server")
-            try await server.inviteOwner()
+            try await server.issueOwnerLoginToken()
         }
         try await channel.closeFuture.get()
     }
@@ -136,7 +136,7 @@ struct GodwitWeb: AsyncParsableCommand {
                 authorities: readAuthorities(pem: FileSystem.read(ca), place: ca),
                 agents: agents
             )
-            cluster.revocations = .ofServer(in: cluster.cluster)
+            cluster.revocations = .forServer(in: cluster.cluster)
             if cluster.revocations == nil { report("revoked agents are not noticed; set $STATE_DIRECTORY to a folder") }
             settings = WebSettings(audience: .everybody(at: try .init(url)), cluster: cluster, pages: try pageFolder())
         } else {

@@ -37,7 +37,7 @@ struct CommandContext: Sendable {
     var edit: @Sendable (String) -> Bool = { _ in false }
 
     /// The real terminal, clock, environment and cluster.
-    static func live(_ identity: EarlyIdentity) -> CommandContext {
+    static func live(_ identity: PreloadedIdentity) -> CommandContext {
         // Ignore SIGPIPE, which would end the process silently. write(2) then reports a closed pipe as EPIPE.
         _ = signal(SIGPIPE, SIG_IGN)
         Interruption.prepare()

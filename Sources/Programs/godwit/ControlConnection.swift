@@ -36,7 +36,7 @@ struct ControlConnection: AgentConnection {
     }
 
     /// Connects to the first agent that answers.
-    static func open(_ request: ConnectionRequest, early: EarlyIdentity) async throws -> any AgentConnection {
+    static func open(_ request: ConnectionRequest, early: PreloadedIdentity) async throws -> any AgentConnection {
         var loaded = try Self.credentials(for: request, early: early)
         let limit = min(request.timeout ?? connectLimit, connectLimit)
         // Fetching revocations must not use up the command's own timeout.
@@ -65,7 +65,7 @@ struct ControlConnection: AgentConnection {
     }
 
     /// Reads the identity, and finds the agents.
-    static func credentials(for request: ConnectionRequest, early: EarlyIdentity? = nil) throws -> Credentials {
+    static func credentials(for request: ConnectionRequest, early: PreloadedIdentity? = nil) throws -> Credentials {
         do {
             return try Credentials.load(identityPath: request.identity, agents: request.agents, early: early)
         } catch let error as TLSError {
@@ -87,7 +87,7 @@ struct ControlConnection: AgentConnection {
         Self.warnIfStale(reply)
         // Refresh the cached revocations now, or the next command could connect to the agent that was just revoked.
         if [.certificateRevoke, .nodeRemove].contains(method.facts.number) {
-            await revocations?.learn(from: client.rpc)
+            await revocations?.fetchRevocations(from: client.rpc)
         }
         return reply
     }

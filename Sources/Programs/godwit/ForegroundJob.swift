@@ -29,7 +29,7 @@ struct ForegroundJob {
             try await cancel(reply.id, in: context)
             return .success
         } catch var failure as CommandFailure {
-            failure.message = withoutStop(failure.message) + "; job \(reply.name) may go on"
+            failure.message = withoutFinalPeriod(failure.message) + "; job \(reply.name) may go on"
             throw failure
         }
         receiver.finish()

@@ -14,7 +14,7 @@ enum Program {
         SystemThread.useTwoHeaps()
         let arguments = SlurmProgram.arguments(of: CommandLine.arguments)
         SlurmProgram.execStepIfInJob(arguments)
-        let identity = EarlyIdentity(likelyPath: likelyIdentity(in: arguments))
+        let identity = PreloadedIdentity(likelyPath: likelyIdentity(in: arguments))
         // Prepare the connection while the arguments are parsed, since nearly every command connects.
         if arguments != ["--version"] {
             try? SystemThread.startBeside(name: "warm-up") {

@@ -4,10 +4,10 @@ import JobModel
 /// A point in time given as an option: an age, a date, or a date and time.
 enum TimeArgument: Sendable {
     case ago(Duration)
-    case written(WrittenMoment)
+    case written(ParsedDateTime)
 
     init(_ text: String) throws {
-        if let written = WrittenMoment(text: text) ?? WrittenMoment(text: text + "T00:00") {
+        if let written = ParsedDateTime(text: text) ?? ParsedDateTime(text: text + "T00:00") {
             self = .written(written)
         } else if !text.contains(":"), let duration = try? parseDuration(text) {
             // A duration with colons is rejected, because a user who writes `09:00:00` means a time of day.

@@ -82,7 +82,7 @@ package struct RPCFailure: Error, Sendable, Equatable, CustomStringConvertible {
         wasNotBegun = wire.notBegun
         problems = wire.problems.map { problem in
             DocumentProblem(
-                place: DocumentPlace(line: Int(problem.line), column: Int(problem.column)),
+                place: SourcePosition(line: Int(problem.line), column: Int(problem.column)),
                 path: problem.path,
                 message: problem.message
             )

@@ -10,13 +10,13 @@ package struct OwnNode: Sendable {
     package var owner: UserID?
     /// The kernel release, as printed by `uname -r`.
     package var kernel: String
-    package var capabilities: [CapabilityReport]
+    package var capabilities: [PrerequisiteReport]
     package var startedAt: ContinuousClock.Instant
     /// Probes again those capabilities that change without a restart, such as free space.
-    package var probeAgain: @Sendable () -> [CapabilityReport] = { [] }
+    package var probeAgain: @Sendable () -> [PrerequisiteReport] = { [] }
 
     /// The capabilities, with the present values of those that are probed again.
-    package var currentCapabilities: [CapabilityReport] {
+    package var currentCapabilities: [PrerequisiteReport] {
         let fresh = probeAgain()
         return capabilities.map { old in fresh.first { $0.name == old.name } ?? old }
     }
@@ -27,7 +27,7 @@ package struct OwnNode: Sendable {
         node: NodeID,
         role: NodeRole,
         kernel: String,
-        capabilities: [CapabilityReport],
+        capabilities: [PrerequisiteReport],
         startedAt: ContinuousClock.Instant
     ) {
         self.cluster = cluster

@@ -16,7 +16,7 @@ func readFile<Value>(_ path: String, _ parse: (String) throws -> Value) throws -
         throw InputError(description: "\(name) is compressed; gunzip it first.")
     }
     do {
-        return try parse(SavedText.read(Array(data)))
+        return try parse(TextDecoder.read(Array(data)))
     } catch {
         throw InputError(description: "\(name): \(error)")
     }

@@ -47,7 +47,7 @@ package struct SecurityContext: Sendable, Hashable {
         for (path, isWritten) in job.files.stagedNodePaths { try check(path, isWritten: isWritten) }
         for mount in job.mounts { try check(mount.source, isWritten: !mount.isReadOnly) }
         for path in job.pathsOnNode { try check(path, isWritten: false) }
-        if job.seesNode, let wanted = job.container.furtherCapabilities.first {
+        if job.seesNode, let wanted = job.container.nonDefaultCapabilities.first {
             throw AccessDenial(
                 "A job of \(user) with a mount or root file system of the node has no capabilities, so not \(wanted).",
                 remedy: "Leave `capabilities.add` out, or ask an administrator for the admin role."

@@ -112,7 +112,7 @@ extension ClusterState {
 
     /// An error message if no node allows the Linux capabilities that a job adds.
     package func refusal(ofCapabilitiesOf job: JobSpecification) -> String? {
-        let wanted = job.container.furtherCapabilities
+        let wanted = job.container.nonDefaultCapabilities
         guard !wanted.isEmpty, nodes.allSatisfy({ job.container.capability(refusedBy: $0.labels) != nil }) else {
             return nil
         }

@@ -122,7 +122,7 @@ extension ClusterState {
     /// Problems as a viewer may see them; those of hidden jobs are only counted.
     package func problems(_ all: [Problem], for viewer: Visibility) -> [Problem] {
         guard viewer.isRestricted else { return all }
-        let all = all.filter { !$0.isOfWorkload || $0.reason.job.map { shows($0, to: viewer) } ?? true }
+        let all = all.filter { !$0.isWorkloadProblem || $0.reason.job.map { shows($0, to: viewer) } ?? true }
         var shown: [Problem] = []
         for var problem in all where problem.reason.job.map({ shows($0, to: viewer) }) ?? true {
             if problem.reason.job == nil, !Self.publicProblems.contains(problem.reason.code) {

@@ -9,7 +9,7 @@ package struct DatasetContent: Sendable, Codable, Equatable {
         /// Under a prefix in S3.
         ///
         /// `login` names the creator's secret with the credentials.
-        case storage(place: StoragePlace, login: String)
+        case storage(place: S3Location, login: String)
         /// On a shared file system.
         case folder(path: String)
     }

@@ -174,7 +174,7 @@ extension JobChange {
 
     /// Stops the job without a checkpoint, to start it on another node; false if its state or recovery rule forbids
     /// that.
-    mutating func requestEviction(graceLimit: Duration = ContainerSetup.graces.upperBound, by user: UserID) -> Bool {
+    mutating func requestEviction(graceLimit: Duration = ContainerSetup.gracePeriodRange.upperBound, by user: UserID) -> Bool {
         guard !drainInstance(), record.specification.checkpoint.recovery != .fail else { return false }
         // The job is about to be suspended with a checkpoint, as its user asked.
         if case .checkpoint(stops: true, _, let moves, _) = record.request, moves != true { return false }
@@ -217,7 +217,7 @@ extension JobChange {
             record.request = .checkpoint(stops: true, requested: time, moves: true, yieldsTo: record.id)
         } else if !checkpoints, record.state == .running, record.request == nil, record.migration == nil,
             // The grace period is short, because the reservation is guaranteed the capacity.
-            requestEviction(graceLimit: ContainerSetup.standardGrace, by: UserID(rawValue: "A reservation"))
+            requestEviction(graceLimit: ContainerSetup.defaultGracePeriod, by: UserID(rawValue: "A reservation"))
         {
             enter(.stopping, reason)
         } else {

@@ -175,15 +175,15 @@ package struct Submission: Sendable, Codable, Equatable {
     /// The key with which the job's containers act as its owner.
     ///
     /// Stored since state format 10.
-    @Rare package var token: UserKey?
+    @BoxedOptional package var token: UserKey?
     /// The job's relations to other jobs, as the leader has resolved them.
     ///
     /// Stored since state format 9.
-    @Rare package var flow: Flow?
+    @BoxedOptional package var flow: Flow?
     /// The reason for waiting that admission found.
     ///
     /// Ignored before state format 10.
-    @Rare package var waitReason: Reason?
+    @BoxedOptional package var waitReason: Reason?
 
     package init(
         id: JobID,

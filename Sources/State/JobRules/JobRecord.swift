@@ -20,21 +20,21 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// The encrypted values of the environment; nil for a job without variables.
     ///
     /// Stored since state format 8.
-    @Rare package internal(set) var sealedEnvironment: SealedEnvironment?
+    @BoxedOptional package internal(set) var sealedEnvironment: SealedEnvironment?
     package let submitter: UserID
     package internal(set) var submitted: Timestamp
     /// The submitter's key for the request; a second submission with the same key returns this job.
     package internal(set) var idempotencyKey: String?
     /// The result of admission control; nil if the job did not go through it.
-    @Rare package internal(set) var admission: AdmissionSummary?
+    @BoxedOptional package internal(set) var admission: AdmissionSummary?
     /// The Unix user as whom the job accesses paths of a node; nil if it uses none or is unrestricted.
-    @Rare package internal(set) var account: UnixUser?
+    @BoxedOptional package internal(set) var account: UnixUser?
     /// The key with which the job's containers act as its owner.
     ///
     /// Stored since state format 10.
-    @Rare package internal(set) var token: UserKey?
+    @BoxedOptional package internal(set) var token: UserKey?
     /// The job's relations to other jobs; nil for a standalone job.
-    @Rare package internal(set) var flow: Flow?
+    @BoxedOptional package internal(set) var flow: Flow?
 
     package internal(set) var state: JobState = .queued
     package internal(set) var stateSince: Timestamp
@@ -45,7 +45,7 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// The wait reason that ``message`` describes, if the scheduler or a node has reported it.
     ///
     /// Stored since state format 10.
-    @Rare package internal(set) var reportedWait: Reason?
+    @BoxedOptional package internal(set) var reportedWait: Reason?
 
     /// The node that runs the job, or ran it last.
     package internal(set) var node: NodeID?
@@ -91,17 +91,17 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// The job that this one waits for, because both write to a volume that allows only one writer.
     ///
     /// Stored since state format 11.
-    @Rare package internal(set) var awaitedWriter: JobID?
+    @BoxedOptional package internal(set) var awaitedWriter: JobID?
     /// Set while the job is held, which keeps it from starting.
-    @Rare package internal(set) var hold: JobHalt?
+    @BoxedOptional package internal(set) var hold: JobHalt?
     /// Set while the job is paused.
-    @Rare package internal(set) var pause: JobHalt?
+    @BoxedOptional package internal(set) var pause: JobHalt?
     /// Set while the job's owner is not allowed to run it.
     ///
     /// Stored since state format 11.
     package internal(set) var lock: AccessLock?
     /// When an administrator released the job although its owner was revoked.
-    @Rare package internal(set) var readmitted: Timestamp?
+    @BoxedOptional package internal(set) var readmitted: Timestamp?
     /// The container that its node has frozen for a pause or a lock.
     package internal(set) var frozen: Incarnation?
     /// The job's run time; nil before its first start.
@@ -111,11 +111,11 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// The resources that are currently charged to the job's account.
     var charged: Amounts?
     /// The starting point of the job's next usage record; nil means the start of its container.
-    @Rare var meter: UsageMeter?
+    @BoxedOptional var meter: UsageMeter?
     /// The request that the agent has still to carry out, which survives a crash of the agent.
-    @Rare package internal(set) var request: PendingRequest?
+    @BoxedOptional package internal(set) var request: PendingRequest?
     /// The checkpoint that is being taken, while the state is `checkpointing`.
-    @Rare package internal(set) var openCheckpoint: OpenCheckpoint?
+    @BoxedOptional package internal(set) var openCheckpoint: OpenCheckpoint?
     /// A gang member's position at the barrier, while it is `checkpointing` or `restoring`.
     package internal(set) var barrier: GangBarrier?
     /// The generation that the next start continues from; nil starts from the beginning.
@@ -125,7 +125,7 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// The generations that failed to restore since the job last ran, which the search for a fallback skips.
     package internal(set) var failedRestores: [CheckpointGeneration] = []
     /// The external problem that blocks the job's restore or restart, if any.
-    @Rare package internal(set) var restoreObstacle: RestoreObstacle?
+    @BoxedOptional package internal(set) var restoreObstacle: RestoreObstacle?
     /// When the last checkpoint succeeded or failed; the interval counts from this time.
     package internal(set) var lastCheckpointAttempt: Timestamp?
     /// The number of consecutive failed checkpoints of the current container; nil means none.
@@ -133,13 +133,13 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// Whether the objective was reached in time; nil while that is undecided.
     package internal(set) var metDeadline: Bool?
     /// The live migration that is in progress.
-    @Rare package internal(set) var migration: Migration?
+    @BoxedOptional package internal(set) var migration: Migration?
     /// The measurements of the latest successful migration.
-    @Rare package internal(set) var lastMove: MeasuredMigration?
+    @BoxedOptional package internal(set) var lastMove: MeasuredMigration?
     /// The number of the latest migration; nil before the first.
     package internal(set) var lastMigration: UInt64?
     /// The failed migrations of the current container.
-    @Rare package internal(set) var failedMigrations: FailedMigrations?
+    @BoxedOptional package internal(set) var failedMigrations: FailedMigrations?
     /// The highest incarnation that a failed migration used, so that the number is not reused.
     package internal(set) var lastIncarnation: Incarnation?
     /// The newest generation that was ever begun; a generation is never used again.
@@ -151,13 +151,13 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// A warning that has not been mailed yet.
     ///
     /// Stored since state format 10.
-    @Rare var owedWarning: JobNotification?
+    @BoxedOptional var owedWarning: JobNotification?
     /// A message that says why the current container's output was not stored, and where it is kept instead.
     var keptOutput: String?
     /// A warning that the stored output is incomplete.
     ///
     /// A parent has the latest such warning of its children.
-    @Rare package internal(set) var outputWarning: String?
+    @BoxedOptional package internal(set) var outputWarning: String?
     /// Warnings that the job's files may differ from those of an undisturbed run, oldest first.
     ///
     /// They stay until the job ends, and a parent collects those of its children. Stored since state format 11.
@@ -165,11 +165,11 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// The status in the external batch system of a mirrored job's current or last incarnation.
     ///
     /// Stored since state format 10.
-    @Rare package internal(set) var mirror: MirrorStatus?
+    @BoxedOptional package internal(set) var mirror: MirrorStatus?
     /// The job's data set versions; nil if it uses none or is not pinned yet.
     ///
     /// Stored since state format 10.
-    @Rare package internal(set) var datasets: JobDatasets?
+    @BoxedOptional package internal(set) var datasets: JobDatasets?
 
     package init(_ submission: Submission) {
         id = submission.id
@@ -451,5 +451,5 @@ package struct JobAssignment: Sendable, Codable, Equatable {
     /// A message that says why this node was chosen.
     package var reason: String
     /// The assigned GPUs; nil if the job needs none, or the node chooses them itself.
-    @Rare package var gpus: GPUAllocation?
+    @BoxedOptional package var gpus: GPUAllocation?
 }

@@ -16,7 +16,7 @@ package struct AuditEntry: Sendable, Codable, Equatable {
     /// The machine-readable form of the event.
     ///
     /// Stored since state format 10.
-    @Rare package var reason: Reason?
+    @BoxedOptional package var reason: Reason?
 
     /// The code by which searches find the entry.
     package var kind: Reason.Code { reason?.code ?? (subject == nil ? .clusterChanged : .request) }

@@ -80,7 +80,7 @@ package struct Refusal: Error, Sendable, Equatable, CustomStringConvertible {
     /// A one-line message that says what was refused, why, and what to do instead.
     package var message: String
     /// The specific cause, where programs need more than the code.
-    @Rare package var reason: Reason?
+    @BoxedOptional package var reason: Reason?
     package var description: String { message }
 
     package init(_ code: Code, _ message: String, reason: Reason? = nil) {

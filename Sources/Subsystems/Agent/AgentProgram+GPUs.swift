@@ -25,7 +25,7 @@ extension AgentProgram {
     }
 
     /// The `godwitd doctor` row about GPU checkpoints; empty if no NVIDIA driver is installed.
-    static func gpuCheckpointCapability() async -> [CapabilityReport] {
+    static func gpuCheckpointCapability() async -> [PrerequisiteReport] {
         let inventory = GPUInventory()
         _ = try? await inventory.devices()
         guard let driver = inventory.driverVersion else { return [] }

@@ -31,7 +31,7 @@ extension AgentProgram {
     /// The node's container engine, and the availability of each ``NodeFeature``.
     struct Features {
         var engine = ContainersConfiguration.Engine.runc
-        var reports: [CapabilityReport] = []
+        var reports: [PrerequisiteReport] = []
 
         mutating func add(_ feature: NodeFeature, _ problem: String?, has detail: String, remedy: String) {
             let name = feature.reportName
@@ -134,7 +134,7 @@ extension AgentProgram {
     }
 
     /// Whether the state folder is on the machine's own disk.
-    static func stateFileSystem(_ folder: String) -> CapabilityReport {
+    static func stateFileSystem(_ folder: String) -> PrerequisiteReport {
         guard let type = FileSystem.networkType(at: folder) else { return .present("localState", folder) }
         return .absent(
             "localState",
@@ -151,7 +151,7 @@ extension NodeFeature {
     var reportName: String { "feature." + rawValue }
 
     /// The features that a probe has not found.
-    static func missing(in reports: [CapabilityReport]) -> Set<NodeFeature> {
+    static func missing(in reports: [PrerequisiteReport]) -> Set<NodeFeature> {
         Set(allCases.filter { feature in reports.contains { $0.name == feature.reportName && !$0.isPresent } })
     }
 }

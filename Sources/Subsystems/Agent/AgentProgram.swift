@@ -66,7 +66,7 @@ package enum AgentProgram {
         }
     }
 
-    static func capabilities(_ configuration: AgentConfiguration) async -> [CapabilityReport] {
+    static func capabilities(_ configuration: AgentConfiguration) async -> [PrerequisiteReport] {
         let own = await probe(configuration).result.capabilities + gpuCheckpointCapability()
         return await Privileges.current.isRoot ? own + NetworkPrograms.capabilities() + [ProxyProcess.capability] : own
     }

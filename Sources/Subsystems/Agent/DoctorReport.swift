@@ -6,7 +6,7 @@ enum DoctorReport {
     ///
     /// A missing capability is marked with the text `required` or `optional`, and is followed by its consequence and
     /// remedy.
-    static func rows(_ reports: [CapabilityReport], required: String, optional: String) -> String {
+    static func rows(_ reports: [PrerequisiteReport], required: String, optional: String) -> String {
         let width = reports.map(\.name.count).max() ?? 0
         var text = ""
         for report in reports {
@@ -22,7 +22,7 @@ enum DoctorReport {
     }
 
     /// The rows and their summary.
-    static func table(_ reports: [CapabilityReport]) -> String {
+    static func table(_ reports: [PrerequisiteReport]) -> String {
         var text = rows(reports, required: "MISSING", optional: "missing")
         let missing = reports.filter { !$0.isPresent }
         let required = missing.filter(\.isRequired).count
@@ -32,7 +32,7 @@ enum DoctorReport {
     }
 
     /// One JSON array of objects.
-    static func json(_ reports: [CapabilityReport]) -> String {
+    static func json(_ reports: [PrerequisiteReport]) -> String {
         let objects = reports.map { report in
             "{\"name\":\(jsonString(report.name)),\"isPresent\":\(report.isPresent),\"isRequired\":\(report.isRequired),"
                 + "\"detail\":\(jsonString(report.detail)),\"cost\":\(jsonString(report.cost)),\"remedy\":\(jsonString(report.remedy))}"

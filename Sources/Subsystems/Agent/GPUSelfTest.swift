@@ -24,7 +24,7 @@ struct GPUSelfTest {
     private let criu: String?
     private let cgroups: String?
     private let inventory: GPUInventory
-    private(set) var reports: [CapabilityReport] = []
+    private(set) var reports: [PrerequisiteReport] = []
     private var timeout: Duration { configuration.gpus.checkpointTimeout }
 
     init(_ configuration: AgentConfiguration, criu: String?) {
@@ -74,7 +74,7 @@ struct GPUSelfTest {
     }
 
     private mutating func check(_ name: String, _ remedy: String, _ body: (Self) async throws -> String) async {
-        let report: CapabilityReport
+        let report: PrerequisiteReport
         do { report = .present(name, try await body(self), isRequired: true) } catch let skipped as Skipped {
             report = .absent(name, skipped.reason, cost: "", remedy: "")
         } catch {

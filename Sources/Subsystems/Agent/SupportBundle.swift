@@ -18,7 +18,7 @@ struct SupportBundle {
 
     /// Nil if the configuration is invalid.
     var configuration: AgentConfiguration?
-    var capabilities: [CapabilityReport]
+    var capabilities: [PrerequisiteReport]
     /// The agent's log; nil reads the journal.
     var logPath: String?
 

@@ -29,7 +29,7 @@ package final class RenewalService: Service {
         var plan: RenewalPlan
         var hasIssuer = false
         var lastFailure: String?
-        var issuers = Derived<NodeRecord, Set<NodeID>>()
+        var issuers = Memoized<NodeRecord, Set<NodeID>>()
     }
     private let state: Mutex<State>
 

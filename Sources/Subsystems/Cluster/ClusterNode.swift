@@ -50,7 +50,7 @@ package final class ClusterNode: CallRouting, Service {
         var gatewayAddress: GatewayAddress?
         /// The values last written to the directory.
         var learned: (nodes: [NodeRecord], membership: Raft.Membership)?
-        var left = Derived<NodeRecord, [(NodeID, RaftMemberID)]>()
+        var left = Memoized<NodeRecord, [(NodeID, RaftMemberID)]>()
         /// The nodes that have left the cluster and have been removed from the Raft group.
         var departed: [NodeID: RaftMemberID] = [:]
     }

@@ -13,10 +13,10 @@ extension Command {
             guard (0...1_000_000).contains(record.containerLimit), (0...1 << 55).contains(record.disk?.rawValue ?? 0)
             else { return false }
         }
-        return Self.isPlausible(self)
+        return Self.isWellFormed(self)
     }
 
-    private static func isPlausible(_ value: Any) -> Bool {
+    private static func isWellFormed(_ value: Any) -> Bool {
         switch value {
         case let time as Timestamp: (0...1 << 62).contains(time.rawValue)
         case let length as Duration: (.seconds(-4e9) ... .seconds(4e9)).contains(length)
@@ -25,7 +25,7 @@ extension Command {
         case let number as Double: abs(number) <= 1e15
         case let number as Int: number.magnitude <= 1 << 45
         case let number as Int64: number.magnitude <= 1 << 45
-        default: Mirror(reflecting: value).children.allSatisfy { isPlausible($0.value) }
+        default: Mirror(reflecting: value).children.allSatisfy { isWellFormed($0.value) }
         }
     }
 }

@@ -40,7 +40,7 @@ package final class DepartureService: Service {
         /// For each departed member, the number of reconcile passes since its departure was first seen.
         var departed: [RaftMemberID: Int] = [:]
         var lastQuestion: ContinuousClock.Instant?
-        var left = Derived<NodeRecord, [NodeRecord]>()
+        var left = Memoized<NodeRecord, [NodeRecord]>()
     }
     private let state = Mutex(State())
 

@@ -11,7 +11,7 @@ package struct GatewayAddress: Sendable {
     private static let workerLimit = 16
 
     private let source: @Sendable (String) -> String?
-    private var hosts = Derived<NodeRecord, [String]>()
+    private var hosts = Memoized<NodeRecord, [String]>()
 
     /// `source` gives this machine's address on the route to an IP address.
     package init(source: @escaping @Sendable (String) -> String?) { self.source = source }

@@ -9,12 +9,12 @@ package struct BucketListing: Sendable {
     private static let pageLimit = 1000
 
     private let storage: ObjectStorage
-    private let place: StoragePlace
+    private let place: S3Location
     /// The continuation token; nil after the last page.
     private var continuation: String? = ""
 
     /// `secret` is the value of the user's secret with this `name`.
-    package init(of place: StoragePlace, secret: [UInt8], named name: String) throws {
+    package init(of place: S3Location, secret: [UInt8], named name: String) throws {
         storage = try ObjectStorage(secret: secret, named: name)
         self.place = place
     }

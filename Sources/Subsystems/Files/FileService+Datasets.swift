@@ -7,7 +7,7 @@ import Synchronization
 
 /// The objects below a prefix of S3-compatible storage, as one user may reach them.
 package struct Bucket: Sendable {
-    fileprivate let place: StoragePlace
+    fileprivate let place: S3Location
     fileprivate let storage: ObjectStorage
     fileprivate let listing: BucketListing
     fileprivate let http: any HTTPClient
@@ -47,7 +47,7 @@ extension FileService {
     ///
     /// A confined user may connect only where their isolated jobs may.
     package func bucket(
-        _ place: StoragePlace,
+        _ place: S3Location,
         key: [UInt8],
         named name: String,
         of user: UserID,

@@ -184,7 +184,7 @@ extension FileService {
     /// A tampered image could read all of the job's data.
     private static func maySupplyImage(_ other: NodeRecord, to job: JobSpecification) -> Bool {
         let hasNothing =
-            job.environment.isEmpty && job.mounts.isEmpty && job.container.furtherCapabilities.isEmpty
+            job.environment.isEmpty && job.mounts.isEmpty && job.container.nonDefaultCapabilities.isEmpty
             && job.files.inputs == nil && job.files.secrets == nil && !job.files.hasOutput && !job.needsHostAccess
         return hasNothing && job.volumes.isEmpty && !job.usesDatasets
             || UnschedulableReason.constraint(of: job, on: other) == nil

@@ -100,7 +100,7 @@ extension FileService {
 
     func retryKept(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
         // Allow only S3, because a folder chosen now would bypass the path checks made at submission.
-        guard request.to.isEmpty || StoragePlace(text: request.to) != nil else {
+        guard request.to.isEmpty || S3Location(text: request.to) != nil else {
             throw RPCFailure(.invalid, "write --to s3://BUCKET/PREFIX; for a folder use `godwit output fetch`")
         }
         return try await change(request, call, verb: "store") { kept in
@@ -121,7 +121,7 @@ extension FileService {
         let isLast = job.incarnation.rawValue == kept.incarnation
         let names = job.outputSubfolders + (isLast ? [] : ["attempt-\(kept.incarnation)"])
         let output = job.specification.files.output
-        guard let destination = StoragePlace(text: request.to).map(JobOutput.Destination.storage) ?? output?.destination
+        guard let destination = S3Location(text: request.to).map(JobOutput.Destination.storage) ?? output?.destination
         else { throw RPCFailure(.invalid, "`stageOut` is not repeated; give --to, or use `godwit output fetch`") }
         let holder = NodeID(rawValue: kept.node)
         let id = kept.id

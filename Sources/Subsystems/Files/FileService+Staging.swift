@@ -187,7 +187,7 @@ extension FileService {
 
 extension InputFile {
     /// The input for one object of a listing; a name that ends in a slash marks a folder.
-    fileprivate func entry(named name: String?, in place: StoragePlace) throws -> InputFile {
+    fileprivate func entry(named name: String?, in place: S3Location) throws -> InputFile {
         guard let name, name.isEmpty || FunctionCall.Input.isName(name.hasSuffix("/") ? String(name.dropLast()) : name)
         else { throw FileProblem("an object below \(place)/ has a name that is not a relative path; rename it") }
         var input = self

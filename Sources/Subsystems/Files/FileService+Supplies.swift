@@ -83,7 +83,7 @@ extension FileService: JobSupplier {
     }
 
     /// Fails the start of a job whose output could not be written to a place in storage.
-    func probe(_ place: StoragePlace, for job: JobRecord, secret: [UInt8], named name: String) async throws {
+    func probe(_ place: S3Location, for job: JobRecord, secret: [UInt8], named name: String) async throws {
         do {
             try await ObjectStorage(secret: secret, named: name).probe(
                 place,
@@ -104,7 +104,7 @@ extension FileService: JobSupplier {
         return files
     }
 
-    package func store(_ folder: String, at place: StoragePlace, for id: JobID) async throws -> [String] {
+    package func store(_ folder: String, at place: S3Location, for id: JobID) async throws -> [String] {
         let job = try await record(id)
         let name = job.specification.files.output?.login ?? ""
         let login = try await retryingDuringElections { try await secret(name, of: job) }
@@ -123,7 +123,7 @@ extension FileService: JobSupplier {
     /// Uploads the files of a folder, and returns the symbolic links, which object storage cannot hold.
     func upload(
         _ folder: String,
-        to place: StoragePlace,
+        to place: S3Location,
         in storage: ObjectStorage,
         for job: JobRecord
     ) async throws -> [String] {

@@ -28,7 +28,7 @@ struct ObjectStorage: Sendable {
     /// Parses a secret with `NAME=value` lines that use the environment variable names of the AWS CLI.
     init(secret: [UInt8], named name: String) throws {
         var values: [String: String] = [:]
-        for line in ((try? SavedText.read(secret)) ?? "").split(separator: "\n") {
+        for line in ((try? TextDecoder.read(secret)) ?? "").split(separator: "\n") {
             let parts = line.trimmingPrefix("export ").split(separator: "=", maxSplits: 1)
             let words = parts.map { String($0.filter { !$0.isWhitespace && !"\"'".contains($0) }) }
             if words.count == 2 { values[words[0].uppercased()] = words[1] }
@@ -50,7 +50,7 @@ struct ObjectStorage: Sendable {
     /// Builds a signed request.
     ///
     /// `query` must be sorted and escaped, because libcurl before 8.3 signs it unchanged.
-    func request(_ method: String, _ place: StoragePlace, query: String = "") -> HTTPRequest {
+    func request(_ method: String, _ place: S3Location, query: String = "") -> HTTPRequest {
         let path = "\(place.bucket)/\(place.key)".utf8.split(separator: UInt8(ascii: "/"))
             .map { percentEncoded(String(decoding: $0, as: UTF8.self)) }.joined(separator: "/")
         var request = HTTPRequest(method, "\(endpoint)/\(path)\(query.isEmpty ? "" : "?")\(query)")
@@ -121,7 +121,7 @@ struct ObjectStorage: Sendable {
     /// Throws unless objects can be written below a prefix.
     ///
     /// It begins an upload and aborts it, which leaves no object and needs no right to list or delete.
-    func probe(_ prefix: StoragePlace, through http: any HTTPClient, _ retries: TransferRetries) async throws {
+    func probe(_ prefix: S3Location, through http: any HTTPClient, _ retries: TransferRetries) async throws {
         let place = prefix.appending(JobOutput.streamNames.output)
         // Storage without multipart uploads may still take small files.
         let answer = try await send(through: http, retries, accepting: [405, 501]) { post(place, "uploads=", "") }
@@ -130,7 +130,7 @@ struct ObjectStorage: Sendable {
         }
     }
 
-    private func post(_ place: StoragePlace, _ query: String, _ body: String) -> HTTPRequest {
+    private func post(_ place: S3Location, _ query: String, _ body: String) -> HTTPRequest {
         var request = request("POST", place, query: query)
         request.body = body
         request.headers["Content-Type"] = "application/octet-stream"
@@ -138,7 +138,7 @@ struct ObjectStorage: Sendable {
     }
 
     /// Aborts a multipart upload even after cancellation, because the storage bills for abandoned parts.
-    private func abort(_ upload: String, at place: StoragePlace, through http: any HTTPClient) async {
+    private func abort(_ upload: String, at place: S3Location, through http: any HTTPClient) async {
         let request = request("DELETE", place, query: upload)
         let sending = Task(name: "storage.abort") { _ = try? await http.send(request) }
         let limit = Task(name: "storage.abort.limit") {
@@ -152,7 +152,7 @@ struct ObjectStorage: Sendable {
     /// Stores a file; the object appears whole or not at all.
     func put(
         _ path: String,
-        at place: StoragePlace,
+        at place: S3Location,
         through http: any HTTPClient,
         _ retries: TransferRetries,
         sent: (Int64) -> Void

@@ -62,7 +62,7 @@ struct ResultDelivery {
         return warnings(obstacle, overwritten: overwritten, others: others)
     }
 
-    private func store(_ own: Content, inBucket place: StoragePlace) async throws -> [String] {
+    private func store(_ own: Content, inBucket place: S3Location) async throws -> [String] {
         let login = specification.files.output?.login ?? ""
         let secret = try await files.retryingDuringElections { try await files.secret(login, of: call) }
         let storage = try ObjectStorage(secret: secret, named: login)

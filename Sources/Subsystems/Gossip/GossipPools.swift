@@ -62,7 +62,7 @@ actor GossipPools {
     private let logger: Logger
     private var keyring: GossipKeyring
     private var pools: [PoolName: Pool] = [:]
-    private var plan = Derived<GossipNode, PoolPlan>()
+    private var plan = Memoized<GossipNode, PoolPlan>()
     private var facts: NodeFactsSummary?
     private var withoutGatewaySince: ContinuousClock.Instant?
     private var withGatewaySince: ContinuousClock.Instant?

@@ -115,7 +115,7 @@ package final class GossipService: Service, GossipStreams {
     package func run() async throws {
         await cancelWhenGracefulShutdown {
             var version: UInt64 = 0
-            var oneSite = Derived<NodeRecord, Bool>()
+            var oneSite = Memoized<NodeRecord, Bool>()
             while !Task.isCancelled {
                 if let stale = self.state.withLock({ $0.opened == $0.address ? nil : $0.pools.take() }) {
                     // The socket is bound to the old address. Wait a second, so that the new incarnation (the time in

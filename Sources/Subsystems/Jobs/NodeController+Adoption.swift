@@ -105,7 +105,7 @@ extension NodeController {
         // only on a single node, where no successor can be writing the same files.
         let state = await newestState
         let isNewer = state.recovery != nil && record.map { $0.incarnation < key.incarnation } ?? true
-        let grace = isNewer && state.isStandalone ? ContainerSetup.standardGrace : .zero
+        let grace = isNewer && state.isStandalone ? ContainerSetup.defaultGracePeriod : .zero
         do {
             if container.state == .running { try await host.stop(key, grace: grace) }
             try await host.remove(key)

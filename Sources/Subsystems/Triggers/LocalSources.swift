@@ -11,7 +11,7 @@ import Waiting
 final class LocalSources: Sendable {
     private enum Source {
         case folder(FolderSource)
-        case storage(StoragePlace)
+        case storage(S3Location)
         case orthanc(OrthancSource)
     }
 

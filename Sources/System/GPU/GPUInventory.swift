@@ -116,7 +116,7 @@ package final class GPUInventory: Sendable {
     }
 
     /// Whether this machine has GPUs that jobs can use, for `godwitd doctor`.
-    package func capability() async -> CapabilityReport {
+    package func capability() async -> PrerequisiteReport {
         let cost = "Jobs that ask for a GPU are not placed on this node."
         do {
             let devices = try await devices()

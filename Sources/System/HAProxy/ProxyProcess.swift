@@ -44,7 +44,7 @@ package actor ProxyProcess {
     }
 
     /// Whether HAProxy is installed, for `godwitd doctor`.
-    package static var capability: CapabilityReport {
+    package static var capability: PrerequisiteReport {
         program.map { .present("haproxy", $0) }
             ?? .absent("haproxy", "not installed", cost: "This node cannot be an ingress node.", remedy: remedy)
     }

@@ -4,7 +4,7 @@ internal import Glibc
 internal import ResourceSamples
 
 extension NodeProbe {
-    func kernel(_ facts: MachineFacts) -> CapabilityReport {
+    func kernel(_ facts: MachineFacts) -> PrerequisiteReport {
         // Volatile overlay mounts are the newest kernel feature that every container needs.
         facts.kernel >= VersionNumber(5, 10)
             ? .present("kernel", facts.kernelRelease, isRequired: true)
@@ -19,7 +19,7 @@ extension NodeProbe {
 
     // MARK: Cgroups
 
-    func cgroups(_ hierarchy: CgroupHierarchy?) -> [CapabilityReport] {
+    func cgroups(_ hierarchy: CgroupHierarchy?) -> [PrerequisiteReport] {
         guard let hierarchy else {
             return [
                 .absent(
@@ -38,7 +38,7 @@ extension NodeProbe {
             ("freezer", true, "Containers cannot be frozen, so checkpoints are not possible."),
             ("pids", false, "A job can start processes without limit."),
         ]
-        let controllers = needs.map { need -> CapabilityReport in
+        let controllers = needs.map { need -> PrerequisiteReport in
             let name = "cgroup.\(need.controller)"
             guard hierarchy.has(need.controller) else {
                 return .absent(
@@ -63,7 +63,7 @@ extension NodeProbe {
             + controllers + [swap(hierarchy)]
     }
 
-    private func writable(_ hierarchy: CgroupHierarchy) -> CapabilityReport {
+    private func writable(_ hierarchy: CgroupHierarchy) -> PrerequisiteReport {
         let closed = hierarchy.places.first { unsafe access($0.mountPoint, W_OK) != 0 }
         guard let closed else { return .present("cgroup.write", "groups can be made", isRequired: true) }
         return .absent(
@@ -75,7 +75,7 @@ extension NodeProbe {
         )
     }
 
-    private func swap(_ hierarchy: CgroupHierarchy) -> CapabilityReport {
+    private func swap(_ hierarchy: CgroupHierarchy) -> PrerequisiteReport {
         let hasSwap = (try? Machine.memory().swapTotal).map { $0 > .zero } ?? false
         guard hasSwap, let memory = hierarchy.controller("memory"), !memory.isUnified,
             !FileSystem.exists(memory.mountPoint + "/memory.memsw.limit_in_bytes")
@@ -88,7 +88,7 @@ extension NodeProbe {
         )
     }
 
-    func pressure() -> CapabilityReport {
+    func pressure() -> PrerequisiteReport {
         Machine.pressure(on: "cpu") != nil
             ? .present("psi", "/proc/pressure")
             : .absent(
@@ -101,14 +101,14 @@ extension NodeProbe {
 
     // MARK: Programs
 
-    func runtime(_ facts: MachineFacts) -> [CapabilityReport] {
+    func runtime(_ facts: MachineFacts) -> [PrerequisiteReport] {
         func report(
             _ name: String,
             _ tool: ToolFacts?,
             cost: String,
             remedy: String,
             isRequired: Bool = false
-        ) -> CapabilityReport {
+        ) -> PrerequisiteReport {
             guard let tool else {
                 return .absent(name, "not found", cost: cost, remedy: remedy, isRequired: isRequired)
             }
@@ -144,7 +144,7 @@ extension NodeProbe {
         ]
     }
 
-    private func landlock() -> CapabilityReport {
+    private func landlock() -> PrerequisiteReport {
         guard !WriteSandbox.isSupported else { return .present("landlock", "confines the unpacking of archives") }
         return .absent(
             "landlock",
@@ -154,7 +154,7 @@ extension NodeProbe {
         )
     }
 
-    private func tar(_ tool: ToolFacts?) -> CapabilityReport {
+    private func tar(_ tool: ToolFacts?) -> PrerequisiteReport {
         if let tool, tool.banner.contains("GNU tar") {
             return .present("tar", "\(tool.version?.description ?? tool.banner) at \(tool.path)", isRequired: true)
         }
@@ -171,7 +171,7 @@ extension NodeProbe {
     private static let overloadRemedy =
         "The machine is overloaded or its disk hangs. Restart the agent when that is over."
 
-    func checkpointing(_ facts: MachineFacts) -> [CapabilityReport] {
+    func checkpointing(_ facts: MachineFacts) -> [PrerequisiteReport] {
         let install = "CRIU 4.2 or newer is needed. \(BundledPrograms.remedy())."
         guard let criu = facts.criu else {
             return [
@@ -197,7 +197,7 @@ extension NodeProbe {
         return [.present("criu", version), lazyPages(criu, install: install), pipeSize()]
     }
 
-    func lazyPages(_ criu: CRIUFacts, install: String) -> CapabilityReport {
+    func lazyPages(_ criu: CRIUFacts, install: String) -> PrerequisiteReport {
         let obstacle = criu.pageServerObstacle
         if criu.hasLazyPages, obstacle == nil { return .present("criu.lazyPages", "userfaultfd") }
         return .absent(
@@ -208,7 +208,7 @@ extension NodeProbe {
         )
     }
 
-    private func pipeSize() -> CapabilityReport {
+    private func pipeSize() -> PrerequisiteReport {
         let size = (try? FileSystem.readLine("/proc/sys/fs/pipe-max-size")).flatMap { Int64($0) } ?? 0
         let text = "fs.pipe-max-size is \(ByteCount.bytes(size))"
         return size >= 4 << 20
@@ -232,8 +232,8 @@ extension NodeProbe {
         return result?.isSuccess == true ? "a module that is loaded on first use" : nil
     }
 
-    func storage(_ facts: MachineFacts, overlayfs: String?) -> [CapabilityReport] {
-        let overlay: CapabilityReport =
+    func storage(_ facts: MachineFacts, overlayfs: String?) -> [PrerequisiteReport] {
+        let overlay: PrerequisiteReport =
             overlayfs.map { .present("overlayfs", $0, isRequired: true) }
             ?? .absent(
                 "overlayfs",
@@ -245,7 +245,7 @@ extension NodeProbe {
         return [overlay, fastSpace(facts.memory), Self.stateSpace(in: configuration.stateFolder)]
     }
 
-    private func fastSpace(_ memory: ByteCount) -> CapabilityReport {
+    private func fastSpace(_ memory: ByteCount) -> PrerequisiteReport {
         let folder = configuration.fastFolder
         guard let space = try? FileSystem.space(at: Self.existing(folder)), space.isMemory else {
             return .absent(
@@ -270,7 +270,7 @@ extension NodeProbe {
     }
 
     /// Whether the disk of the state folder has enough free space.
-    package static func stateSpace(in folder: String) -> CapabilityReport {
+    package static func stateSpace(in folder: String) -> PrerequisiteReport {
         guard let space = try? FileSystem.space(at: existing(folder)) else {
             return .absent(
                 "stateSpace",
@@ -306,8 +306,8 @@ extension NodeProbe {
         return descriptor >= 0
     }
 
-    func devices() -> [CapabilityReport] {
-        let tun: CapabilityReport =
+    func devices() -> [PrerequisiteReport] {
+        let tun: PrerequisiteReport =
             unsafe access("/dev/net/tun", R_OK | W_OK) == 0
             ? .present("tun", "/dev/net/tun")
             : .absent(
@@ -334,8 +334,8 @@ extension NodeProbe {
 
     // MARK: Service and privileges
 
-    func service() -> [CapabilityReport] {
-        let systemd: CapabilityReport =
+    func service() -> [PrerequisiteReport] {
+        let systemd: PrerequisiteReport =
             FileSystem.exists("/run/systemd/system")
             ? .present("systemd", "running")
             : .absent(
@@ -344,7 +344,7 @@ extension NodeProbe {
                 cost: "Nothing starts the agent again after a crash or a reboot.",
                 remedy: "Have your own supervisor run godwitd run --config FILE."
             )
-        let clock: CapabilityReport =
+        let clock: PrerequisiteReport =
             godwit_clock_is_synchronized() == 1
             ? .present("clock", "synchronized")
             : .absent(
@@ -356,7 +356,7 @@ extension NodeProbe {
         return [systemd, clock, openFiles()]
     }
 
-    private func openFiles() -> CapabilityReport {
+    private func openFiles() -> PrerequisiteReport {
         var limit = rlimit()
         _ = unsafe getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
         let text = "\(limit.rlim_max) open files"
@@ -370,7 +370,7 @@ extension NodeProbe {
             )
     }
 
-    func privileges() -> [CapabilityReport] {
+    func privileges() -> [PrerequisiteReport] {
         let held = (try? Machine.capabilities()) ?? 0
         // Numbers from capability.h.
         let needs: [(name: String, bit: UInt64, isRequired: Bool, cost: String)] = [

@@ -94,7 +94,7 @@ package struct NodeProbe: Sendable {
     package struct Result: Sendable {
         package var facts: MachineFacts
         /// The reports in a fixed order, starting with the kernel; the GPU module adds its own.
-        package var capabilities: [CapabilityReport]
+        package var capabilities: [PrerequisiteReport]
     }
 
     let configuration: Configuration

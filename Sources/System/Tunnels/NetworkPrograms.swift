@@ -4,7 +4,7 @@ import LinuxSystem
 /// The programs that the cluster's network needs on this machine.
 package enum NetworkPrograms {
     /// Checks the programs for `godwitd doctor`, without creating an interface or loading a module.
-    package static func capabilities() async -> [CapabilityReport] {
+    package static func capabilities() async -> [PrerequisiteReport] {
         var hasModule = FileSystem.exists("/sys/module/wireguard")
         if !hasModule { hasModule = await succeeds("modprobe", "--dry-run", "wireguard") }
         let wireGuard = hasModule ? "the kernel's" : FileSystem.exists("/dev/net/tun") ? WireGuardProgram.path : nil
@@ -44,7 +44,7 @@ package enum NetworkPrograms {
         (try? await ProcessRunner.run(.tool(program, arguments), timeout: .seconds(30)))?.isSuccess == true
     }
 
-    private static func report(_ name: String, _ found: String?, _ cost: String, _ remedy: String) -> CapabilityReport {
+    private static func report(_ name: String, _ found: String?, _ cost: String, _ remedy: String) -> PrerequisiteReport {
         found.map { .present(name, $0) } ?? .absent(name, "none that works", cost: cost, remedy: remedy)
     }
 }

@@ -37,7 +37,7 @@ package enum YAMLDocument {
             )
         }
         var text: String
-        do { text = try SavedText.read(bytes) } catch { throw DocumentProblems([error]) }
+        do { text = try TextDecoder.read(bytes) } catch { throw DocumentProblems([error]) }
         if isJSON(text) { text = withoutPairs(text) }
         return text
     }
@@ -58,7 +58,7 @@ package enum YAMLDocument {
 }
 
 extension DocumentProblems {
-    init(_ place: DocumentPlace, path: String = "", _ message: String) {
+    init(_ place: SourcePosition, path: String = "", _ message: String) {
         self.init([DocumentProblem(place: place, path: path, message: message)])
     }
 }

@@ -3,11 +3,11 @@ import ClusterModel
 /// A parse error from libyaml.
 struct YAMLParseError: Error {
     var problem: String
-    var place = DocumentPlace.start
+    var place = SourcePosition.start
     /// Whether the cause is a character that YAML does not allow anywhere.
     var isOfCharacter = false
     /// The construct that the parser was reading, and its start position.
-    var context: (text: String, place: DocumentPlace)?
+    var context: (text: String, place: SourcePosition)?
 
     /// The error's usual cause, with the remedy.
     func explained(in text: String) -> String {

@@ -14,7 +14,7 @@ extension GodwitClient {
         converting options: JobConversionOptions = .init()
     ) async throws -> JobForecast {
         let (reply, notes) = try await withSubmission(of: document, from: submitter, options) {
-            try await $0.ask(attaching: .digests) { document in
+            try await $0.perform(attaching: .digests) { document in
                 try await control.call(.jobPlan, .with { $0.document = document })
             }
         }

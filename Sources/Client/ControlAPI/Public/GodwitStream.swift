@@ -30,17 +30,17 @@ public struct GodwitStream<Element: Sendable>: AsyncSequence, Sendable {
     public struct AsyncIterator: AsyncIteratorProtocol {
         fileprivate let stream: GodwitStream
         fileprivate var source: Source?
-        fileprivate var waiting: ArraySlice<Element> = []
+        fileprivate var bufferedElements: ArraySlice<Element> = []
 
         /// The next element, or nil at the end; throws ``GodwitError`` or `CancellationError`.
         public mutating func next() async throws -> Element? {
-            while waiting.isEmpty {
+            while bufferedElements.isEmpty {
                 let source = try source ?? stream.open()
                 self.source = source
                 guard let elements = try await withPublicErrors({ try await source() }) else { return nil }
-                waiting = elements[...]
+                bufferedElements = elements[...]
             }
-            return waiting.popFirst()
+            return bufferedElements.popFirst()
         }
     }
 

@@ -17,7 +17,7 @@ public struct JobSubmitter: Sendable {
     /// A document can then send any file and environment variable that this process can read to the cluster.
     public static var current: JobSubmitter {
         let environment = ProcessInfo.processInfo.environment
-        return JobSubmitter(context: .ofThisProcess(environment: { environment[$0] }, names: Array(environment.keys)))
+        return JobSubmitter(context: .currentProcess(environment: { environment[$0] }, names: Array(environment.keys)))
     }
 }
 

@@ -12,7 +12,7 @@ import Transport
 extension Endpoint {
     private typealias Command = RPCExchange<WirePortConnectRequest, WirePortConnectReply>
 
-    private static let noStatus = RPCFailure(.unavailable, "the agent did not report the command's exit status")
+    private static let missingExitStatus = RPCFailure(.unavailable, "the agent did not report the command's exit status")
 
     static var commands: [Endpoint] {
         let calls = [Method.jobExec.facts]
@@ -33,7 +33,7 @@ extension Endpoint {
                 "Download a container's files as a tar",
                 calls: calls,
                 output: .file(mediaType: "application/x-tar"),
-                answer: pack
+                answer: downloadTar
             ),
             Endpoint(
                 .PUT,
@@ -43,7 +43,7 @@ extension Endpoint {
                 body: .bytes,
                 fields: ["folder"],
                 output: .json([]),
-                answer: unpack
+                answer: uploadTar
             ),
         ]
     }
@@ -78,11 +78,11 @@ extension Endpoint {
                 try await events.send(reply)
                 if reply.isLast { return }
             }
-            throw noStatus
+            throw missingExitStatus
         }
     }
 
-    private static func pack(_ request: WireContainerFolder, _ call: APICall) -> Response {
+    private static func downloadTar(_ request: WireContainerFolder, _ call: APICall) -> Response {
         .download(named: request.job + ".tar", type: "application/x-tar") { write in
             let names = request.name.isEmpty ? ["."] : request.name.map { "./" + $0 }
             let tar = try await start(["tar", "-c", "-f", "-", "-C", request.start] + names, in: request.job, call)
@@ -92,13 +92,13 @@ extension Endpoint {
         }
     }
 
-    private static func unpack(_ request: WireContainerFolder, _ call: APICall) async throws -> Response {
+    private static func uploadTar(_ request: WireContainerFolder, _ call: APICall) async throws -> Response {
         let tar = try await start(["tar", "-x", "-o", "-f", "-", "-C", request.start], in: request.job, call)
         defer { tar.cancel() }
         async let end: Void = awaitSuccess(of: tar) { _ in }
-        try await call.forEachPiece(limit: .max) { piece in
+        try await call.forEachChunk(limit: .max) { chunk in
             // If tar has failed, its replies say why.
-            _ = try? await tar.send(.with { $0.data = Data(piece.readableBytesView) })
+            _ = try? await tar.send(.with { $0.data = Data(chunk.readableBytesView) })
         }
         tar.finish()
         try await end
@@ -106,15 +106,15 @@ extension Endpoint {
     }
 
     private static func awaitSuccess(of tar: Command, output: (Data) async throws -> Void) async throws {
-        var complaint = Data()
+        var errorOutput = Data()
         for try await reply in tar.replies {
             try await output(reply.data)
-            complaint = (complaint + reply.errorData).suffix(2000)
+            errorOutput = (errorOutput + reply.errorData).suffix(2000)
             guard reply.isLast else { continue }
             if reply.exitCode == 0 { return }
-            throw APIError(.conflict, "tar failed in the container: " + String(decoding: complaint, as: UTF8.self))
+            throw APIError(.conflict, "tar failed in the container: " + String(decoding: errorOutput, as: UTF8.self))
         }
-        throw noStatus
+        throw missingExitStatus
     }
 }
 

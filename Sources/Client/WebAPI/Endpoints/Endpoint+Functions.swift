@@ -45,7 +45,7 @@ extension Endpoint {
                 output: .json([WireFunctionNotifyReply.self])
             ) { (request: WireFunctionNotifyRequest, call) in
                 // An event only triggers a listing, so its body is discarded.
-                try await call.forEachPiece(limit: 16 << 20) { _ in }
+                try await call.forEachChunk(limit: 16 << 20) { _ in }
                 return try .json(await call.agent.call(.functionNotify, request))
             },
         ] + calls
@@ -165,9 +165,9 @@ extension Endpoint {
                 }
             }
         } else {
-            try await call.forEachPiece(limit: limit) { piece in
+            try await call.forEachChunk(limit: limit) { chunk in
                 if paths.isEmpty { try begin(name) }
-                try files.append(Array(piece.readableBytesView))
+                try files.append(Array(chunk.readableBytesView))
             }
         }
         return paths

@@ -23,12 +23,12 @@ extension Endpoint {
                 )
             }.passingIdempotencyKey(),
             jobFile("/plan", "Plan a job without submitting it", [Method.jobPlan.facts]) { file, call in
-                try await file.submission.ask(attaching: .digests) { document in
+                try await file.submission.perform(attaching: .digests) { document in
                     try await call.agent.call(.jobPlan, .with { $0.document = document })
                 }
             },
             jobFile("/graph", "Show the dependencies in a job file", [Method.jobGraph.facts]) { file, call in
-                try await file.submission.ask(attaching: .variables) { document in
+                try await file.submission.perform(attaching: .variables) { document in
                     try await call.agent.call(.jobGraph, .with { $0.document = document })
                 }
             },

@@ -49,7 +49,7 @@ extension Endpoint {
     private static func beginLogin(_ request: WireLoginStart, _ call: APICall) async throws -> Response {
         let login = try await call.server.logins.begin(at: request.provider)
         var response = Response.redirect(to: login.address)
-        let cookie = call.server.sessions.setting("login", to: login.state, seconds: Logins.seconds, for: call.request)
+        let cookie = call.server.sessions.setCookieHeader("login", to: login.state, seconds: Logins.seconds, for: call.request)
         response.headers.add(name: "set-cookie", value: cookie)
         return response
     }

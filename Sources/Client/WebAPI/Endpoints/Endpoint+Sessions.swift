@@ -53,7 +53,7 @@ extension Endpoint {
                 request.keyHash = key.hash
                 let reply = try await agent.call(.tokenCreate, request)
                 return try .json(
-                    await call.server.pool.cluster.confirmed(reply, key: key, software: ConnectionPool.software)
+                    await call.server.pool.cluster.waitUntilAccepted(reply, key: key, software: ConnectionPool.software)
                 )
             },
             Endpoint(
@@ -86,15 +86,15 @@ extension Endpoint {
         let (cookie, key) = try sessions.encrypt(content)
         reply.sessionKey = key
         var response = try Response.json(reply)
-        let setting = sessions.setting("session", to: cookie, seconds: cookieSeconds, for: call.request)
-        response.headers.add(name: "set-cookie", value: setting)
+        let cookieHeader = sessions.setCookieHeader("session", to: cookie, seconds: cookieSeconds, for: call.request)
+        response.headers.add(name: "set-cookie", value: cookieHeader)
         return response
     }
 
     private static func revoke(_ request: WireTokenRevokeRequest, _ call: APICall) async throws -> Response {
-        let isOwn = try call.credential.token?.id == request.id
+        let isCallersToken = try call.credential.token?.id == request.id
         do { return try .json(await call.agent.call(.tokenRevoke, request)) } catch let failure as RPCFailure
-            where isOwn && failure.reason.code == .keyUnknown
+            where isCallersToken && failure.reason.code == .keyUnknown
         {
             // The agent ends the token's connection before it answers.
             return try .json(WireTokenReply.with { $0.token.id = request.id })
@@ -114,7 +114,7 @@ extension Endpoint {
         var response = try Response.json()
         response.headers.add(
             name: "set-cookie",
-            value: sessions.setting("session", to: "", seconds: 0, for: call.request)
+            value: sessions.setCookieHeader("session", to: "", seconds: 0, for: call.request)
         )
         return response
     }

@@ -116,13 +116,13 @@ extension Endpoint {
         for try await reply in exchange.replies {
             if reply.isComplete {
                 // Most clients read no response before they have sent all of the body.
-                try await call.forEachPiece(limit: size) { _ in }
+                try await call.forEachChunk(limit: size) { _ in }
                 return reply
             }
-            var skipped = Int(clamping: reply.offsetBytes)
-            try await call.forEachPiece(limit: size) { piece in
-                let rest = piece.readableBytesView.dropFirst(skipped)
-                skipped = max(0, skipped - piece.readableBytes)
+            var bytesToSkip = Int(clamping: reply.offsetBytes)
+            try await call.forEachChunk(limit: size) { chunk in
+                let rest = chunk.readableBytesView.dropFirst(bytesToSkip)
+                bytesToSkip = max(0, bytesToSkip - chunk.readableBytes)
                 if !rest.isEmpty { try await exchange.send(.with { $0.data = Data(rest) }) }
             }
             exchange.finish()
@@ -134,33 +134,33 @@ extension Endpoint {
         _ input: WireCheckpointImportRequest,
         _ call: APICall
     ) async throws -> WireCheckpointImportReply {
-        var piece = WireCheckpointImportRequest()
-        piece.upload = try base64URL(SecureRandom.bytes(16))
+        var chunk = WireCheckpointImportRequest()
+        chunk.upload = try base64URL(SecureRandom.bytes(16))
         // Hold one piece back, so that the last one can be marked as such.
-        try await call.forEachPiece(limit: .max) { bytes in
-            if piece.data.count + bytes.readableBytes > APICall.bodyLimit {
-                _ = try await call.agent.call(.checkpointImport, piece)
-                piece.offset = piece.offset + UInt64(piece.data.count)
-                piece.data = Data()
+        try await call.forEachChunk(limit: .max) { bytes in
+            if chunk.data.count + bytes.readableBytes > APICall.bodyLimit {
+                _ = try await call.agent.call(.checkpointImport, chunk)
+                chunk.offset = chunk.offset + UInt64(chunk.data.count)
+                chunk.data = Data()
             }
-            piece.data += bytes.readableBytesView
+            chunk.data += bytes.readableBytesView
         }
-        guard !piece.data.isEmpty else { throw APIError(.badRequest, "send an exported checkpoint as the body") }
-        piece.isLast = true
-        piece.name = input.name
-        if input.hasInto { piece.into = input.into }
-        return try await call.agent.call(.checkpointImport, piece)
+        guard !chunk.data.isEmpty else { throw APIError(.badRequest, "send an exported checkpoint as the body") }
+        chunk.isLast = true
+        chunk.name = input.name
+        if input.hasInto { chunk.into = input.into }
+        return try await call.agent.call(.checkpointImport, chunk)
     }
 
     private static func fetchOutput(_ request: WireKeptOutputRequest, _ call: APICall) -> Response {
         .download(named: request.job + ".zip", type: "application/zip") { write in
             var zip = ZipWriter()
-            try await call.agent.forEach(.keptFetch, request) { piece in
-                if piece.kind != .more {
-                    let kind: ZipWriter.Kind = piece.kind == .folder ? .folder : piece.kind == .link ? .link : .file
-                    try await write(zip.begin(piece.path, kind, mode: piece.mode))
+            try await call.agent.forEach(.keptFetch, request) { chunk in
+                if chunk.kind != .more {
+                    let kind: ZipWriter.Kind = chunk.kind == .folder ? .folder : chunk.kind == .link ? .link : .file
+                    try await write(zip.begin(chunk.path, kind, mode: chunk.mode))
                 }
-                try await write(zip.append(Array(piece.data)))
+                try await write(zip.append(Array(chunk.data)))
             }
             try await write(zip.finish())
         }

@@ -6,16 +6,16 @@ import SwiftProtobuf
 
 extension Endpoint {
     static var workspaces: [Endpoint] {
-        let one = "/workspaces/{workspace}"
+        let workspacePath = "/workspaces/{workspace}"
         return [
             Endpoint(.GET, "/workspaces", .workspaceList, "List work spaces and their templates"),
-            Endpoint(.GET, one, .workspaceShow, "Show a work space", fields: ["waitSeconds"]),
-            Endpoint(.PUT, one, .workspaceOpen, "Create or wake a work space"),
-            Endpoint(.POST, one + "/stop", .workspaceStop, "Let a work space sleep", fields: []) { $0.remove = false },
-            Endpoint(.DELETE, one, .workspaceStop, "Remove a work space", fields: []) { $0.remove = true },
+            Endpoint(.GET, workspacePath, .workspaceShow, "Show a work space", fields: ["waitSeconds"]),
+            Endpoint(.PUT, workspacePath, .workspaceOpen, "Create or wake a work space"),
+            Endpoint(.POST, workspacePath + "/stop", .workspaceStop, "Let a work space sleep", fields: []) { $0.remove = false },
+            Endpoint(.DELETE, workspacePath, .workspaceStop, "Remove a work space", fields: []) { $0.remove = true },
             Endpoint(
                 .POST,
-                one + "/link",
+                workspacePath + "/link",
                 "Get a one-time link to a work space",
                 calls: [Method.workspaceShow.facts],
                 fields: [],

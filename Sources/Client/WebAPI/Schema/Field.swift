@@ -30,7 +30,7 @@ struct Field: Sendable {
     ///
     /// A test checks that `proto/` uses no higher one.
     static let numberLimit = 200
-    private static let known = Mutex([ObjectIdentifier: [Field]]())
+    private static let cache = Mutex([ObjectIdentifier: [Field]]())
 
     let name: String
     let kind: Kind
@@ -38,9 +38,9 @@ struct Field: Sendable {
 
     /// The fields of a message, by their numbers.
     static func all(of type: any Message.Type) -> [Field] {
-        if let fields = known.withLock({ $0[ObjectIdentifier(type)] }) { return fields }
+        if let fields = cache.withLock({ $0[ObjectIdentifier(type)] }) { return fields }
         let fields = (1...numberLimit).compactMap { Field(number: $0, of: type) }
-        known.withLock { $0[ObjectIdentifier(type)] = fields }
+        cache.withLock { $0[ObjectIdentifier(type)] = fields }
         return fields
     }
 

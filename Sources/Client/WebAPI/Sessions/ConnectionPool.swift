@@ -21,20 +21,20 @@ actor ConnectionPool {
     /// The maximum number of concurrent handshakes, so that bogus tokens cannot keep the agents busy.
     private static let connectingLimit = 16
     /// The maximum number of discovered agents that are tried in addition to the configured ones.
-    private static let learnedLimit = 4
+    private static let discoveryLimit = 4
 
     private let settings: WebSettings
-    private var open: [String: (client: ControlClient, lastUse: ContinuousClock.Instant)] = [:]
+    private var connections: [String: (client: ControlClient, lastUse: ContinuousClock.Instant)] = [:]
     private var connecting: [String: Task<ControlClient, any Error>] = [:]
-    private var learned: [AgentAddress] = []
-    private var learnedAt: ContinuousClock.Instant?
+    private var discoveredAgents: [AgentAddress] = []
+    private var lastDiscovery: ContinuousClock.Instant?
     /// The index of the agent to try first, which advances after a failure.
     private var firstAgent = 0
 
     init(_ settings: WebSettings) { self.settings = settings }
 
     private var agents: [AgentAddress] {
-        let all = settings.cluster.agents + learned.filter { !settings.cluster.agents.contains($0) }
+        let all = settings.cluster.agents + discoveredAgents.filter { !settings.cluster.agents.contains($0) }
         let first = firstAgent % max(all.count, 1)
         return Array(all[first...] + all[..<first])
     }
@@ -48,9 +48,9 @@ actor ConnectionPool {
 
     func client(for credential: Credential) async throws -> ControlClient {
         let id = credential.id
-        if let client = open[id]?.client {
-            open[id]?.lastUse = .now
-            learnAgents(through: client, as: credential)
+        if let client = connections[id]?.client {
+            connections[id]?.lastUse = .now
+            discoverAgents(through: client, as: credential)
             return client
         }
         if let attempt = connecting[id] { return try await attempt.value }
@@ -70,14 +70,14 @@ actor ConnectionPool {
 
     /// Drops a failed connection, so that the credential's next request reconnects and tries another agent first.
     func discard(_ client: ControlClient, of credential: Credential) {
-        guard open[credential.id]?.client === client else { return }
-        open[credential.id] = nil
+        guard connections[credential.id]?.client === client else { return }
+        connections[credential.id] = nil
         firstAgent += 1
     }
 
     /// Drops the credential's connection, so that its next request tries the configured agents first.
     func returnToFirstAgent(_ credential: Credential) {
-        open[credential.id] = nil
+        connections[credential.id] = nil
         firstAgent = 0
     }
 
@@ -91,39 +91,39 @@ actor ConnectionPool {
         } catch let error as TLSError {
             throw APIError(.unauthorized, error.message)
         }
-        if open.count >= Self.capacity, let oldest = open.min(by: { $0.value.lastUse < $1.value.lastUse }) {
-            open[oldest.key] = nil
+        if connections.count >= Self.capacity, let oldest = connections.min(by: { $0.value.lastUse < $1.value.lastUse }) {
+            connections[oldest.key] = nil
         }
         let id = credential.id
         let identity = ObjectIdentifier(client)
-        open[id] = (client, .now)
+        connections[id] = (client, .now)
         client.rpc.whenClosed { Task(name: "web.closed") { await self.forget(identity, of: id) } }
-        learnAgents(through: client, as: credential)
+        discoverAgents(through: client, as: credential)
         return client
     }
 
     private func forget(_ client: ObjectIdentifier, of id: String) {
-        if (open[id]?.client).map(ObjectIdentifier.init) == client { open[id] = nil }
+        if (connections[id]?.client).map(ObjectIdentifier.init) == client { connections[id] = nil }
     }
 
     private func credentials(_ credential: Credential) throws -> Credentials {
         if let token = credential.token { return try cluster.credentials(for: token) }
         guard case .owner(let load) = settings.audience else { throw Sessions.missing }
-        let own = try load()
-        return Credentials(identity: own.identity, agents: agents, revocations: own.revocations)
+        let ownerCredentials = try load()
+        return Credentials(identity: ownerCredentials.identity, agents: agents, revocations: ownerCredentials.revocations)
     }
 
     /// Discovers more agents, preferring voters, so that the server can fail over even if only one is configured.
-    private func learnAgents(through client: ControlClient, as credential: Credential) {
-        guard learnedAt.map({ $0.duration(to: .now) > .seconds(30) }) ?? true else { return }
-        learnedAt = .now
+    private func discoverAgents(through client: ControlClient, as credential: Credential) {
+        guard lastDiscovery.map({ $0.duration(to: .now) > .seconds(30) }) ?? true else { return }
+        lastDiscovery = .now
         Task(name: "web.agents") {
             // Do this first, so that a revoked agent cannot replace the list of known agents.
             await closeConnectionsToRevokedAgents(asking: credential)
             guard let members = try? await client.call(.clusterMembers).members else { return }
             let active = members.filter { $0.state == "active" }
             let voters = active.filter { ["leader", "voter"].contains($0.consensus) }
-            learned = (voters + active.filter { !voters.contains($0) }).prefix(Self.learnedLimit)
+            discoveredAgents = (voters + active.filter { !voters.contains($0) }).prefix(Self.discoveryLimit)
                 .compactMap { try? AgentAddress($0.address, place: $0.node) }
         }
     }
@@ -136,10 +136,10 @@ actor ConnectionPool {
             return
         }
         for agent in agents {
-            let one = Credentials(identity: all.identity, agents: [agent], revocations: revocations)
-            try? await ControlClient.connect(one, software: Self.software, connectTimeout: .seconds(2)).close()
+            let agentCredentials = Credentials(identity: all.identity, agents: [agent], revocations: revocations)
+            try? await ControlClient.connect(agentCredentials, software: Self.software, connectTimeout: .seconds(2)).close()
         }
-        for connection in revocations.revoked(among: open.values.map(\.client.rpc)) { await connection.close() }
+        for connection in revocations.revoked(among: connections.values.map(\.client.rpc)) { await connection.close() }
     }
 }
 
@@ -184,13 +184,13 @@ final class PooledConnection: BorrowedConnection {
     }
 
     private func retrying<Value>(
-        if isHarmless: () -> Bool,
+        if isSafeToRetry: () -> Bool,
         _ body: (ControlClient) async throws -> Value
     ) async throws -> Value {
         let first = client
         do { return try await body(first) } catch let failure as RPCFailure where failure.code == .unavailable {
             await pool.discard(first, of: credential)
-            guard failure.wasNotBegun || isHarmless() else { throw failure }
+            guard failure.wasNotBegun || isSafeToRetry() else { throw failure }
             let second = try await pool.client(for: credential)
             current.withLock { $0 = second }
             return try await body(second)

@@ -13,13 +13,13 @@ actor Logins {
     /// The oldest are dropped first.
     private static let capacity = 1024
     /// The maximum number of concurrent discovery requests to providers.
-    private static let beginningLimit = 8
+    private static let discoveryLimit = 8
 
     private let address: WebSettings.Address?
     private let pool: ConnectionPool
     private var options: (providers: Task<[WireLoginClient], any Error>, expiry: ContinuousClock.Instant)?
     private var pending: [(login: PendingLogin, expiry: ContinuousClock.Instant)] = []
-    private var beginningCount = 0
+    private var discoveryCount = 0
 
     init(_ settings: WebSettings, pool: ConnectionPool) {
         address = settings.address
@@ -47,9 +47,9 @@ actor Logins {
         guard let address, let provider = try await providers().first(where: { $0.name == name }) else {
             throw APIError(.notFound, "the cluster has no login provider of that name")
         }
-        guard beginningCount < Self.beginningLimit else { throw ConnectionPool.busy }
-        beginningCount += 1
-        defer { beginningCount -= 1 }
+        guard discoveryCount < Self.discoveryLimit else { throw ConnectionPool.busy }
+        discoveryCount += 1
+        defer { discoveryCount -= 1 }
         let login = try await PendingLogin(provider: provider, redirect: address.text + "api/v1/login/callback")
         pending = pending.drop { $0.expiry < .now }.suffix(Self.capacity) + [(login, .now + .seconds(Self.seconds))]
         return login

@@ -42,7 +42,7 @@ actor Sessions {
 
     /// The query parameter for the cookie's key in event streams and downloads, where the page cannot set a header.
     static let keyParameter = "sessionKey"
-    static let missing = APIError(
+    static let notSignedIn = APIError(
         .unauthorized,
         "sign in, or send 'Authorization: Bearer TOKEN' with a token from 'godwit token create'"
     )
@@ -51,13 +51,13 @@ actor Sessions {
     /// The oldest entries are dropped first.
     private static let capacity = 256
     /// The maximum number of login links that are verified with agents concurrently.
-    private static let openingLimit = 16
+    private static let verificationLimit = 16
     /// A constant nonce is safe, because each key encrypts only one cookie.
     private static let nonce = [UInt8](repeating: 0, count: AuthenticatedCipher.nonceByteCount)
 
     private let settings: WebSettings
     private let show: @Sendable (String) -> Void
-    private var openingCount = 0
+    private var verificationCount = 0
     private var ownerLink: String?
     private var ownerSessions: [String] = []
     private var finishedLogins: [(link: String, session: String, expiry: ContinuousClock.Instant)] = []
@@ -69,7 +69,7 @@ actor Sessions {
 
     // MARK: Signing in and out
 
-    func inviteOwner() throws {
+    func issueOwnerLoginToken() throws {
         let link = try base64URL(SecureRandom.bytes(32))
         ownerLink = link
         show(link)
@@ -84,21 +84,21 @@ actor Sessions {
 
     /// Signs in with a single-use login link or an API token.
     func signIn(with text: String, at cluster: ClusterEndpoint) async throws -> Content {
-        if let ownerLink, Self.isSame(text, ownerLink) {
+        if let ownerLink, Self.constantTimeEquals(text, ownerLink) {
             let secret = try base64URL(SecureRandom.bytes(32))
             ownerSessions = ownerSessions.suffix(Self.capacity) + [secret]
-            try inviteOwner()
+            try issueOwnerLoginToken()
             return Content(kind: .owner, secret: secret)
         }
-        if let index = finishedLogins.firstIndex(where: { Self.isSame(text, $0.link) && $0.expiry > .now }) {
+        if let index = finishedLogins.firstIndex(where: { Self.constantTimeEquals(text, $0.link) && $0.expiry > .now }) {
             return Content(kind: .session, secret: finishedLogins.remove(at: index).session)
         }
         let refusal = APIError(.unauthorized, "this link was used already, has expired or is incomplete; get a new one")
         guard let token = try? AccessToken(text) else { throw refusal }
         guard token.user == nil else { return Content(kind: .token, secret: text) }
-        guard openingCount < Self.openingLimit else { throw ConnectionPool.busy }
-        openingCount += 1
-        defer { openingCount -= 1 }
+        guard verificationCount < Self.verificationLimit else { throw ConnectionPool.busy }
+        verificationCount += 1
+        defer { verificationCount -= 1 }
         do {
             let reply = try await cluster.openSession(link: token, software: ConnectionPool.software)
             return Content(kind: .session, secret: reply.secret)
@@ -112,7 +112,7 @@ actor Sessions {
     func credential(of call: APICall) throws -> Credential {
         guard let header = call.request.headers.first(name: "authorization"), header.lowercased().hasPrefix("bearer ")
         else {
-            guard let content = content(of: call) else { throw Self.missing }
+            guard let content = content(of: call) else { throw Self.notSignedIn }
             return try credential(content)
         }
         return try credential(Content(kind: .token, secret: String(header.dropFirst(7).drop { $0 == " " })))
@@ -130,7 +130,7 @@ actor Sessions {
 
     func credential(_ content: Content) throws -> Credential {
         guard content.kind != .owner else {
-            guard ownerSessions.contains(where: { Self.isSame($0, content.secret) }) else { throw Self.missing }
+            guard ownerSessions.contains(where: { Self.constantTimeEquals($0, content.secret) }) else { throw Self.notSignedIn }
             return .owner
         }
         guard let token = try? AccessToken(content.secret), token.user != nil else {
@@ -140,7 +140,7 @@ actor Sessions {
     }
 
     /// Compares two secrets of equal length in constant time.
-    private static func isSame(_ one: String, _ other: String) -> Bool {
+    private static func constantTimeEquals(_ one: String, _ other: String) -> Bool {
         one.utf8.count == other.utf8.count && zip(one.utf8, other.utf8).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
     }
 
@@ -172,7 +172,7 @@ actor Sessions {
     }
 
     /// A value for `Set-Cookie`; a lifetime of 0 deletes the cookie.
-    nonisolated func setting(_ purpose: String, to value: String, seconds: Int, for request: Request) -> String {
+    nonisolated func setCookieHeader(_ purpose: String, to value: String, seconds: Int, for request: Request) -> String {
         // The login cookie must be Lax: a Strict cookie is not sent when the provider redirects back.
         "\(name(purpose, request))=\(value); Path=\(settings.basePath)api/; Max-Age=\(seconds); HttpOnly; SameSite="
             + (purpose == "session" ? "Strict" : "Lax") + (settings.address?.isSecure == true ? "; Secure" : "")

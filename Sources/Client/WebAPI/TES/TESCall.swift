@@ -101,7 +101,7 @@ struct TESCall {
         }
         let reason: String
         do {
-            let reply = try await ask(.jobSubmit, request)
+            let reply = try await callWithRetries(.jobSubmit, request)
             if !reply.id.isEmpty { return reply.id }
             reason = reply.admission.reason
         } catch let failure as RPCFailure where !failure.problems.isEmpty {
@@ -118,7 +118,7 @@ struct TESCall {
 
     private func cancel(_ job: TESJob) async throws {
         do {
-            _ = try await ask(
+            _ = try await callWithRetries(
                 .jobCancel,
                 .with {
                     $0.job.nameOrID = job.id
@@ -136,20 +136,20 @@ struct TESCall {
     private func list(_ query: TESQuery) async throws -> String {
         var search = query.search
         var tasks = [JSON]()
-        var left = Self.pageLimits
+        var remaining = Self.pageLimits
         repeat {
             // Fetch no more jobs than fit on the page, so that the search's page token can be returned to the client.
             search.pageSize = UInt32(min(query.pageSize - tasks.count, 32))
-            let found = try await ask(.jobSearch, search)
+            let found = try await callWithRetries(.jobSearch, search)
             for summary in found.jobs {
                 guard let job = try await job(summary.id), query.matches(job) else { continue }
                 let text = try await json(of: job, query.view)
                 tasks.append(.literal(text))
-                left.bytes -= text.utf8.count
+                remaining.bytes -= text.utf8.count
             }
-            left.jobs -= found.jobs.count
+            remaining.jobs -= found.jobs.count
             search.pageToken = found.nextPageToken
-        } while !search.pageToken.isEmpty && tasks.count < query.pageSize && left.jobs > 0 && left.bytes > 0
+        } while !search.pageToken.isEmpty && tasks.count < query.pageSize && remaining.jobs > 0 && remaining.bytes > 0
         var page: [String: JSON] = ["tasks": .array(tasks)]
         if !search.pageToken.isEmpty { page["next_page_token"] = .string(search.pageToken) }
         return JSON.object(page).text
@@ -157,7 +157,7 @@ struct TESCall {
 
     private func job(_ id: String) async throws -> TESJob? {
         do {
-            return TESJob(try await ask(.jobShow, .with { $0.job.nameOrID = id }))
+            return TESJob(try await callWithRetries(.jobShow, .with { $0.job.nameOrID = id }))
         } catch let failure as RPCFailure where failure.code == .notFound { return nil }
     }
 
@@ -169,22 +169,22 @@ struct TESCall {
     private func json(of job: TESJob, _ view: TESJob.View) async throws -> String {
         var task = job.task(view)
         if view == .full, var log = task.logs?.first?.logs.first {
-            log.stdout = await tail(of: job, isErrors: false)
+            log.stdout = await tail(of: job, isStandardError: false)
             // If standard output could not be read, the node is unreachable.
-            if log.stdout != nil { log.stderr = await tail(of: job, isErrors: true) }
+            if log.stdout != nil { log.stderr = await tail(of: job, isStandardError: true) }
             task.logs?[0].logs = [log]
         }
         return try (route.isLegacy ? task.legacy : task).json
     }
 
     /// The end of a job's output, or nil if it cannot be read, so that the task's state is still returned.
-    private func tail(of job: TESJob, isErrors: Bool) async -> String? {
+    private func tail(of job: TESJob, isStandardError: Bool) async -> String? {
         var request = WireJobLogsRequest()
         var bytes = [UInt8]()
         request.job.nameOrID = job.id
         request.tailLines = 200
-        request.noStdout = isErrors
-        request.noStderr = !isErrors
+        request.noStdout = isStandardError
+        request.noStderr = !isStandardError
         do {
             try await call.agent.forEach(.jobLogs, request) { reply in
                 for line in reply.lines { bytes += [UInt8](line.text) + (line.isPartial ? [] : [UInt8(ascii: "\n")]) }
@@ -195,7 +195,7 @@ struct TESCall {
     }
 
     /// Calls a method and retries transient failures, which is safe for every call that this API makes.
-    private func ask<Input, Reply>(_ method: Method<Input, Reply>, _ input: Input) async throws -> Reply {
+    private func callWithRetries<Input, Reply>(_ method: Method<Input, Reply>, _ input: Input) async throws -> Reply {
         func isTransient(_ error: any Error) -> Bool {
             guard let failure = error as? RPCFailure else { return false }
             return [.unavailable, .deadlineExceeded].contains(failure.code)

@@ -80,15 +80,15 @@ struct TESConversion {
 
     /// The task without the values that the job stores encrypted: inline content, the environment and URL queries.
     private var publicTask: TESTask {
-        func visible(_ url: String) -> String { Self.isHTTP(url) ? String(url.prefix { $0 != "?" }) : url }
+        func redacted(_ url: String) -> String { Self.isHTTP(url) ? String(url.prefix { $0 != "?" }) : url }
         var result = task
         result.executors?[0].env = nil
         result.tags = task.tags?.mapValues { $0 ?? "" }
         for (index, input) in (task.inputs ?? []).enumerated() {
             result.inputs?[index].content = nil
-            result.inputs?[index].url = input.isInline ? nil : input.url.map(visible)
+            result.inputs?[index].url = input.isInline ? nil : input.url.map(redacted)
         }
-        for (index, output) in (task.outputs ?? []).enumerated() { result.outputs?[index].url = visible(output.url) }
+        for (index, output) in (task.outputs ?? []).enumerated() { result.outputs?[index].url = redacted(output.url) }
         return result
     }
 
@@ -137,10 +137,10 @@ struct TESConversion {
     ///
     /// Zero counts as unset, because clients generated from the API's schema send it that way.
     private mutating func convertResources() throws {
-        let wanted = task.resources ?? TESTask.Resources()
+        let requested = task.resources ?? TESTask.Resources()
         var resources: [String: JSON] = [:]
-        if let cores = wanted.cpuCores, cores != 0 { resources = ["cpus": .literal("\(cores)"), "requireCpus": .yes] }
-        for (key, field, size) in [("memory", "ram_gb", wanted.ramGb), ("disk", "disk_gb", wanted.diskGb)] {
+        if let cores = requested.cpuCores, cores != 0 { resources = ["cpus": .literal("\(cores)"), "requireCpus": .yes] }
+        for (key, field, size) in [("memory", "ram_gb", requested.ramGb), ("disk", "disk_gb", requested.diskGb)] {
             guard let size, size != 0 else { continue }
             guard (0...1e9).contains(size) else {
                 throw APIError(.badRequest, "resources.\(field): write a number of gigabytes between 0 and 1000000000")
@@ -155,13 +155,13 @@ struct TESConversion {
         set("resources", .object(resources), from: "resources")
         fields["resources.cpus"] = "resources.cpu_cores"
         fields["resources.gpus"] = Parameter.gpus.field
-        if let zones = wanted.zones, !zones.isEmpty {
+        if let zones = requested.zones, !zones.isEmpty {
             set("constraints", ["site": .array(zones.map(JSON.string))], from: "resources.zones")
         }
-        let plain: [String: Parameter] = [
+        let stringParameters: [String: Parameter] = [
             "timeLimit": .timeLimit, "queue": .queue, "account": .account, "registryLogin": .registrySecret,
         ]
-        for (key, parameter) in plain { set(key, parameters[parameter].map(JSON.string), from: parameter.field) }
+        for (key, parameter) in stringParameters { set(key, parameters[parameter].map(JSON.string), from: parameter.field) }
         set("priority", try integer(.priority), from: Parameter.priority.field)
         switch (parameters[.deadline], parameters[.cpuTime]) {
         case (nil, nil): break
@@ -214,16 +214,16 @@ struct TESConversion {
 
     /// The volumes, the working directory, and the folders in which outputs and streams are written.
     private var writableFolders: [(path: String, field: String)] {
-        let written = (task.outputs ?? []).map(\.path) + [executor.stdout, executor.stderr].compactMap(\.self)
-        let parents = written.map { path in
+        let writtenPaths = (task.outputs ?? []).map(\.path) + [executor.stdout, executor.stderr].compactMap(\.self)
+        let parents = writtenPaths.map { path in
             "/" + path.split(separator: "/").dropLast().prefix { !JobOutput.isPattern($0) }.joined(separator: "/")
         }
         // Skip devices such as /dev/null. Normalize paths, so that an invalid one is reported only for the field that
         // contains it.
-        let implied = ([executor.workdir ?? "/"] + parents).map { absolute($0, from: "/") }.filter {
+        let impliedFolders = ([executor.workdir ?? "/"] + parents).map { absolute($0, from: "/") }.filter {
             !($0 + "/").hasPrefix("/dev/")
         }
-        return (task.volumes ?? []).map { ($0, "volumes") } + implied.map { ($0, "workdir or outputs") }
+        return (task.volumes ?? []).map { ($0, "volumes") } + impliedFolders.map { ($0, "workdir or outputs") }
     }
 
     private mutating func convertOutputs() throws {

@@ -28,35 +28,35 @@ struct TESJob {
 
     /// The task as submitted, without private values.
     let submitted: TESTask
-    private let shown: WireJobShowReply
+    private let reply: WireJobShowReply
     private let specification: Specification
 
     /// Returns nil if the job was not submitted through TES.
-    init?(_ shown: WireJobShowReply) {
+    init?(_ reply: WireJobShowReply) {
         guard
-            let specification = try? JSONDecoder().decode(Specification.self, from: Data(shown.specificationJson.utf8)),
+            let specification = try? JSONDecoder().decode(Specification.self, from: Data(reply.specificationJson.utf8)),
             let annotation = specification.annotation, annotation.hasPrefix(TESConversion.annotationPrefix),
             let task = try? TESTask(json: Array(annotation.utf8.dropFirst(TESConversion.annotationPrefix.count))),
             task.executors?.count == 1
         else { return nil }
-        self.shown = shown
+        self.reply = reply
         self.specification = specification
         submitted = task
     }
 
-    var id: String { shown.job.id }
-    var hasEnded: Bool { shown.job.endedUnixSeconds > 0 }
+    var id: String { reply.job.id }
+    var hasEnded: Bool { reply.job.endedUnixSeconds > 0 }
 
     var state: TESTask.State {
-        switch shown.job.state {
+        switch reply.job.state {
         case "completed": return .complete
         case "cancelled": return .canceled
         case "failed":
             guard let exitCode, exitCode != 0 else { return .systemError }
             guard submitted.executors?[0].ignoreError == true else { return .executorError }
             return (submitted.outputs ?? []).isEmpty || stagedOutput != nil ? .complete : .systemError
-        case "queued" where shown.job.startedUnixSeconds == 0: return .queued
-        case "starting" where shown.job.startedUnixSeconds == 0: return .initializing
+        case "queued" where reply.job.startedUnixSeconds == 0: return .queued
+        case "starting" where reply.job.startedUnixSeconds == 0: return .initializing
         default: return .running
         }
     }
@@ -64,11 +64,11 @@ struct TESJob {
     /// The program's exit code, or nil if the job has not ended or ended without an exit status.
     private var exitCode: Int? {
         guard hasEnded else { return nil }
-        let numbers = shown.exitReason.numbers
+        let numbers = reply.exitReason.numbers
         return (numbers["exitCode"] ?? numbers["signal"].map { $0 + 128 }).flatMap { Int(exactly: $0) }
     }
 
-    private var stagedOutput: WireDecision? { shown.recentDecisions.last { $0.reason.code == "outputStaged" } }
+    private var stagedOutput: WireDecision? { reply.recentDecisions.last { $0.reason.code == "outputStaged" } }
 
     /// The task in the requested view, without the executor's output, which needs a separate request.
     func task(_ view: View) -> TESTask {
@@ -76,13 +76,13 @@ struct TESJob {
         var task = submitted
         task.id = id
         task.state = state
-        task.creationTime = Self.time(shown.job.submittedUnixSeconds)
+        task.creationTime = Self.time(reply.job.submittedUnixSeconds)
         task.executors?[0].env = specification.env
         task.logs = [log]
         guard view == .full else { return task }
-        let history = shown.recentDecisions.map(\.sentence)
-        let present = (shown.job.allWarnings + [shown.job.waitsFor]).filter { !$0.isEmpty && !history.contains($0) }
-        task.logs?[0].systemLogs = (submitted.logs?.first?.systemLogs ?? []) + history + present
+        let history = reply.recentDecisions.map(\.sentence)
+        let currentMessages = (reply.job.allWarnings + [reply.job.waitsFor]).filter { !$0.isEmpty && !history.contains($0) }
+        task.logs?[0].systemLogs = (submitted.logs?.first?.systemLogs ?? []) + history + currentMessages
         let texts = Dictionary((specification.files ?? []).map { ($0.to, $0.text ?? "") }) { $1 }
         for (index, input) in (submitted.inputs ?? []).enumerated() where input.url == nil {
             task.inputs?[index].content = texts[absolute(input.path, from: "/")]
@@ -92,10 +92,10 @@ struct TESJob {
 
     /// A single log for all attempts of the job, because clients read the exit code from the first log.
     private var log: TESTask.Log {
-        let start = Self.time(shown.job.startedUnixSeconds)
-        let end = Self.time(shown.job.endedUnixSeconds)
+        let start = Self.time(reply.job.startedUnixSeconds)
+        let end = Self.time(reply.job.endedUnixSeconds)
         var log = TESTask.Log(startTime: start, endTime: end)
-        log.metadata = ["job": shown.job.name, "node": shown.job.node].filter { !$0.value.isEmpty }
+        log.metadata = ["job": reply.job.name, "node": reply.job.node].filter { !$0.value.isEmpty }
         if let exitCode { log.logs = [TESTask.ExecutorLog(startTime: start, endTime: end, exitCode: exitCode)] }
         guard let files = stagedOutput?.reason else { return log }
         let hasFileURLs = (submitted.outputs ?? []).contains { $0.url.hasPrefix("file:") }

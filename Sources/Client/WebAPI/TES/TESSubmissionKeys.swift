@@ -7,17 +7,17 @@ actor TESSubmissionKeys {
     private static let capacity = 2000
     private static let lifetime = Duration.seconds(120)
 
-    private var open: [(request: String, key: String, expiry: ContinuousClock.Instant)] = []
+    private var unconfirmedKeys: [(request: String, key: String, expiry: ContinuousClock.Instant)] = []
 
     /// `request` identifies the caller and the task.
     func key(for request: String, isLegacy: Bool, now: ContinuousClock.Instant) -> String {
-        if isLegacy, let index = open.firstIndex(where: { $0.request == request && $0.expiry > now }) {
-            return open.remove(at: index).key
+        if isLegacy, let index = unconfirmedKeys.firstIndex(where: { $0.request == request && $0.expiry > now }) {
+            return unconfirmedKeys.remove(at: index).key
         }
         let key = String(UInt128.random(in: .min ... .max), radix: 16)
-        if !isLegacy { open = open.suffix(Self.capacity) + [(request, key, now + Self.lifetime)] }
+        if !isLegacy { unconfirmedKeys = unconfirmedKeys.suffix(Self.capacity) + [(request, key, now + Self.lifetime)] }
         return key
     }
 
-    func answered(_ key: String) { open.removeAll { $0.key == key } }
+    func answered(_ key: String) { unconfirmedKeys.removeAll { $0.key == key } }
 }

@@ -138,13 +138,13 @@ extension TESTask {
 
     private static func field(_ path: [any CodingKey]) -> String {
         var text = ""
-        var isOwnKey = false
+        var isUserDefinedKey = false
         for key in path {
             let name = key.stringValue.prefix(64).map {
-                $0.isUppercase && !isOwnKey ? "_" + $0.lowercased() : String($0)
+                $0.isUppercase && !isUserDefinedKey ? "_" + $0.lowercased() : String($0)
             }
             text += key.intValue.map { "[\($0)]" } ?? "." + name.joined()
-            isOwnKey = ["env", "tags", "backendParameters"].contains(key.stringValue)
+            isUserDefinedKey = ["env", "tags", "backendParameters"].contains(key.stringValue)
         }
         return String(text.dropFirst())
     }

@@ -34,7 +34,7 @@ struct MultipartParser {
     }
 
     mutating func read(_ call: APICall, limit: Int, _ take: (Event) throws -> Void) async throws {
-        try await call.forEachPiece(limit: limit) { try feed(Array($0.readableBytesView), take) }
+        try await call.forEachChunk(limit: limit) { try feed(Array($0.readableBytesView), take) }
         try finish()
     }
 

@@ -73,12 +73,12 @@ final class UploadedFiles: SubmitterFiles {
         let overhead = parts.count * 4096
         try space.take(overhead)
         state.withLock { $0.byteCount += overhead }
-        let fresh = try space.folder + "/godwit-web-" + base64URL(SecureRandom.bytes(16))
+        let newRoot = try space.folder + "/godwit-web-" + base64URL(SecureRandom.bytes(16))
         let root = state.withLock { state in
-            state.root = state.root ?? fresh
-            return state.root ?? fresh
+            state.root = state.root ?? newRoot
+            return state.root ?? newRoot
         }
-        try storing { try FileSystem.createFolder(root, mode: 0o700) }
+        try withStorageErrors { try FileSystem.createFolder(root, mode: 0o700) }
         let path = ([root] + parts).joined(separator: "/")
         do {
             try FileSystem.createFolder(FileSystem.parent(of: path))
@@ -95,12 +95,12 @@ final class UploadedFiles: SubmitterFiles {
             state.byteCount += bytes.count
             return (state.current ?? "", FileSystem.status(state.current ?? "")?.size == .zero)
         }
-        try storing { try OwnedDescriptor(opening: path, O_WRONLY | O_APPEND).write(bytes) }
+        try withStorageErrors { try OwnedDescriptor(opening: path, O_WRONLY | O_APPEND).write(bytes) }
         // A form carries no file modes, so executables are recognized by their content.
         if isFirst, bytes.starts(with: "#!".utf8) || bytes.starts(with: "\u{7F}ELF".utf8) { unsafe chmod(path, 0o755) }
     }
 
-    private func storing(_ body: () throws -> Void) throws {
+    private func withStorageErrors(_ body: () throws -> Void) throws {
         do { try body() } catch {
             let remedy = "ask its administrator to check its temporary folder"
             throw APIError(
@@ -111,25 +111,25 @@ final class UploadedFiles: SubmitterFiles {
         }
     }
 
-    private func onDisk(_ path: String) -> String? {
+    private func diskPath(_ path: String) -> String? {
         guard let root = state.withLock({ $0.root }), let parts = Self.parts(of: path), parts.starts(with: base) else {
             return nil
         }
         return ([root] + parts.dropFirst(base.count)).joined(separator: "/")
     }
 
-    private func existing(_ path: String) throws -> String {
-        guard let file = onDisk(path), FileSystem.exists(file) else {
+    private func requireDiskPath(_ path: String) throws -> String {
+        guard let file = diskPath(path), FileSystem.exists(file) else {
             throw RPCFailure(.invalid, "\(path) was not uploaded; add it to the form as a part 'attachment'")
         }
         return file
     }
 
-    func read(_ path: String) throws -> [UInt8] { try disk.read(existing(path)) }
+    func read(_ path: String) throws -> [UInt8] { try disk.read(requireDiskPath(path)) }
 
-    func names(in folder: String) -> [String] { onDisk(folder).map(disk.names) ?? [] }
+    func names(in folder: String) -> [String] { diskPath(folder).map(disk.names) ?? [] }
 
-    func status(_ path: String) -> FileStatus? { onDisk(path).flatMap(disk.status) }
+    func status(_ path: String) -> FileStatus? { diskPath(path).flatMap(disk.status) }
 
     func link(at path: String) -> (text: String, destination: String)? { nil }
 
@@ -139,6 +139,6 @@ final class UploadedFiles: SubmitterFiles {
         from offset: UInt64,
         _ take: ([UInt8]) async throws -> Void
     ) async throws {
-        try await disk.stream(existing(path), isFolder: isFolder, from: offset, take)
+        try await disk.stream(requireDiskPath(path), isFolder: isFolder, from: offset, take)
     }
 }

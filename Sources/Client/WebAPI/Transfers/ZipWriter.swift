@@ -22,7 +22,7 @@ struct ZipWriter {
 
     /// The size limit of the central directory, which is kept in memory until the archive ends.
     private static let directoryLimit = 32 << 20
-    private static let table = (0..<256).map { byte in
+    private static let crcTable = (0..<256).map { byte in
         (0..<8).reduce(UInt32(byte)) { value, _ in value >> 1 ^ (value & 1 == 0 ? 0 : 0xEDB8_8320) }
     }
 
@@ -55,8 +55,8 @@ struct ZipWriter {
 
     mutating func append(_ data: [UInt8]) -> ByteBuffer {
         guard var checksum = current?.checksum else { return ByteBuffer() }
-        let table = Self.table
-        for byte in data { checksum = table[Int(UInt8(truncatingIfNeeded: checksum) ^ byte)] ^ checksum >> 8 }
+        let crcTable = Self.crcTable
+        for byte in data { checksum = crcTable[Int(UInt8(truncatingIfNeeded: checksum) ^ byte)] ^ checksum >> 8 }
         current?.checksum = checksum
         current?.size += UInt64(data.count)
         offset += UInt64(data.count)
@@ -90,17 +90,17 @@ struct ZipWriter {
         descriptor.put(4, 0x0807_4B50, UInt64(~entry.checksum))
         descriptor.put(entry.size >= 0xFFFF_FFFF ? 8 : 4, entry.size, entry.size)
         offset += UInt64(descriptor.readableBytes)
-        let large = [entry.size, entry.size, entry.offset].filter { $0 >= 0xFFFF_FFFF }
+        let zip64Values = [entry.size, entry.size, entry.offset].filter { $0 >= 0xFFFF_FFFF }
         directory.put(4, 0x0201_4B50)
         // Declare Unix as the creating system, so that unzip tools apply the file mode.
         directory.put(2, 3 << 8 | 45)
-        directory.putFormat(isLarge: !large.isEmpty)
+        directory.putFormat(isZip64: !zip64Values.isEmpty)
         directory.put(4, UInt64(~entry.checksum), entry.size, entry.size)
-        directory.put(2, UInt64(entry.name.utf8.count), large.isEmpty ? 0 : UInt64(4 + 8 * large.count), 0, 0, 0)
+        directory.put(2, UInt64(entry.name.utf8.count), zip64Values.isEmpty ? 0 : UInt64(4 + 8 * zip64Values.count), 0, 0, 0)
         directory.put(4, UInt64(entry.mode) << 16, entry.offset)
         directory.writeString(entry.name)
-        if !large.isEmpty { directory.put(2, 1, UInt64(8 * large.count)) }
-        for value in large { directory.put(8, value) }
+        if !zip64Values.isEmpty { directory.put(2, 1, UInt64(8 * zip64Values.count)) }
+        for value in zip64Values { directory.put(8, value) }
         entryCount += 1
         return descriptor
     }
@@ -112,11 +112,11 @@ extension ByteBuffer {
     /// Oversized values saturate, which tells readers to use the ZIP64 fields.
     fileprivate mutating func put(_ width: Int, _ values: UInt64...) {
         for value in values {
-            let fitting = Swift.min(value, .max >> (64 - 8 * width))
-            writeBytes((0..<width).map { UInt8(truncatingIfNeeded: fitting >> (8 * $0)) })
+            let clamped = Swift.min(value, .max >> (64 - 8 * width))
+            writeBytes((0..<width).map { UInt8(truncatingIfNeeded: clamped >> (8 * $0)) })
         }
     }
 
     /// The version, the flags for a data descriptor and UTF-8, no compression, and the time 1980-01-01 00:00.
-    fileprivate mutating func putFormat(isLarge: Bool = false) { put(2, isLarge ? 45 : 20, 0x0808, 0, 0, 0x21) }
+    fileprivate mutating func putFormat(isZip64: Bool = false) { put(2, isZip64 ? 45 : 20, 0x0808, 0, 0, 0x21) }
 }

@@ -15,18 +15,18 @@ struct ProxyExchange: Sendable {
     let request: Request
     let connection: WorkspacePasses.Connection
     /// The connection to an agent that serves only this exchange, if there is one.
-    let carrier: ControlClient?
+    let dedicatedClient: ControlClient?
     let isSignedIn: @Sendable () -> Bool
-    let noteUse: @Sendable () async -> Void
+    let recordActivity: @Sendable () async -> Void
 
     /// Sends the request, and returns when the head of the response has arrived.
     func response(sending head: String) async throws -> Response {
         try await connection.send(.with { $0.data = Data(head.utf8) })
         try await sendBody()
         var bytes: [UInt8] = []
-        while bytes.count < ProxyRules.headLimitBytes, let piece = try await connection.nextReply() {
+        while bytes.count < ProxyRules.headLimitBytes, let chunk = try await connection.nextReply() {
             let start = max(0, bytes.count - 3)
-            bytes += piece.data
+            bytes += chunk.data
             guard let end = bytes[start...].firstRange(of: [13, 10, 13, 10] as [UInt8]) else { continue }
             let reply = try ProxyRules.reply(String(decoding: bytes[..<end.lowerBound], as: UTF8.self), to: request)
             let rest = Data(bytes[end.upperBound...])
@@ -38,7 +38,7 @@ struct ProxyExchange: Sendable {
     private func finish(_ reply: ProxyRules.Reply, _ first: Data, _ write: @escaping Response.Writer) async throws {
         defer {
             connection.cancel()
-            if let carrier { Task(name: "web.carrier") { await carrier.close() } }
+            if let dedicatedClient { Task(name: "web.carrier") { await dedicatedClient.close() } }
         }
         guard reply.status == .switchingProtocols else { return try await receiveBody(reply, first, write) }
         // Do not await this task: its read ends only when the browser's connection closes, after this function returns.
@@ -52,11 +52,11 @@ struct ProxyExchange: Sendable {
 
     private func sendBody() async throws {
         var count = 0
-        while let piece = try await request.readBody() {
-            try await check(piece.readableBytes, after: &count)
+        while let chunk = try await request.readBody() {
+            try await accountForTransfer(chunk.readableBytes, after: &count)
             // The program may answer before reading the whole body. Its response, or any failure, arrives on the reply
             // stream.
-            guard (try? await connection.send(.with { $0.data = Data(piece.readableBytesView) })) == true else {
+            guard (try? await connection.send(.with { $0.data = Data(chunk.readableBytesView) })) == true else {
                 return
             }
         }
@@ -66,19 +66,19 @@ struct ProxyExchange: Sendable {
     private func receiveBody(_ reply: ProxyRules.Reply, _ first: Data, _ write: Response.Writer) async throws {
         var count = 0
         var next = Optional(first)
-        while let piece = next?.prefix((reply.length ?? .max) - count) {
-            try await check(piece.count, after: &count)
-            try await write(ByteBuffer(bytes: piece))
+        while let chunk = next?.prefix((reply.length ?? .max) - count) {
+            try await accountForTransfer(chunk.count, after: &count)
+            try await write(ByteBuffer(bytes: chunk))
             next = count == reply.length ? nil : try await connection.nextReply()?.data
         }
         guard count == reply.length ?? count else { throw APIError(.badGateway, "the response is incomplete") }
-        if reply.getsScript { try await write(ByteBuffer(string: ProxyRules.script)) }
+        if reply.injectsScript { try await write(ByteBuffer(string: ProxyRules.script)) }
     }
 
-    private func check(_ byteCount: Int, after count: inout Int) async throws {
+    private func accountForTransfer(_ byteCount: Int, after count: inout Int) async throws {
         guard isSignedIn() else { throw Sessions.missing }
         let before = count / Self.transferBytes
         count += byteCount
-        if count / Self.transferBytes > before, !ProxyRules.isWebSocket(request) { await noteUse() }
+        if count / Self.transferBytes > before, !ProxyRules.isWebSocket(request) { await recordActivity() }
     }
 }

@@ -7,11 +7,11 @@ import NIOHTTP1
 /// A work space's program is untrusted.
 enum ProxyRules {
     /// The first segment of the paths that the proxy answers itself.
-    static let ownPath = ".godwit"
+    static let reservedPath = ".godwit"
     /// A script that is appended to each page to report activity.
     ///
     /// Only the browser can distinguish user input from polling.
-    static let script = #"<script type="module" src="/\#(ownPath)/workspace-tab.js"></script>"#
+    static let script = #"<script type="module" src="/\#(reservedPath)/workspace-tab.js"></script>"#
     static let headLimitBytes = 32 << 10
 
     private static let hopByHop: Set = [
@@ -19,7 +19,7 @@ enum ProxyRules {
         "proxy-authenticate", "proxy-connection",
     ]
     /// Response headers whose effect goes beyond one origin, or that a reverse proxy in front would obey.
-    private static let withheld = ["clear-site-data", "alt-svc", "strict-transport-security", "x-accel-", "x-sendfile"]
+    private static let blockedHeaders = ["clear-site-data", "alt-svc", "strict-transport-security", "x-accel-", "x-sendfile"]
 
     /// Whether the browser loads a page into a tab.
     static func isNavigation(_ request: Request) -> Bool {
@@ -43,7 +43,7 @@ enum ProxyRules {
         request.headers["cookie"].flatMap { $0.split(separator: ";") }.map { $0.drop { $0 == " " } }
     }
 
-    private static func isOwnCookie(_ text: some StringProtocol) -> Bool {
+    private static func isGodwitCookie(_ text: some StringProtocol) -> Bool {
         text.hasPrefix("godwit-") || text.hasPrefix("__Host-godwit-")
     }
 
@@ -59,7 +59,7 @@ enum ProxyRules {
         if isNavigation(request) { dropped.insert("accept-encoding") }
         var lines = ["\(request.method.rawValue) \(request.target) HTTP/1.\(isWebSocket(request) ? 1 : 0)"]
         lines += request.headers.filter { !dropped.contains($0.name.lowercased()) }.map { "\($0.name): \($0.value)" }
-        let kept = cookies(of: request).filter { !isOwnCookie($0) }
+        let kept = cookies(of: request).filter { !isGodwitCookie($0) }
         if !kept.isEmpty { lines.append("Cookie: " + kept.joined(separator: "; ")) }
         lines.append("X-Forwarded-Proto: \(isSecure ? "https" : "http")")
         lines += isWebSocket(request) ? ["Connection: Upgrade", "Upgrade: websocket"] : ["Connection: close"]
@@ -73,7 +73,7 @@ enum ProxyRules {
         /// The length of the program's body; nil if it ends with the connection.
         var length: Int?
         /// Whether ``ProxyRules/script`` follows the body.
-        var getsScript = false
+        var injectsScript = false
     }
 
     /// Reads a head without its final empty line.
@@ -95,8 +95,8 @@ enum ProxyRules {
                 guard let length = Int(value), length >= 0, reply.length ?? length == length else { throw invalid }
                 reply.length = length
             case "transfer-encoding" where !isWebSocket(request): throw invalid
-            case "set-cookie" where isOwnCookie(value): break
-            case _ where hopByHop.contains(name) || withheld.contains(where: name.hasPrefix): break
+            case "set-cookie" where isGodwitCookie(value): break
+            case _ where hopByHop.contains(name) || blockedHeaders.contains(where: name.hasPrefix): break
             default: reply.headers.add(name: name, value: String(value))
             }
         }
@@ -109,13 +109,13 @@ enum ProxyRules {
         if isWebSocket(request) || [204, 304].contains(code) { reply.length = 0 }
         // Without a length, the listener would end the response with a chunk.
         if request.method == .HEAD { reply.length = reply.length ?? 0 }
-        reply.getsScript = code == 200 && isNavigation(request) && isPlainPage(reply.headers)
-        if let length = reply.length, !reply.getsScript {
+        reply.injectsScript = code == 200 && isNavigation(request) && isPlainPage(reply.headers)
+        if let length = reply.length, !reply.injectsScript {
             reply.headers.add(name: "content-length", value: "\(length)")
         }
         if request.method == .HEAD { reply.length = 0 }
         // A page that came from the browser's cache would not wake its work space.
-        if reply.getsScript { reply.headers.replaceOrAdd(name: "cache-control", value: "no-store") }
+        if reply.injectsScript { reply.headers.replaceOrAdd(name: "cache-control", value: "no-store") }
         reply.headers.add(name: "content-security-policy", value: "frame-ancestors 'self'")
         for name in ["cross-origin-opener-policy", "cross-origin-resource-policy", "referrer-policy"] {
             reply.headers.replaceOrAdd(name: name, value: "same-origin")

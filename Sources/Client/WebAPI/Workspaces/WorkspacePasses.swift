@@ -18,11 +18,11 @@ actor WorkspacePasses {
     /// By the ID of the work space.
     private var passes: [String: (attempt: Attempt, nextNumber: UInt32)] = [:]
 
-    /// Opens a connection through `carrier`, or through `agent` if that is nil, and reads its first reply.
+    /// Opens a connection through `dedicatedClient`, or through `agent` if that is nil, and reads its first reply.
     func connect(
         to workspace: String,
         through agent: PooledConnection,
-        carrier: ControlClient?
+        dedicatedClient: ControlClient?
     ) async throws -> Connection {
         var retries = 1
         while true {
@@ -37,7 +37,7 @@ actor WorkspacePasses {
                 $0.pass = pass.pass
                 $0.number = number
             }
-            let connection = (carrier ?? agent.client).exchange(.portConnect, request)
+            let connection = (dedicatedClient ?? agent.client).exchange(.portConnect, request)
             do {
                 _ = try await connection.nextReply()
                 return connection

@@ -41,7 +41,7 @@ final class WorkspaceProxy: Sendable {
     private var cookieName: String { isSecure ? "__Host-godwit-workspace" : "godwit-workspace" }
 
     private func host(of request: Request) -> String {
-        WebSettings.Address.withoutUsualPort(request.host?.lowercased() ?? "", isSecure: isSecure)
+        WebSettings.Address.withoutDefaultPort(request.host?.lowercased() ?? "", isSecure: isSecure)
     }
 
     /// The request's port as `:PORT`, or an empty string for the scheme's default port.
@@ -73,7 +73,7 @@ final class WorkspaceProxy: Sendable {
             path: workspace.path
         )
         let ticket = try sessions.withLock { try $0.issue(.ticket, for: session) }
-        return "\(scheme)\(session.host)/\(ProxyRules.ownPath)/enter?\(ticket)"
+        return "\(scheme)\(session.host)/\(ProxyRules.reservedPath)/enter?\(ticket)"
     }
 
     func signOut(_ credential: Credential) { sessions.withLock { $0.signOut(credential) } }
@@ -116,7 +116,7 @@ final class WorkspaceProxy: Sendable {
         guard ProxyRules.isAllowed(request, origin: scheme + host) else {
             throw APIError(.forbidden, "requests from other sites' pages are refused", code: .foreignOrigin)
         }
-        if request.path == [ProxyRules.ownPath, "enter"] { return try enter(request) }
+        if request.path == [ProxyRules.reservedPath, "enter"] { return try enter(request) }
         let prefix = cookieName + "="
         let cookies = ProxyRules.cookies(of: request).filter { $0.hasPrefix(prefix) }.map {
             String($0.dropFirst(prefix.count))
@@ -127,10 +127,10 @@ final class WorkspaceProxy: Sendable {
         let agent = try await PooledConnection(session.credential, from: pool)
         request.countAgainstUser(session.user)
         switch request.path {
-        case [ProxyRules.ownPath, "workspace-tab.js"]: return try pages.response(for: [request.path[1]], to: request)
-        case [ProxyRules.ownPath, "state"]:
+        case [ProxyRules.reservedPath, "workspace-tab.js"]: return try pages.response(for: [request.path[1]], to: request)
+        case [ProxyRules.reservedPath, "state"]:
             return Response(.ok, try await Self.state(session, agent, isUsed: request.method == .POST)).secured()
-        case [ProxyRules.ownPath, "wake"]:
+        case [ProxyRules.reservedPath, "wake"]:
             try await Self.wake(session, agent)
             return Response(.noContent).secured()
         default:
@@ -192,18 +192,18 @@ final class WorkspaceProxy: Sendable {
         let head = try ProxyRules.head(of: request, isSecure: isSecure)
         // Each WebSocket gets its own connection, because agents limit the streams per connection and each open
         // notebook keeps several.
-        let carrier = ProxyRules.isWebSocket(request) ? try await pool.separateClient(for: session.credential) : nil
+        let dedicatedClient = ProxyRules.isWebSocket(request) ? try await pool.separateClient(for: session.credential) : nil
         do {
             let exchange = ProxyExchange(
                 request: request,
-                connection: try await passes.connect(to: session.workspace, through: agent, carrier: carrier),
-                carrier: carrier,
+                connection: try await passes.connect(to: session.workspace, through: agent, dedicatedClient: dedicatedClient),
+                dedicatedClient: dedicatedClient,
                 isSignedIn: isSignedIn,
-                noteUse: { _ = try? await Self.state(session, agent, isUsed: true) }
+                recordActivity: { _ = try? await Self.state(session, agent, isUsed: true) }
             )
             return try await exchange.response(sending: head)
         } catch {
-            await carrier?.close()
+            await dedicatedClient?.close()
             // After an outage, the agent in use may be outside the sites that the work space's data must stay in.
             if (error as? RPCFailure)?.code == .forbidden { await pool.returnToFirstAgent(session.credential) }
             throw error

@@ -32,13 +32,13 @@ struct WorkspaceSessions {
     private static let userLimit = 64
 
     /// Keyed by the digest of the secret, which prevents timing attacks on the lookup.
-    private var entries: [String: (kind: Kind, session: Session, end: ContinuousClock.Instant)] = [:]
+    private var entries: [String: (kind: Kind, session: Session, expiry: ContinuousClock.Instant)] = [:]
 
     /// Returns a new secret for the session.
     mutating func issue(_ kind: Kind, for session: Session, now: ContinuousClock.Instant = .now) throws -> String {
-        entries = entries.filter { $0.value.end > now }
-        let own = entries.filter { $0.value.session.user == session.user }
-        if own.count >= Self.userLimit, let first = own.min(by: { $0.value.end < $1.value.end }) {
+        entries = entries.filter { $0.value.expiry > now }
+        let userEntries = entries.filter { $0.value.session.user == session.user }
+        if userEntries.count >= Self.userLimit, let first = userEntries.min(by: { $0.value.expiry < $1.value.expiry }) {
             entries[first.key] = nil
         }
         let secret = try base64URL(SecureRandom.bytes(32))
@@ -57,7 +57,7 @@ struct WorkspaceSessions {
     ) -> Session? {
         guard let key = try? Self.digest(secret), let entry = entries[key], entry.kind == kind else { return nil }
         if kind == .ticket { entries[key] = nil }
-        return entry.end > now && entry.session.host == host ? entry.session : nil
+        return entry.expiry > now && entry.session.host == host ? entry.session : nil
     }
 
     mutating func signOut(_ credential: Credential) {

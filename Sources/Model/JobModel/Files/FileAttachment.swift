@@ -39,12 +39,12 @@ extension JobSpecification {
     package mutating func attach(_ attached: (Need, String) -> FileAttachment?) {
         var files = files
         var values = [String: String]()
-        let left = (files.environmentFiles ?? []).filter { path in
+        let unresolvedFiles = (files.environmentFiles ?? []).filter { path in
             guard case .variables(let variables) = attached(.variables, path) else { return true }
             for variable in variables { values[variable.name] = variable.value }
             return false
         }
-        files.environmentFiles = left.isEmpty ? nil : left
+        files.environmentFiles = unresolvedFiles.isEmpty ? nil : unresolvedFiles
         for variable in environment { values[variable.name] = variable.value }
         environment = values.sorted { $0.key < $1.key }.map { EnvironmentVariable(name: $0, value: $1) }
         func completed(_ input: InputFile) -> InputFile {

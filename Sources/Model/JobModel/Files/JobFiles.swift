@@ -89,7 +89,7 @@ package struct InputFile: Sendable, Codable, Equatable {
         case upload(path: String)
         /// An http or https URL.
         case url(String)
-        case storage(StoragePlace)
+        case storage(S3Location)
         case text(String)
         /// An empty folder.
         case folder
@@ -100,7 +100,7 @@ package struct InputFile: Sendable, Codable, Equatable {
         /// All objects under an S3 prefix.
         ///
         /// Stored since state format 10.
-        case storageFolder(StoragePlace)
+        case storageFolder(S3Location)
     }
 
     /// The maximum bytes of `files[].text`, which is stored in the replicated state.
@@ -138,7 +138,7 @@ package struct InputFile: Sendable, Codable, Equatable {
     /// A template with `${NAME}` replaced by the variable, and `$${` by `${`.
     ///
     /// - Throws: the name of a variable that is not set.
-    package static func filled(_ template: [UInt8], with variables: [String: String]) throws(UnsetVariable) -> [UInt8] {
+    package static func filled(_ template: [UInt8], with variables: [String: String]) throws(TemplateError) -> [UInt8] {
         var result = [UInt8]()
         var rest = template[...]
         while let byte = rest.popFirst() {
@@ -150,14 +150,14 @@ package struct InputFile: Sendable, Codable, Equatable {
                 rest.dropFirst(name.count + 1).first == UInt8(ascii: "}")
             {
                 let text = String(decoding: name, as: UTF8.self)
-                guard let value = variables[text] else { throw UnsetVariable(name: text) }
+                guard let value = variables[text] else { throw TemplateError(name: text) }
                 result += value.utf8
                 rest = rest.dropFirst(name.count + 2)
             } else {
                 result.append(byte)
             }
             // Without this limit, a large variable that is named thousands of times could exhaust the memory.
-            guard result.count <= 16 << 20 else { throw UnsetVariable(name: nil) }
+            guard result.count <= 16 << 20 else { throw TemplateError(name: nil) }
         }
         return result
     }
@@ -171,7 +171,7 @@ package struct InputFile: Sendable, Codable, Equatable {
 }
 
 /// Why a template was not filled in.
-package struct UnsetVariable: Error, Equatable, CustomStringConvertible {
+package struct TemplateError: Error, Equatable, CustomStringConvertible {
     /// The variable that is not set; nil if the result grew too long instead.
     let name: String?
 
@@ -182,7 +182,7 @@ package struct UnsetVariable: Error, Equatable, CustomStringConvertible {
 }
 
 /// A key or prefix in a bucket of S3-compatible storage.
-package struct StoragePlace: Sendable, Codable, Equatable, CustomStringConvertible {
+package struct S3Location: Sendable, Codable, Equatable, CustomStringConvertible {
     /// The bucket's name.
     package var bucket: String
     /// The key or prefix, without a slash at either end; may be empty.
@@ -200,7 +200,7 @@ package struct StoragePlace: Sendable, Codable, Equatable, CustomStringConvertib
     }
 
     /// The location of a relative path below this prefix.
-    package func appending(_ path: String) -> StoragePlace {
+    package func appending(_ path: String) -> S3Location {
         var place = self
         place.key = [key, path].filter { !$0.isEmpty }.joined(separator: "/")
         return place
@@ -242,7 +242,7 @@ package struct JobOutput: Sendable, Codable, Equatable {
     package enum Destination: Sendable, Codable, Equatable, CustomStringConvertible {
         /// An absolute path on the node.
         case folder(path: String)
-        case storage(StoragePlace)
+        case storage(S3Location)
         /// A new version of a data set.
         ///
         /// Stored since state format 10.

@@ -4,7 +4,7 @@ package struct StagedOutput: Sendable, Codable, Equatable {
     package enum Destination: Sendable, Codable, Equatable {
         /// An absolute path on the node.
         case node(path: String)
-        case storage(StoragePlace)
+        case storage(S3Location)
         /// A URL that receives a PUT for each file; the query is private.
         case url(String, query: String?)
 

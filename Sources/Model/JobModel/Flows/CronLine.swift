@@ -8,7 +8,7 @@ struct CronLine: Sendable {
     private var months: [Int64] { fields[3] }
     private var weekdays: [Int64] { fields[4] }
     /// Whether both the day and the weekday are restricted, in which case either may match.
-    private let takesEitherDay: Bool
+    private let matchesDayOrWeekday: Bool
     /// Whether the line names a time of day, and so runs exactly once when daylight saving skips or repeats that time.
     private let isFixedTime: Bool
 
@@ -31,18 +31,18 @@ struct CronLine: Sendable {
                     + "or a repeating interval such as R/2027-01-01T02:30:00Z/PT6H"
             )
         }
-        takesEitherDay = parts[2].first != "*" && parts[4].first != "*"
+        matchesDayOrWeekday = parts[2].first != "*" && parts[4].first != "*"
         isFixedTime = parts[0].first != "*" && parts[1].first != "*"
         for (part, kind) in zip(parts, Self.kinds) {
             var all: Set<Int64> = []
             for item in part.split(separator: ",", omittingEmptySubsequences: false) {
-                guard let some = Self.values(item, in: kind.range, words: kind.words.split(separator: " ")) else {
+                guard let itemValues = Self.values(item, in: kind.range, words: kind.words.split(separator: " ")) else {
                     throw QuantityTextError(
                         "'\(item)' is no \(kind.name); write \(kind.range.lowerBound) to \(kind.range.upperBound), "
                             + "a rising range as in 1-5, * or */2"
                     )
                 }
-                all.formUnion(some)
+                all.formUnion(itemValues)
             }
             fields.append(all.sorted())
         }
@@ -52,13 +52,13 @@ struct CronLine: Sendable {
         func number(_ text: Substring) -> Int64? {
             Int64(text) ?? words.firstIndex(of: text).map { Int64($0) + range.lowerBound }
         }
-        let stepped = item.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
-        let ends = stepped[0].split(separator: "-", maxSplits: 1, omittingEmptySubsequences: false)
-        guard let first = stepped[0] == "*" ? range.lowerBound : number(ends[0]) else { return nil }
-        var last: Int64? = stepped[0] == "*" || stepped.count == 2 ? range.upperBound : first
-        if ends.count == 2 { last = number(ends[1]).map { ends[1] == "sun" && first > 0 ? 7 : $0 } }
+        let rangeAndStep = item.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
+        let bounds = rangeAndStep[0].split(separator: "-", maxSplits: 1, omittingEmptySubsequences: false)
+        guard let first = rangeAndStep[0] == "*" ? range.lowerBound : number(bounds[0]) else { return nil }
+        var last: Int64? = rangeAndStep[0] == "*" || rangeAndStep.count == 2 ? range.upperBound : first
+        if bounds.count == 2 { last = number(bounds[1]).map { bounds[1] == "sun" && first > 0 ? 7 : $0 } }
         guard let last, range.contains(first), range.contains(last), first <= last,
-            let step = stepped.count == 2 ? Int(stepped[1]) : 1, (1...range.count).contains(step)
+            let step = rangeAndStep.count == 2 ? Int(rangeAndStep[1]) : 1, (1...range.count).contains(step)
         else { return nil }
         return Array(stride(from: first, through: last, by: step))
     }
@@ -68,7 +68,7 @@ struct CronLine: Sendable {
         guard months.contains(date.month) else { return false }
         let isDay = days.contains(date.day)
         let isWeekday = weekdays.contains { $0 % 7 == CivilDate.weekday(ofDay: day) }
-        return takesEitherDay ? isDay || isWeekday : isDay && isWeekday
+        return matchesDayOrWeekday ? isDay || isWeekday : isDay && isWeekday
     }
 
     func next(after moment: Int64, in zone: ZoneRules) -> Int64? {

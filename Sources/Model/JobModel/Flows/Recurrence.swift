@@ -36,7 +36,7 @@ package struct Recurrence: Sendable {
 /// Months and days follow the zone's calendar, so `P1D` keeps the time of day and `PT24H` does not.
 private struct RepeatingInterval {
     private let count: Int64?
-    private let start: WrittenMoment?
+    private let start: ParsedDateTime?
     private var months: Int64 = 0
     private var days: Int64 = 0
     private var seconds: Int64 = 0
@@ -50,7 +50,7 @@ private struct RepeatingInterval {
                 "'\(text)' is no repeating interval; write R/START/PERIOD, or R5/START/PERIOD for five runs"
             )
         }
-        start = WrittenMoment(text: parts[1]) ?? WrittenMoment(text: parts[1] + "T00:00")
+        start = ParsedDateTime(text: parts[1]) ?? ParsedDateTime(text: parts[1] + "T00:00")
         guard start != nil || parts[1].isEmpty else {
             throw QuantityTextError("'\(parts[1])' is no start; write 2027-01-01T02:30:00Z, or nothing for now")
         }
@@ -88,9 +88,9 @@ private struct RepeatingInterval {
 
     func next(after moment: Int64, submitted: Timestamp, in zone: ZoneRules?) -> Int64? {
         let zone = zone ?? ZoneRules(offset: start?.offset ?? 0)
-        let exact = (start == nil ? submitted : start?.moment)?.wholeSeconds
-        let clock = exact.map { $0 + zone.offset(at: $0) } ?? start?.clock.wholeSeconds ?? 0
-        let first = exact ?? zone.moment(reaching: clock)
+        let absoluteStart = (start == nil ? submitted : start?.moment)?.wholeSeconds
+        let clock = absoluteStart.map { $0 + zone.offset(at: $0) } ?? start?.clock.wholeSeconds ?? 0
+        let first = absoluteStart ?? zone.moment(reaching: clock)
         let date = CivilDate(daysSinceEpoch: clock / 86400)
         // Each occurrence is computed from the start, so a schedule on the 31st returns to it after a short month.
         func occurrence(_ number: Int64) -> Int64 {
@@ -100,8 +100,8 @@ private struct RepeatingInterval {
             let day = min(CivilDate.days(toYear: date.year, month: month) + date.day - 1, last) + number * days
             return zone.moment(reaching: day * 86400 + clock % 86400) + number * seconds
         }
-        let shortest: Int64 = (months * 28 + days) * 86400 + seconds
-        let number = (0..<(max(0, moment - first) / shortest + 2)).firstSortedIndex { occurrence($0) > moment }
+        let shortestPeriod: Int64 = (months * 28 + days) * 86400 + seconds
+        let number = (0..<(max(0, moment - first) / shortestPeriod + 2)).firstSortedIndex { occurrence($0) > moment }
         return number < count ?? .max ? occurrence(number) : nil
     }
 }

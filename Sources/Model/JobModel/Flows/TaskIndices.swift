@@ -22,22 +22,22 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
     /// Reads a list of indices and ranges.
     package init(text: String) throws(QuantityTextError) {
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
-            let stepped = part.split(separator: ":", omittingEmptySubsequences: false)
-            let ends = stepped[0].split(separator: "-", omittingEmptySubsequences: false)
-            let numbers = (ends + stepped.dropFirst()).compactMap {
+            let rangeAndStep = part.split(separator: ":", omittingEmptySubsequences: false)
+            let bounds = rangeAndStep[0].split(separator: "-", omittingEmptySubsequences: false)
+            let numbers = (bounds + rangeAndStep.dropFirst()).compactMap {
                 UInt32($0.split(separator: " ").joined(separator: " ")).map(Int.init)
             }
-            guard ends.count <= 2, stepped.count <= ends.count, numbers.count == ends.count + stepped.count - 1,
-                numbers[0] <= numbers[ends.count - 1], numbers.count < 3 || numbers[2] > 0
+            guard bounds.count <= 2, rangeAndStep.count <= bounds.count, numbers.count == bounds.count + rangeAndStep.count - 1,
+                numbers[0] <= numbers[bounds.count - 1], numbers.count < 3 || numbers[2] > 0
             else {
                 throw QuantityTextError("'\(part)' is no index and no rising range; write 7, 1-100 or 0-90:10")
             }
             // Refuse a thousands separator: "10,000" would be read as tasks 10 and 0.
-            if !runs.isEmpty, part.count == 3, part.first == "0", ends.count == 1 {
+            if !runs.isEmpty, part.count == 3, part.first == "0", bounds.count == 1 {
                 throw QuantityTextError("a comma separates indices; write numbers without it and without leading 0")
             }
             let step = numbers.count == 3 ? numbers[2] : 1
-            let count = (numbers[ends.count - 1] - numbers[0]) / step + 1
+            let count = (numbers[bounds.count - 1] - numbers[0]) / step + 1
             runs.append(Run(first: numbers[0], count: count, step: count == 1 ? 1 : step))
         }
         runs.sort { $0.first < $1.first }
@@ -68,11 +68,11 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
     /// The indices at some positions.
     package subscript(positions: Range<Int>) -> TaskIndices {
         var result = self
-        var before = 0
+        var precedingCount = 0
         result.runs = runs.compactMap { run in
-            defer { before += run.count }
-            let part = positions.clamped(to: before..<(before + run.count))
-            let first = run.first + (part.lowerBound - before) * run.step
+            defer { precedingCount += run.count }
+            let part = positions.clamped(to: precedingCount..<(precedingCount + run.count))
+            let first = run.first + (part.lowerBound - precedingCount) * run.step
             return part.isEmpty ? nil : Run(first: first, count: part.count, step: run.step)
         }
         return result
@@ -80,11 +80,11 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
 
     /// The position of an index; nil if it is not among these.
     package func position(of index: Int) -> Int? {
-        var before = 0
+        var precedingCount = 0
         for run in runs where run.first <= index {
             let (steps, rest) = (index - run.first).quotientAndRemainder(dividingBy: run.step)
-            if index <= run.last { return rest == 0 ? before + steps : nil }
-            before += run.count
+            if index <= run.last { return rest == 0 ? precedingCount + steps : nil }
+            precedingCount += run.count
         }
         return nil
     }
@@ -93,15 +93,15 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
     package func positions(of others: TaskIndices) -> [Int] {
         var found = [Int]()
         var run = 0
-        var before = 0
+        var precedingCount = 0
         for index in others.runs.lazy.flatMap({ stride(from: $0.first, through: $0.last, by: $0.step) }) {
             while run < runs.count, runs[run].last < index {
-                before += runs[run].count
+                precedingCount += runs[run].count
                 run += 1
             }
             guard run < runs.count else { break }
             let (steps, rest) = (index - runs[run].first).quotientAndRemainder(dividingBy: runs[run].step)
-            if steps >= 0, rest == 0 { found.append(before + steps) }
+            if steps >= 0, rest == 0 { found.append(precedingCount + steps) }
         }
         return found
     }

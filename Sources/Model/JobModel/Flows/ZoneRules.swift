@@ -48,19 +48,19 @@ package struct ZoneRules: Sendable, Codable, Equatable {
             let end = zip(counts, sizes).map(*).reduce(at + headerSize, +)
             return end <= bytes.count && counts[4] > 0 ? (counts[3], counts[4], end) : nil
         }
-        guard let old = block(0, timeSize: 4), let new = block(old.end, timeSize: 8) else { return nil }
-        let times = old.end + headerSize
-        let types = times + 9 * new.changes
+        guard let block32 = block(0, timeSize: 4), let block64 = block(block32.end, timeSize: 8) else { return nil }
+        let times = block32.end + headerSize
+        let types = times + 9 * block64.changes
         firstOffset = number(types, 4)
-        for position in 0..<new.changes {
-            let type = Int(bytes[times + 8 * new.changes + position])
-            guard type < new.types else { return nil }
+        for position in 0..<block64.changes {
+            let type = Int(bytes[times + 8 * block64.changes + position])
+            guard type < block64.types else { return nil }
             let change = Change(moment: number(times + 8 * position, 8), offset: number(types + 6 * type, 4))
             if change.moment < 0 { firstOffset = change.offset } else { changes.append(change) }
         }
         guard
             let rule = Self.yearly(
-                String(decoding: bytes[new.end...].filter { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
+                String(decoding: bytes[block64.end...].filter { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
             )
         else {
             return nil
@@ -81,10 +81,10 @@ package struct ZoneRules: Sendable, Codable, Equatable {
         guard parts.count == 3 else { return [] }
         let offsets = parts[0].split(separator: ">").flatMap { $0.prefix { $0 != "<" }.split { $0.isLetter } }
             .map { -seconds($0) }
-        guard let winter = offsets.first else { return nil }
-        let summer = offsets.count > 1 ? offsets[1] : winter + 3600
+        guard let standardOffset = offsets.first else { return nil }
+        let daylightOffset = offsets.count > 1 ? offsets[1] : standardOffset + 3600
         var result: [Yearly] = []
-        for (text, before, after) in [(parts[1], winter, summer), (parts[2], summer, winter)] {
+        for (text, before, after) in [(parts[1], standardOffset, daylightOffset), (parts[2], daylightOffset, standardOffset)] {
             let halves = text.dropFirst().split(separator: "/", omittingEmptySubsequences: false)
             let date = halves[0].split(separator: ".").compactMap { UInt8($0).map(Int64.init) }
             guard text.first == "M", date.count == 3 else { return nil }

@@ -5,7 +5,7 @@ package struct FunctionTrigger: Sendable, Codable, Equatable {
         /// An absolute path on the nodes, with the folders below it.
         case folder(path: String)
         /// The objects below `KEY/`.
-        case storage(StoragePlace)
+        case storage(S3Location)
         /// The studies of an Orthanc server; the URL has no slash at its end.
         case dicom(url: String)
 

@@ -22,7 +22,7 @@ package struct Scheduler: Sendable {
     var queue = SchedulingQueue()
     var nodeCache = NodeCache()
     /// The job of a dry run, which is not in the state.
-    @Rare var dryRunJob: JobRecord?
+    @BoxedOptional var dryRunJob: JobRecord?
     private(set) var accounts: [AccountID: Int] = [:]
     /// The jobs whose queue entries may differ from their records, to be reloaded at the next sync.
     var dirtyJobs: [JobID] = []

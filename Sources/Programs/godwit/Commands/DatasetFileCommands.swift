@@ -27,7 +27,7 @@ struct DatasetSourceOptions: ParsableArguments {
     func validate() throws {
         guard isLabel(name) else { throw ValidationError("The name of a data set has 1 to 63 of a-z, 0-9 and -") }
         let isBucket = source?.contains("://") == true
-        if isBucket, source.flatMap(StoragePlace.init(text:)) == nil {
+        if isBucket, source.flatMap(S3Location.init(text:)) == nil {
             throw ValidationError("Write a folder, or s3://BUCKET/PREFIX")
         }
         // The message must not repeat the value, which may be the secret itself.

@@ -152,7 +152,7 @@ struct ResultOptions: ParsableArguments {
         }
         try options.print(reply, in: context) { _ in call.state == "completed" ? lines.map(printable) : [] }
         guard call.state != "completed" else { return .success }
-        throw CommandFailure(.failure, "call \(call.name) did not complete: \(withoutStop(call.message))")
+        throw CommandFailure(.failure, "call \(call.name) did not complete: \(withoutFinalPeriod(call.message))")
     }
 
     /// Waits until the call ends or `--timeout` expires, retrying across agent restarts and elections.

@@ -165,7 +165,7 @@ struct JobResize: GodwitCommand {
                 let change = oneLine(
                     reply.change.isEmpty ? LegacyMessages.change(ofResize: reply.message) : reply.change
                 )
-                guard change.isEmpty else { return ["\(job.job) was resized: \(withoutStop(change))"] }
+                guard change.isEmpty else { return ["\(job.job) was resized: \(withoutFinalPeriod(change))"] }
                 return ["\(job.job) is allocated \(style.vcpus(reply.allocationVcpus)) vCPUs"]
             }
         }

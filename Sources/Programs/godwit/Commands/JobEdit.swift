@@ -71,7 +71,7 @@ struct JobEdit: GodwitCommand {
                 try await replace(details.job, old, with: new, as: document, by: user, in: context)
             }
         } catch var failure as CommandFailure {
-            failure.message = "\(withoutStop(failure.message)); your file is \(path)"
+            failure.message = "\(withoutFinalPeriod(failure.message)); your file is \(path)"
             throw failure
         }
         try? FileSystem.removeAll(path)
@@ -212,7 +212,7 @@ struct JobEdit: GodwitCommand {
         guard plan.admission.verdict != .infeasible else {
             let hint =
                 old.objective == nil || job.hasEnded ? "" : " (it is judged beside the old one; cancel that first)"
-            throw CommandFailure(.refused, "\(withoutStop(plan.admission.reason))\(hint); \(outcome)")
+            throw CommandFailure(.refused, "\(withoutFinalPeriod(plan.admission.reason))\(hint); \(outcome)")
         }
         if !job.hasEnded { try await cancel(job, in: context) }
         let reply = try await SubmitOptions(options: options).submit(

@@ -127,7 +127,7 @@ struct JobFollower {
     /// The failure to report for an ended job; nil if it completed.
     static func failure(of job: WireJobSummary) -> CommandFailure? {
         guard job.state != JobState.completed.rawValue else { return nil }
-        let reason = withoutStop(oneLine(job.message))
+        let reason = withoutFinalPeriod(oneLine(job.message))
         // Suggest a command only if the message has none.
         let remedy = reason.contains("`\(program) ") ? "" : "; see 'godwit job explain \(job.id)'"
         return CommandFailure(

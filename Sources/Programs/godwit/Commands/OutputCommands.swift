@@ -167,7 +167,7 @@ struct OutputRetry: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
-        if let to, StoragePlace(text: to) == nil {
+        if let to, S3Location(text: to) == nil {
             throw ValidationError("Write --to s3://BUCKET/PREFIX; for a folder use 'godwit output fetch'")
         }
         // The message must not repeat the value, which may be the secret itself.

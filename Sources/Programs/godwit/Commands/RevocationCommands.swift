@@ -144,7 +144,7 @@ struct AuthorityRevocations: GodwitCommand {
         for node in distrust {
             let request = ConnectionRequest(agents: options.agents, identity: options.identity)
             let file = try ControlConnection.credentials(for: request).revocations
-            do { try file?.disbelieve(NodeID(rawValue: node)) } catch { throw CommandFailure(.failure, error.message) }
+            do { try file?.distrust(NodeID(rawValue: node)) } catch { throw CommandFailure(.failure, error.message) }
         }
         let reply = try await options.withConnection(in: context) {
             try await $0.call(.revocationList)

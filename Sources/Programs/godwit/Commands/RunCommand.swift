@@ -105,7 +105,7 @@ struct RunCommand: GodwitCommand {
             // Omit the source excerpt, because the user never saw the generated job document.
             throw CommandFailure(
                 .usage,
-                failure.problems.map { "\($0.path): \(withoutStop($0.message))" }.joined(separator: "; ")
+                failure.problems.map { "\($0.path): \(withoutFinalPeriod($0.message))" }.joined(separator: "; ")
             )
         }
     }

@@ -59,7 +59,7 @@ struct ServiceWait: ParsableArguments {
             while !isFinished() {
                 let waitedSeconds = context.now() - start
                 if let limit = options.timeout, waitedSeconds > limit.inSeconds {
-                    let detail = service.message.isEmpty ? "" : " (\(withoutStop(service.message)))"
+                    let detail = service.message.isEmpty ? "" : " (\(withoutFinalPeriod(service.message)))"
                     throw CommandFailure(.timedOut, "service \(first.name) is still \(service.state)\(detail)")
                 }
                 // Report the reason for a delay only after a few seconds.
@@ -90,7 +90,7 @@ struct ServiceWait: ParsableArguments {
     /// The failure that stops a version from running; nil if it runs or still can.
     static func failure(of service: WireService, version: UInt32) -> CommandFailure? {
         let subject = "version \(version) of service \(service.name)"
-        let cause = withoutStop(service.versions.first { $0.number == version }?.failure ?? "")
+        let cause = withoutFinalPeriod(service.versions.first { $0.number == version }?.failure ?? "")
         if service.state == "removing" { return CommandFailure(.failure, "service \(service.name) is being removed") }
         if service.targetVersion != version {
             // During an election an agent answers from its own state, which may not have the version yet.

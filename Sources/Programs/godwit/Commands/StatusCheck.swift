@@ -26,7 +26,7 @@ struct StatusOptions: ParsableArguments {
         do {
             let reply = try await options.withConnection(in: context) { try await $0.call(.status) }
             let style = options.outputOptions.presentation(on: context.output, in: context)
-            let verdict = ClusterVerdict(reply, style)
+            let verdict = HealthSummary(reply, style)
             let text =
                 options.outputOptions.output == .json
                 ? try jsonText(reply, isIndented: context.output.isTerminal) : Self.report(reply, verdict)
@@ -45,7 +45,7 @@ struct StatusOptions: ParsableArguments {
     private static let states = ["OK", "WARNING", "CRITICAL", "UNKNOWN"]
 
     /// A summary with performance data, then one line for each problem.
-    private static func report(_ reply: WireStatusReply, _ verdict: ClusterVerdict) -> String {
+    private static func report(_ reply: WireStatusReply, _ verdict: HealthSummary) -> String {
         var codes: [String] = []
         for code in verdict.problems.map(\.reason.code.rawValue) where !codes.contains(code) { codes.append(code) }
         let summary =

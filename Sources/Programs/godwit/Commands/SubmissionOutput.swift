@@ -138,7 +138,7 @@ extension ClusterOptions {
         var submission = Submission(source, by: context.submitter, now: context.now, sleep: context.sleep) {
             try await context.connect(request)
         }
-        submission.whileReading = { try await withProgress("reading \(printable($0))", in: context, $1) }
+        submission.whileHashing = { try await withProgress("reading \(printable($0))", in: context, $1) }
         let showsProgress = context.diagnostics.isTerminal && outputOptions.output == .table
         var lastProgressAt: Double?
         submission.report = { event in
@@ -172,7 +172,7 @@ extension CommandContext {
     }
 
     var submitter: SubmitterContext {
-        var submitter = SubmitterContext.ofThisProcess(environment: environment, names: environmentNames)
+        var submitter = SubmitterContext.currentProcess(environment: environment, names: environmentNames)
         submitter.calendar = calendar
         return submitter
     }

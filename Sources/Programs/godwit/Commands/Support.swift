@@ -114,7 +114,7 @@ extension ClusterOptions {
             var lastReason = ""
             while true {
                 try await context.sleep(.seconds(3))
-                let reason = withoutStop(oneLine(try await connection.call(.jobShow, showRequest).job.waitsFor))
+                let reason = withoutFinalPeriod(oneLine(try await connection.call(.jobShow, showRequest).job.waitsFor))
                 guard !reason.isEmpty, reason != lastReason else { continue }
                 lastReason = reason
                 if context.diagnostics.isTerminal { context.diagnostics.write(.line("")) }

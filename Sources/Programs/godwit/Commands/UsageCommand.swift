@@ -49,7 +49,7 @@ struct UsageCommand: GodwitCommand {
 
     /// Parses a date without a time as midnight UTC, where the report's days begin.
     private static func moment(_ text: String) throws -> TimeArgument {
-        try WrittenMoment(text: text + "T00:00Z").map(TimeArgument.written) ?? TimeArgument(text)
+        try ParsedDateTime(text: text + "T00:00Z").map(TimeArgument.written) ?? TimeArgument(text)
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {

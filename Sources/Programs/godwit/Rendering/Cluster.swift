@@ -6,7 +6,7 @@ extension Presentation {
     /// The cluster in a few lines.
     func status(_ reply: WireStatusReply) -> [String] {
         var fields = FieldList()
-        let verdict = ClusterVerdict(reply, self)
+        let verdict = HealthSummary(reply, self)
         fields.add("cluster", reply.cluster, .strong)
         fields.add("health", verdict.summary, verdict.tone)
         let since = reply.health.leaderSinceUnixSeconds
@@ -16,7 +16,7 @@ extension Presentation {
                 ? "none" : "\(reply.leader) (term \(reply.term))" + (since > 0 ? ", since \(moment(since))" : ""),
             reply.leader.isEmpty ? .bad : .plain
         )
-        if reply.hasHealth { fields.add("voters", ClusterVerdict.voters(reply.health)) }
+        if reply.hasHealth { fields.add("voters", HealthSummary.voters(reply.health)) }
         if !reply.voters.isEmpty {
             let names = reply.voters.joined(separator: ", ")
             fields.add(reply.hasHealth ? "" : "voters", "\(names): as trusted as the CA")
@@ -25,7 +25,7 @@ extension Presentation {
         fields.add("agent", "\(responder)\(reply.agentVersion), up \(length(reply.uptimeSeconds))")
         fields.add(
             "nodes",
-            reply.hasHealth ? ClusterVerdict.nodes(reply.nodeCount, reply.health) : String(reply.nodeCount)
+            reply.hasHealth ? HealthSummary.nodes(reply.nodeCount, reply.health) : String(reply.nodeCount)
         )
         let share = reply.capacityVcpus > 0 ? reply.allocatedVcpus / reply.capacityVcpus : 0
         fields.add(

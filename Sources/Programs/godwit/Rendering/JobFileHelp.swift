@@ -26,12 +26,12 @@ extension Presentation {
             lines += ["", paint(topic.rawValue.uppercased(), .strong)]
             if !topic.summary.isEmpty { lines += indented(topic.summary, 2) }
             for key in topic.keys {
-                let standard = key.standard.isEmpty ? "" : "; default: \(key.standard)"
+                let defaultText = key.defaultText.isEmpty ? "" : "; default: \(key.defaultText)"
                 let name = "  \(key.path)  "
-                let rest = indented("\(key.value)\(standard)", key.path.count + 4)
+                let rest = indented("\(key.value)\(defaultText)", key.path.count + 4)
                 lines.append(paint(name, .strong) + (rest.first ?? "").drop { $0 == " " })
                 lines +=
-                    rest.dropFirst() + indented(key.effect.prefix(1).uppercased() + key.effect.dropFirst() + ".", 6)
+                    rest.dropFirst() + indented(key.helpText.prefix(1).uppercased() + key.helpText.dropFirst() + ".", 6)
             }
         }
         return lines

@@ -249,7 +249,7 @@ extension Presentation {
     func submissionText(_ reply: WireJobSubmitReply) -> String {
         let name = paint(printable(reply.name), .strong)
         guard reply.waitsFor.isEmpty else {
-            let reason = withoutStop(message(reply.waitsFor))
+            let reason = withoutFinalPeriod(message(reply.waitsFor))
             let plan = reply.admission.verdict == .feasibleAfterScaling ? "waits for a machine: " : ""
             return "\(name) \(plan)\(reason.prefix(1).lowercased())\(reason.dropFirst())"
                 + (reply.estimate.startUnixSeconds > 0 ? "; \(estimateText(reply.estimate))" : "")

@@ -54,7 +54,7 @@ extension SlurmClient {
         } else {
             script.bytes = try context.readStandardInput()
         }
-        guard let text = ForeignJob.text(ofScript: script.bytes, isCertain: true), text.hasPrefix("#!") else {
+        guard let text = ForeignJob.text(ofScript: script.bytes, assumingScript: true), text.hasPrefix("#!") else {
             let message =
                 "This does not look like a batch script. The first line must start with #!, for instance #!/bin/sh"
             throw SlurmError(script.bytes.isEmpty ? "Batch script is empty!" : message)
@@ -166,7 +166,7 @@ extension SlurmClient {
             var selection = try SlurmSelection()
             selection.users = [caller.user]
             selection.names = [script.options["job-name"] ?? call.defaultName]
-            call.namesakes = Set(selection.select(try await jobs(selection)).map(\.wholeReference)).sorted()
+            call.sameNameJobs = Set(selection.select(try await jobs(selection)).map(\.wholeReference)).sorted()
         }
         var source = WireDocument()
         source.name = call.defaultName

@@ -22,7 +22,7 @@ extension JobTrace {
             let length = try row.number("elapsed", "elapsedraw", in: 0...3.2e8, unit: Self.slurmSeconds) ?? 0
             let cpus = try row.number("alloccpus", "ncpus", "reqcpus", in: 0...1e7) ?? 0
             guard length > 0, cpus > 0 else { return idle += 1 }
-            guard let moment = row["submit"].flatMap({ WrittenMoment(text: $0)?.clock.seconds ?? Double($0) }),
+            guard let moment = row["submit"].flatMap({ ParsedDateTime(text: $0)?.clock.seconds ?? Double($0) }),
                 (0...1e10).contains(moment)
             else { throw row.problem("submit", "write it like 2027-01-31T12:00:00; unset SLURM_TIME_FORMAT for sacct") }
             var job = Job(name: name, submitted: moment, cpus: cpus, length: length)

@@ -112,7 +112,7 @@ package struct JobTrace: Sendable {
                 + length
         )
         try table.forEachRow { row throws(TableProblem) in
-            let moment = row["submit_s"].flatMap { WrittenMoment(text: $0) }.map { ($0.moment ?? $0.clock).seconds }
+            let moment = row["submit_s"].flatMap { ParsedDateTime(text: $0) }.map { ($0.moment ?? $0.clock).seconds }
             guard !["total", "sum"].contains(row["job"]?.lowercased()) else {
                 throw row.problem("job", "this looks like a row of sums; remove it, or rename the job")
             }

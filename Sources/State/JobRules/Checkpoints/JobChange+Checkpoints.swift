@@ -185,7 +185,7 @@ extension JobChange {
         // events.
         let isNewObstacle =
             known.map { known in
-                known.code.map { $0 != code } ?? !LegacyMessages.areAlike(known.reason, reason)
+                known.code.map { $0 != code } ?? !LegacyMessages.differOnlyInNumbers(known.reason, reason)
             } ?? true
         let obstacle = RestoreObstacle(
             reason: reason,

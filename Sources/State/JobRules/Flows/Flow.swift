@@ -16,13 +16,13 @@ package struct Flow: Sendable, Codable, Equatable {
     /// The status of each dependency in the specification's `after`.
     package var awaited: [DependencyStatus]?
     /// The status of an array's tasks.
-    @Rare package var tasks: TaskTable?
+    @BoxedOptional package var tasks: TaskTable?
     /// The batch of short tasks in which this task was leased to a node.
     ///
     /// Stored since state format 10.
-    @Rare package var block: TaskBlock?
+    @BoxedOptional package var block: TaskBlock?
     /// Set for a schedule.
-    @Rare package var schedule: ScheduleStatus?
+    @BoxedOptional package var schedule: ScheduleStatus?
     /// The jobs of a workflow, in topological order.
     package var steps: [WorkflowStep]?
     /// The jobs of a scheduled workflow, in topological order; each run gets copies of them.
@@ -32,15 +32,15 @@ package struct Flow: Sendable, Codable, Equatable {
     /// Set if the job did not run because the condition of a dependency did not hold.
     var isSkipped: Bool?
     /// Set for a service.
-    @Rare package var service: ServiceStatus?
+    @BoxedOptional package var service: ServiceStatus?
     /// Set for an instance of a service.
-    @Rare package var instance: InstanceStatus?
+    @BoxedOptional package var instance: InstanceStatus?
     /// Set for a function.
-    @Rare package var function: FunctionStatus?
+    @BoxedOptional package var function: FunctionStatus?
     /// Set for a call of a function.
-    @Rare package var call: CallStatus?
+    @BoxedOptional package var call: CallStatus?
     /// Set for a member of a gang.
-    @Rare package var member: MemberStatus?
+    @BoxedOptional package var member: MemberStatus?
     /// The nodes on which a gang's members run or last ran, sorted.
     package var memberNodes: [NodeID]?
 

@@ -17,7 +17,7 @@ package struct TaskBlock: Sendable, Codable, Equatable {
     /// A retry goes through the scheduler again.
     package var incarnation: Incarnation
     /// The GPUs that the block's tasks use one after another.
-    @Rare var gpus: GPUAllocation?
+    @BoxedOptional var gpus: GPUAllocation?
 }
 
 /// A node's report about one task of a block.

@@ -14,7 +14,7 @@ extension JobChange {
         for device in nodes[node]?.gpuDevices ?? [] where gpus.ids.contains(device.id) {
             guard let fault = device.fault, fault.keepsJobs != true else { continue }
             let failure = "GPU \(device.index) of node \(node) has failed: \(Self.clause(fault.error))."
-            let grace = min(record.specification.stopGrace, ContainerSetup.standardGrace)
+            let grace = min(record.specification.stopGrace, ContainerSetup.defaultGracePeriod)
             abandonMigration(because: failure)
             record.assignment?.gpus?.failure = failure
             record.request = .move(grace: grace, requested: time, by: record.submitter)

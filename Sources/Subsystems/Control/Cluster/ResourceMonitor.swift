@@ -65,7 +65,7 @@ extension DeviceSample {
     }
 }
 
-extension CapabilityReport {
+extension PrerequisiteReport {
     var wire: WireCapability {
         var capability = WireCapability()
         capability.name = name

@@ -25,7 +25,7 @@ struct CancelHandler: Sendable {
         let state = await replica.state
         let own: Duration? = given == nil ? state.ownGrace(of: record) : nil
         // Agents before state format 9 need an explicit grace period. In their clusters, jobs cannot set one.
-        let grace: Duration? = own == nil ? given ?? ContainerSetup.standardGrace : nil
+        let grace: Duration? = own == nil ? given ?? ContainerSetup.defaultGracePeriod : nil
         let id = record.id
         _ = try await replica.commit(.job(.requestCancel(job: id, grace: grace, by: call.user, time: now())))
         if request.noWait { return .with { $0.state = JobState.stopping.rawValue } }

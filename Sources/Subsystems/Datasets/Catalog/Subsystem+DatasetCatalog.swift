@@ -31,7 +31,7 @@ extension Subsystem {
 struct GrantExpiryController: LeaderController {
     let name = "dataset.grants"
     let period = Duration.seconds(1)
-    private var nextExpiry = Derived<Dataset, Timestamp?>()
+    private var nextExpiry = Memoized<Dataset, Timestamp?>()
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
         let table = view.state.datasets

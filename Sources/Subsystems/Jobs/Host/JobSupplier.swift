@@ -14,7 +14,7 @@ package protocol JobSupplier: Sendable {
     /// The files that the job's checkpoints leave out.
     func sharedFiles(of job: JobID) async throws -> [ContainerFile]
     /// Uploads a folder to storage; returns the symbolic links that were skipped, because storage cannot hold them.
-    func store(_ folder: String, at place: StoragePlace, for job: JobID) async throws -> [String]
+    func store(_ folder: String, at place: S3Location, for job: JobID) async throws -> [String]
     /// Returns a warning if a failed attempt may have left files beside the output that was stored from `folder`.
     func leftoverWarning(for job: JobRecord, beside folder: String) async -> String?
     /// Copies the output files in `folder` to the destinations in the job's `stageOut`.

@@ -6,7 +6,7 @@ extension RuntimeSpecification.Process {
     /// Rejects capabilities and ulimits that this node does not allow, including those in another node's checkpoint.
     func requireRights(allowing allowed: [String]) throws {
         let names = capabilities.bounding.map { String($0.trimmingPrefix("CAP_")) }
-        for name in LinuxCapability.beyondStandard(names) {
+        for name in LinuxCapability.beyondDefaults(names) {
             guard allowed.contains(name), let number = LinuxCapability.all.firstIndex(of: name) else {
                 throw ContainerError(
                     .settingInvalid,

@@ -26,7 +26,7 @@ package enum UserNamespace {
     package static let capabilityName = "userNamespaces"
 
     /// Checks whether containers whose layers are in `folder` can have a user namespace.
-    package static func capability(in folder: String) -> CapabilityReport {
+    package static func capability(in folder: String) -> PrerequisiteReport {
         var place = folder
         while !FileSystem.exists(place), place != "/" { place = FileSystem.parent(of: place) }
         do throws(SystemError) {

@@ -19,8 +19,8 @@ package struct ContainerBridge: Sendable, Equatable {
     static let cost = "Jobs that ask for an address of their own need the cluster's network, or go to other nodes."
 
     /// Checks for `godwitd doctor` whether the named bridge is usable; a nil name means that none is configured.
-    package static func capability(_ name: String?) async -> CapabilityReport {
-        func absent(_ detail: String, _ remedy: String) -> CapabilityReport {
+    package static func capability(_ name: String?) async -> PrerequisiteReport {
+        func absent(_ detail: String, _ remedy: String) -> PrerequisiteReport {
             .absent("network.bridge", detail, cost: cost, remedy: remedy)
         }
         guard let name else {

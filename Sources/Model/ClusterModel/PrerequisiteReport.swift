@@ -1,5 +1,5 @@
 /// The result of checking one prerequisite of a machine, with the consequence and remedy if it is missing.
-package struct CapabilityReport: Sendable, Codable, Equatable {
+package struct PrerequisiteReport: Sendable, Codable, Equatable {
     /// A dotted name that begins with the component, such as `criu.lazyPages` or `cgroup.memory`.
     package var name: String
     /// Whether the prerequisite is usable.
@@ -16,8 +16,8 @@ package struct CapabilityReport: Sendable, Codable, Equatable {
     package var isRequired: Bool
 
     /// Reports something that is there.
-    package static func present(_ name: String, _ detail: String, isRequired: Bool = false) -> CapabilityReport {
-        CapabilityReport(name: name, isPresent: true, detail: detail, cost: "", remedy: "", isRequired: isRequired)
+    package static func present(_ name: String, _ detail: String, isRequired: Bool = false) -> PrerequisiteReport {
+        PrerequisiteReport(name: name, isPresent: true, detail: detail, cost: "", remedy: "", isRequired: isRequired)
     }
 
     /// Reports something that is missing.
@@ -27,8 +27,8 @@ package struct CapabilityReport: Sendable, Codable, Equatable {
         cost: String,
         remedy: String,
         isRequired: Bool = false
-    ) -> CapabilityReport {
-        CapabilityReport(
+    ) -> PrerequisiteReport {
+        PrerequisiteReport(
             name: name,
             isPresent: false,
             detail: detail,

@@ -3,7 +3,7 @@ package import ControlMessages
 import Methods
 
 /// The cluster's health and its problems, as a front end shows them.
-package struct ClusterVerdict {
+package struct HealthSummary {
     package var health: Health
     /// The current problems, each with its remedy.
     package var problems: [Problem]
@@ -33,17 +33,17 @@ package struct ClusterVerdict {
 
     /// Summarizes the voters, as in `2 of 3 answer, none may fail`.
     package static func voters(_ health: WireClusterHealth) -> String {
-        let majority = health.voterCount / 2 + 1
+        let quorum = health.voterCount / 2 + 1
         let answering =
             "\(health.votersAnswering) of \(health.voterCount) \(health.votersAnswering == 1 ? "answers" : "answer")"
-        guard health.votersAnswering >= majority else { return "\(answering), \(majority) are needed" }
-        let spare = health.votersAnswering - majority
+        guard health.votersAnswering >= quorum else { return "\(answering), \(quorum) are needed" }
+        let failureTolerance = health.votersAnswering - quorum
         let learners =
             health.learnerCount == 0
             ? "" : "; \(health.learnerCount) more \(health.learnerCount == 1 ? "learns" : "learn")"
         // Failure tolerance is not worth mentioning for a single voter.
         guard health.voterCount > 1 else { return answering + learners }
-        return "\(answering), \(spare == 0 ? "none" : "\(spare)") may fail\(learners)"
+        return "\(answering), \(failureTolerance == 0 ? "none" : "\(failureTolerance)") may fail\(learners)"
     }
 
     /// Summarizes the nodes, as in `5: 3 alive, 1 draining, 1 lost`.

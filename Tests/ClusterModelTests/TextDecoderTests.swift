@@ -2,7 +2,7 @@ import JobModel
 import Testing
 
 /// A file means the same however people, editors and Windows saved it.
-struct SavedTextTests {
+struct TextDecoderTests {
     private static let text = "name: é\nlist:\n  - a b\n"
 
     private func utf16(_ text: String, isLittle: Bool) -> [UInt8] {
@@ -11,7 +11,7 @@ struct SavedTextTests {
 
     private func problem(_ bytes: [UInt8]) -> DocumentProblem? {
         do throws(DocumentProblem) {
-            _ = try SavedText.read(bytes)
+            _ = try TextDecoder.read(bytes)
             return nil
         } catch {
             return error
@@ -24,8 +24,8 @@ struct SavedTextTests {
             utf16("\u{FEFF}" + Self.text, isLittle: true), utf16("\u{FEFF}" + Self.text, isLittle: false),
             utf16(Self.text, isLittle: true), utf16(Self.text, isLittle: false),
         ]
-        for file in files { #expect(try SavedText.read(file) == Self.text) }
-        #expect(try SavedText.read([]) == "")
+        for file in files { #expect(try TextDecoder.read(file) == Self.text) }
+        #expect(try TextDecoder.read([]) == "")
     }
 
     @Test(arguments: [
@@ -38,15 +38,15 @@ struct SavedTextTests {
         ("{\"a\":\u{A0}\"x\\\"\u{A0}\u{200B}\"\r\n\u{A0}}", "{\"a\": \"x\\\"\u{A0}\u{200B}\"\n }"),
     ])
     func lineEndsAndSpacesArePlain(saved: String, plain: String) throws {
-        #expect(try SavedText.read(Array(saved.utf8)) == plain)
+        #expect(try TextDecoder.read(Array(saved.utf8)) == plain)
     }
 
     @Test func whatIsNoTextIsRefusedWithItsPlace() {
         let legacy = problem(Array("a: 1\nname: caf".utf8) + [0xE9, 0x0A])
-        #expect(legacy?.place == DocumentPlace(line: 2, column: 10))
+        #expect(legacy?.place == SourcePosition(line: 2, column: 10))
         #expect(legacy?.message == "the text is not UTF-8 here; save the file as UTF-8")
         #expect(problem([0xFF, 0xFE, 0x61])?.message.contains("begins as UTF-16") == true)
         #expect(problem([0xFF, 0xFE, 0x00, 0xD8, 0x61, 0x00])?.message.contains("begins as UTF-16") == true)
-        #expect(problem(Array("a: 1\nb: \0\n".utf8))?.place == DocumentPlace(line: 2, column: 4))
+        #expect(problem(Array("a: 1\nb: \0\n".utf8))?.place == SourcePosition(line: 2, column: 4))
     }
 }

@@ -2,16 +2,16 @@
 ///
 /// Arrays that share their storage compare equal in constant time, so checking an unchanged list of a thousand nodes is
 /// as cheap as checking three.
-package struct Derived<Element: Equatable & Sendable, Value: Sendable>: Sendable {
-    private var known: (list: [Element], value: Value)?
+package struct Memoized<Element: Equatable & Sendable, Value: Sendable>: Sendable {
+    private var cached: (list: [Element], value: Value)?
 
     package init() {}
 
     /// The cached or newly computed value; `derive` must depend only on the list.
     package mutating func value(of list: [Element], _ derive: ([Element]) -> Value) -> Value {
-        let value = if let known, known.list == list { known.value } else { derive(list) }
+        let value = if let cached, cached.list == list { cached.value } else { derive(list) }
         // Keeps the new list even if it is equal, because the next call will share its storage.
-        known = (list, value)
+        cached = (list, value)
         return value
     }
 }

@@ -3,11 +3,11 @@ import Synchronization
 import TLS
 
 /// Preloads the most likely identity file on another thread, to shorten a command's start.
-package final class EarlyIdentity: Sendable {
+package final class PreloadedIdentity: Sendable {
     private enum State {
         case unread
         case read(IdentityBundle, TLSContext)
-        case spent
+        case consumed
     }
 
     private let path: String?
@@ -15,7 +15,7 @@ package final class EarlyIdentity: Sendable {
 
     /// If `likelyPath` is nil, the default identity file of ``Credentials`` is used.
     package init(likelyPath: String?, environment: (String) -> String? = environmentVariable) {
-        path = likelyPath ?? Credentials.usualIdentityPath(environment)
+        path = likelyPath ?? Credentials.defaultIdentityPath(environment)
     }
 
     /// Reads the file, blocking its thread; errors are ignored here, and reported when the identity is needed.
@@ -34,10 +34,10 @@ package final class EarlyIdentity: Sendable {
     /// Returns the identity if it is from the wanted file; waits for a `read` in progress.
     ///
     /// It is returned only once, because the file may be renewed before a later connection.
-    func take(_ wanted: String) -> (bundle: IdentityBundle, tls: TLSContext)? {
-        guard wanted == path else { return nil }
+    func take(_ requestedPath: String) -> (bundle: IdentityBundle, tls: TLSContext)? {
+        guard requestedPath == path else { return nil }
         return state.withLock { state in
-            defer { state = .spent }
+            defer { state = .consumed }
             return if case .read(let bundle, let tls) = state { (bundle, tls) } else { nil }
         }
     }

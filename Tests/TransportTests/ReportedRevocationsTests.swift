@@ -5,20 +5,20 @@ import Testing
 @testable import ControlAPI
 
 /// What one agent can and cannot do to a client's memory of revocations.
-struct HeardRevocationsTests {
+struct ReportedRevocationsTests {
     private let honest = NodeID(rawValue: "knot")
     private let liar = NodeID(rawValue: "ruff")
     private var lines = ["knot ident"]
-    private var heard: HeardRevocations { HeardRevocations(lines.joined(separator: "\n").utf8) }
+    private var knownRevocations: ReportedRevocations { ReportedRevocations(lines.joined(separator: "\n").utf8) }
 
     private mutating func tell(_ revocations: [Revocation], from node: NodeID, digest: UInt64 = 1) {
-        lines += heard.lines(for: revocations, digest: digest, from: node)
+        lines += knownRevocations.lines(for: revocations, digest: digest, from: node)
     }
 
-    private func witnesses(_ serial: String, issued: Double = 0) throws -> [NodeID] {
+    private func reporters(_ serial: String, issued: Double = 0) throws -> [NodeID] {
         let identity = try PeerIdentity(uri: "spiffe://flock/site/coast/node/stint", organizationalUnit: "worker")
-        return heard.witnesses(
-            against: CertificateSummary(
+        return knownRevocations.reporters(
+            of: CertificateSummary(
                 identity: identity,
                 serial: serial,
                 issued: Timestamp(seconds: issued),
@@ -27,47 +27,47 @@ struct HeardRevocationsTests {
         )
     }
 
-    @Test mutating func `Neither silence nor a flood takes anything back, or keeps others from being heard`() throws {
+    @Test mutating func `Neither silence nor a flood takes anything back, or keeps others from being knownRevocations`() throws {
         tell([.serial("aa")], from: liar)
         tell([], from: liar, digest: 2)
-        tell((0...HeardRevocations.lineLimit).map { .serial("\($0)") }, from: liar)
-        #expect(lines.count == HeardRevocations.lineLimit + 1)
+        tell((0...ReportedRevocations.lineLimit).map { .serial("\($0)") }, from: liar)
+        #expect(lines.count == ReportedRevocations.lineLimit + 1)
         tell([.serial("aa")], from: honest)
-        #expect(try witnesses("aa") == [honest, liar])
+        #expect(try reporters("aa") == [honest, liar])
     }
 
     @Test mutating func `Disbelieving one agent leaves what another has said`() throws {
         tell([.serial("aa"), .serial("bb")], from: liar)
         tell([.serial("aa")], from: honest)
-        lines.append(HeardRevocations.line(disbelieving: liar))
+        lines.append(ReportedRevocations.line(distrusting: liar))
         tell([.serial("cc")], from: liar)
-        #expect(try ["aa", "bb", "cc"].map { try witnesses($0) } == [[honest], [], []])
+        #expect(try ["aa", "bb", "cc"].map { try reporters($0) } == [[honest], [], []])
     }
 
     @Test mutating func `An agent is asked once for each change`() {
         tell([], from: liar, digest: 7)
-        #expect(!heard.isNews(7, from: liar) && heard.isNews(8, from: liar))
-        #expect(heard.isNews(7, from: honest) && !heard.isNews(0, from: honest))
+        #expect(!knownRevocations.needsFetch(7, from: liar) && knownRevocations.needsFetch(8, from: liar))
+        #expect(knownRevocations.needsFetch(7, from: honest) && !knownRevocations.needsFetch(0, from: honest))
     }
 
     @Test mutating func `Only names of nodes are kept, and a later certificate is good`() throws {
         let names = ["spiffe://flock/site/coast/node/stint", "spiffe://flock/user/ada", "x\nknot disbelieved\n"]
         tell(names.map { .identity($0, issuedUntil: Timestamp(seconds: 10)) }, from: honest)
         #expect(lines.count == 3)
-        #expect(try witnesses("aa", issued: 10) == [honest] && witnesses("aa", issued: 11).isEmpty)
+        #expect(try reporters("aa", issued: 10) == [honest] && reporters("aa", issued: 11).isEmpty)
     }
 
     @Test mutating func `Machines that come and go do not fill the memory`() throws {
-        lines.append(HeardRevocations.line(disbelieving: liar))
+        lines.append(ReportedRevocations.line(distrusting: liar))
         tell([.serial("aa")], from: honest)
         for round in 1...150 {
             let until = Timestamp(seconds: Double(round))
             tell([.identity("spiffe://flock/site/coast/node/stint", issuedUntil: until)], from: honest, digest: 7)
         }
-        lines = try #require(heard.shortened)
-        #expect(lines.count == 4 && heard.shortened == nil)
-        #expect(try [150, 151].map { try witnesses("bb", issued: $0) } == [[honest], []])
-        #expect(try witnesses("aa", issued: 151) == [honest])
-        #expect(!heard.isNews(7, from: honest) && !heard.isNews(8, from: liar))
+        lines = try #require(knownRevocations.compactedLines)
+        #expect(lines.count == 4 && knownRevocations.compactedLines == nil)
+        #expect(try [150, 151].map { try reporters("bb", issued: $0) } == [[honest], []])
+        #expect(try reporters("aa", issued: 151) == [honest])
+        #expect(!knownRevocations.needsFetch(7, from: honest) && !knownRevocations.needsFetch(8, from: liar))
     }
 }

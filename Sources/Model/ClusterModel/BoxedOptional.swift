@@ -1,8 +1,8 @@
 /// Boxes a large optional that is usually nil, so that it takes one word.
 ///
-/// It compares and encodes like a plain optional, so adding `@Rare` to a property does not change the stored format.
+/// It compares and encodes like a plain optional, so adding `@BoxedOptional` to a property does not change the stored format.
 @propertyWrapper @usableFromInline
-package struct Rare<Value: Sendable>: Sendable {
+package struct BoxedOptional<Value: Sendable>: Sendable {
     @usableFromInline var boxed: Boxed<Value>?
 
     @inlinable
@@ -11,18 +11,18 @@ package struct Rare<Value: Sendable>: Sendable {
     /// The value, if there is one.
     @inlinable package var wrappedValue: Value? {
         get { boxed?.wrappedValue }
-        set { self = Rare(wrappedValue: newValue) }
+        set { self = BoxedOptional(wrappedValue: newValue) }
     }
 }
 
-extension Rare: Equatable where Value: Equatable {
+extension BoxedOptional: Equatable where Value: Equatable {
     @usableFromInline
     package static func == (left: Self, right: Self) -> Bool {
         left.boxed?.box === right.boxed?.box || left.wrappedValue == right.wrappedValue
     }
 }
 
-extension Rare: Codable where Value: Codable {
+extension BoxedOptional: Codable where Value: Codable {
     @usableFromInline
     package init(from decoder: any Decoder) throws { self.init(wrappedValue: try Value?(from: decoder)) }
 
@@ -31,15 +31,15 @@ extension Rare: Codable where Value: Codable {
 }
 
 extension KeyedDecodingContainer {
-    /// Reads a missing key as nil; a synthesized initializer chooses this for a ``Rare`` property.
-    package func decode<Value: Codable>(_: Rare<Value>.Type, forKey key: Key) throws -> Rare<Value> {
-        Rare(wrappedValue: try decodeIfPresent(Value.self, forKey: key))
+    /// Reads a missing key as nil; a synthesized initializer chooses this for a ``BoxedOptional`` property.
+    package func decode<Value: Codable>(_: BoxedOptional<Value>.Type, forKey key: Key) throws -> BoxedOptional<Value> {
+        BoxedOptional(wrappedValue: try decodeIfPresent(Value.self, forKey: key))
     }
 }
 
 extension KeyedEncodingContainer {
     /// Leaves the key out for nil.
-    package mutating func encode<Value: Codable>(_ rare: Rare<Value>, forKey key: Key) throws {
-        if let value = rare.wrappedValue { try encode(value, forKey: key) }
+    package mutating func encode<Value: Codable>(_ optional: BoxedOptional<Value>, forKey key: Key) throws {
+        if let value = optional.wrappedValue { try encode(value, forKey: key) }
     }
 }

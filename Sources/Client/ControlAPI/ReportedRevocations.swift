@@ -10,7 +10,7 @@ import TLS
 ///     NODE identity URI NANOSECONDS
 ///     NODE digest NUMBER
 ///     NODE disbelieved
-struct HeardRevocations {
+struct ReportedRevocations {
     /// The most lines from one agent: enough for all revocations that a cluster keeps, each with a digest.
     static let lineLimit = 20_000
     /// How many agents' reports of one revocation are kept, so that it survives when one of them is distrusted.
@@ -47,7 +47,7 @@ struct HeardRevocations {
     }
 
     /// The trusted agents that have reported a certificate as revoked, sorted by name.
-    func witnesses(against certificate: CertificateSummary) -> [NodeID] {
+    func reporters(of certificate: CertificateSummary) -> [NodeID] {
         reports.filter { _, report in
             guard report.isTrusted else { return false }
             let list = RevocationList()
@@ -57,40 +57,40 @@ struct HeardRevocations {
     }
 
     /// Whether the digest in an agent's hello means that its list should be fetched.
-    func isNews(_ digest: UInt64, from node: NodeID) -> Bool {
+    func needsFetch(_ digest: UInt64, from node: NodeID) -> Bool {
         let report = reports[node] ?? Report()
         return digest != 0 && digest != report.digest && report.isTrusted && report.lineCount < Self.lineLimit
     }
 
     /// The lines to append for an agent's list; the digest comes last, so that a truncated write is fetched again.
     func lines(for reported: [Revocation], digest: UInt64, from node: NodeID) -> [String] {
-        let own = reports[node] ?? Report()
+        let nodeEntries = reports[node] ?? Report()
         let trusted = reports.values.filter { $0.isTrusted && !$0.revocations.isEmpty }
         let added = reported.filter { revocation in
-            revocation.mayConcernNode && !own.revocations.contains(revocation)
+            revocation.mayConcernNode && !nodeEntries.revocations.contains(revocation)
                 && trusted.count { $0.revocations.contains(revocation) } < Self.reporterLimit
         }
         let lines = added.map { Self.line($0, from: node) }
-        return (lines + ["\(node) digest \(digest)"]).suffix(max(0, Self.lineLimit - own.lineCount))
+        return (lines + ["\(node) digest \(digest)"]).suffix(max(0, Self.lineLimit - nodeEntries.lineCount))
     }
 
     /// The file's lines without redundant ones, or nil if that would save too few lines.
     ///
     /// Autoscaled machines are revoked under the same names repeatedly, and the newest revocation covers the others.
-    var shortened: [String]? {
+    var compactedLines: [String]? {
         var lines: [String] = []
         for (node, report) in reports.sorted(by: { $0.key < $1.key }) {
-            var own = [String]()
+            var nodeEntries = [String]()
             var newest = [String: Timestamp]()
             for revocation in report.revocations {
                 switch revocation {
-                case .serial: own.append(Self.line(revocation, from: node))
+                case .serial: nodeEntries.append(Self.line(revocation, from: node))
                 case .identity(let uri, let time): newest[uri] = max(newest[uri] ?? time, time)
                 }
             }
-            own += newest.map { Self.line(.identity($0, issuedUntil: $1), from: node) }
+            nodeEntries += newest.map { Self.line(.identity($0, issuedUntil: $1), from: node) }
             lines +=
-                own.sorted() + [report.isTrusted ? "\(node) digest \(report.digest)" : Self.line(disbelieving: node)]
+                nodeEntries.sorted() + [report.isTrusted ? "\(node) digest \(report.digest)" : Self.line(distrusting: node)]
         }
         return reports.values.reduce(0) { $0 + $1.lineCount } > lines.count + 200 ? lines : nil
     }
@@ -103,5 +103,5 @@ struct HeardRevocations {
     }
 
     /// The line that distrusts an agent's past and future reports.
-    static func line(disbelieving node: NodeID) -> String { "\(node) disbelieved" }
+    static func line(distrusting node: NodeID) -> String { "\(node) disbelieved" }
 }

@@ -1,7 +1,7 @@
 import JobModel
 import Testing
 
-struct DerivedTests {
+struct MemoizedTests {
     /// Tells when it is compared.
     private struct Element: Equatable {
         @TaskLocal static var isCompared: @Sendable () -> Void = {}
@@ -14,7 +14,7 @@ struct DerivedTests {
     }
 
     @Test func `A value is made again when its list has changed, and only then`() {
-        var (derived, calls) = (Derived<Int, Int>(), 0)
+        var (derived, calls) = (Memoized<Int, Int>(), 0)
         let sums = [[1, 2], [1, 2], [1, 3], [], [], [1, 2]].map { list in
             derived.value(of: list) { list in
                 calls += 1
@@ -26,7 +26,7 @@ struct DerivedTests {
 
     @Test func `The list of the last look is not gone through again`() async {
         let (first, equal) = ((0..<10).map(Element.init), (0..<10).map(Element.init))
-        var derived = Derived<Element, Int>()
+        var derived = Memoized<Element, Int>()
         #expect([first, equal].map { derived.value(of: $0, \.count) } == [10, 10])
         await confirmation(expectedCount: 0) { compared in
             Element.$isCompared.withValue(

@@ -6,7 +6,7 @@ import Testing
 @testable import ControlAPI
 
 /// The file is exchanged after the early read, so the right tells which read counted.
-final class EarlyIdentityTests {
+final class PreloadedIdentityTests {
     private let folder = FileManager.default.temporaryDirectory.appending(path: "godwit-early-\(UUID())").path
     private let cluster: TestCluster
     private var path: String { "\(folder)/identity.pem" }
@@ -23,12 +23,12 @@ final class EarlyIdentityTests {
         try cluster.user(.admin).save(to: path)
     }
 
-    private func load(_ path: String, _ early: EarlyIdentity) throws -> Credentials {
+    private func load(_ path: String, _ early: PreloadedIdentity) throws -> Credentials {
         try Credentials.load(identityPath: path, early: early) { _ in nil }
     }
 
     @Test func `It serves the first connection, and the next reads the file again`() throws {
-        let early = EarlyIdentity(likelyPath: nil) { $0 == "GODWIT_IDENTITY" ? path : nil }
+        let early = PreloadedIdentity(likelyPath: nil) { $0 == "GODWIT_IDENTITY" ? path : nil }
         early.read()
         try exchange()
         let (first, second) = (try load(path, early), try load(path, early))
@@ -37,7 +37,7 @@ final class EarlyIdentityTests {
     }
 
     @Test func `A wrong guess is never used`() throws {
-        let early = EarlyIdentity(likelyPath: path)
+        let early = PreloadedIdentity(likelyPath: path)
         early.read()
         try cluster.user(.submit).save(to: "\(folder)/other.pem")
         let other = try load("\(folder)/other.pem", early)
@@ -45,7 +45,7 @@ final class EarlyIdentityTests {
     }
 
     @Test func `A read that comes too late is neither awaited nor kept`() throws {
-        let early = EarlyIdentity(likelyPath: path)
+        let early = PreloadedIdentity(likelyPath: path)
         #expect(try load(path, early).identity.identity.right == .read)
         early.read()
         try exchange()
@@ -54,7 +54,7 @@ final class EarlyIdentityTests {
 
     @Test func `A file that others may read is refused all the same`() throws {
         try FileManager.default.setAttributes([.posixPermissions: 0o644], ofItemAtPath: path)
-        let early = EarlyIdentity(likelyPath: path)
+        let early = PreloadedIdentity(likelyPath: path)
         early.read()
         let error = #expect(throws: TLSError.self) { try load(path, early) }
         #expect(error?.message.contains("chmod 600") == true)

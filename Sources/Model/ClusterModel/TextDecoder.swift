@@ -3,7 +3,7 @@
 /// Everything that reads a document reads it through this, so that a file means the same however it was saved: in UTF-8
 /// or UTF-16, with a byte-order mark or without, with the line ends of any system, and with the no-break spaces that
 /// come along from web pages.
-package enum SavedText {
+package enum TextDecoder {
     /// The text in plain form: lines end with a line feed, and a no-break space is a space.
     ///
     /// A document that needs a real no-break space writes `"\_"` in double quotes. Other Unicode spaces become plain
@@ -12,42 +12,42 @@ package enum SavedText {
     ///
     /// - Throws: the place of what is no text, with the remedy.
     package static func read(_ bytes: [UInt8]) throws(DocumentProblem) -> String {
-        isPlain(bytes) ? String(decoding: bytes, as: UTF8.self) : plain(try decoded(bytes))
+        isNormalizedASCII(bytes) ? String(decoding: bytes, as: UTF8.self) : normalized(try decoded(bytes))
     }
 
     /// Whether the bytes are ASCII without NUL or CR; the loop has no early exit, so that it is vectorised.
-    private static func isPlain(_ bytes: [UInt8]) -> Bool {
+    private static func isNormalizedASCII(_ bytes: [UInt8]) -> Bool {
         bytes.reduce(0) { $0 | ($1 == 0 || $1 == UInt8(ascii: "\r") ? 0x80 : $1) } < 0x80
     }
 
     /// Decodes the bytes, detecting the encoding as YAML 1.2.2 does (section 5.2).
     private static func decoded(_ bytes: [UInt8]) throws(DocumentProblem) -> String {
         let start = (bytes.first, bytes.dropFirst().first)
-        let isLittle: Bool
+        let isLittleEndian: Bool
         switch start {
-        case (0xFF, 0xFE), (.some(1...), 0): isLittle = true
-        case (0xFE, 0xFF), (0, .some(1...)): isLittle = false
+        case (0xFF, 0xFE), (.some(1...), 0): isLittleEndian = true
+        case (0xFE, 0xFF), (0, .some(1...)): isLittleEndian = false
         default: return try utf8(bytes)
         }
         let units = stride(from: 0, to: bytes.count - 1, by: 2).map { index in
             let first = UInt16(bytes[index])
             let second = UInt16(bytes[index + 1])
-            return isLittle ? second << 8 | first : first << 8 | second
+            return isLittleEndian ? second << 8 | first : first << 8 | second
         }
         guard bytes.count.isMultiple(of: 2), let text = String(validating: units, as: UTF16.self) else {
             throw DocumentProblem(
-                place: DocumentPlace(line: 1, column: 1),
+                place: SourcePosition(line: 1, column: 1),
                 path: "",
                 message: "the file begins as UTF-16 and does not go on so; save it as UTF-8"
             )
         }
-        return try withoutZeros(text)
+        return try rejectingZeroBytes(text)
     }
 
     private static func utf8(_ bytes: [UInt8]) throws(DocumentProblem) -> String {
         guard let text = String(validating: bytes, as: UTF8.self) else {
             if bytes.contains(0) {
-                let nowhere = DocumentPlace(line: 0, column: 0)
+                let nowhere = SourcePosition(line: 0, column: 0)
                 throw DocumentProblem(place: nowhere, path: "", message: "this is not a text file")
             }
             throw DocumentProblem(
@@ -56,10 +56,10 @@ package enum SavedText {
                 message: "the text is not UTF-8 here; save the file as UTF-8"
             )
         }
-        return try withoutZeros(text)
+        return try rejectingZeroBytes(text)
     }
 
-    private static func withoutZeros(_ text: String) throws(DocumentProblem) -> String {
+    private static func rejectingZeroBytes(_ text: String) throws(DocumentProblem) -> String {
         guard let zero = text.utf8.firstIndex(of: 0) else { return text }
         throw DocumentProblem(
             place: place(ofByte: text.utf8.distance(from: text.startIndex, to: zero), in: Array(text.utf8)),
@@ -68,10 +68,10 @@ package enum SavedText {
         )
     }
 
-    private static func plain(_ text: String) -> String {
+    private static func normalized(_ text: String) -> String {
         var result = String.UnicodeScalarView()
         // True if only spaces have followed the start of the line or a colon; such spaces are YAML syntax.
-        var isStructure = true
+        var isSyntaxSpace = true
         var before: Unicode.Scalar = "\n"
         let isJSON = text.unicodeScalars.first { $0 != "\u{FEFF}" && !$0.properties.isWhitespace } == "{"
         // Whether the position is inside a JSON string, and after a backslash there.
@@ -90,17 +90,17 @@ package enum SavedText {
             case "\n" where before == "\r": continue
             case "\r", "\n":
                 result.append("\n")
-                isStructure = true
+                isSyntaxSpace = true
                 // A JSON string cannot span lines, so the quotation mark was a stray one.
                 isQuoted = false
                 isEscaped = false
             case "\u{FEFF}", "\u{200B}": continue
             case "\u{A0}": result.append(" ")
             case " ", "\t": result.append(scalar)
-            case _ where isStructure && scalar.value >= 0x80 && scalar.properties.isWhitespace: result.append(" ")
+            case _ where isSyntaxSpace && scalar.value >= 0x80 && scalar.properties.isWhitespace: result.append(" ")
             default:
                 result.append(scalar)
-                isStructure = scalar == ":" || isStructure && scalar == "-"
+                isSyntaxSpace = scalar == ":" || isSyntaxSpace && scalar == "-"
             }
         }
         return String(result)
@@ -118,11 +118,11 @@ package enum SavedText {
     }
 
     /// Line and column of a byte.
-    package static func place(ofByte index: Int, in bytes: [UInt8]) -> DocumentPlace {
+    package static func place(ofByte index: Int, in bytes: [UInt8]) -> SourcePosition {
         let newline = UInt8(ascii: "\n")
         let before = bytes[..<min(index, bytes.count)]
         let line = before.count { $0 == newline } + 1
         let start = before.lastIndex(of: newline).map { $0 + 1 } ?? 0
-        return DocumentPlace(line: line, column: index - start + 1)
+        return SourcePosition(line: line, column: index - start + 1)
     }
 }

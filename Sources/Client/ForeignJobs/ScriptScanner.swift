@@ -3,16 +3,16 @@ import JobModel
 /// Scans a batch script for dependencies on its original cluster: folders, variables, modules and commands.
 ///
 /// The scan is purely textual, so it misses the dependencies of programs that the script calls.
-struct ScriptSurvey {
+struct ScriptScanner {
     let script: BatchScript
 
-    private static let ofSchedulers = """
+    private static let schedulerCommands = """
         sbatch salloc scancel scontrol squeue sacct sstat sinfo sbcast seff qsub qstat qdel qalter pbsdsh pbsnodes \
         aprun ibrun
         """.fields
-    private static let ofContainers = "singularity apptainer shifter enroot docker podman".fields
+    private static let containerCommands = "singularity apptainer shifter enroot docker podman".fields
     /// Shell keywords and wrappers that are followed by a command.
-    private static let openers = "if then else elif do while until time exec eval nohup srun ! {".fields
+    private static let commandPrefixes = "if then else elif do while until time exec eval nohup srun ! {".fields
 
     private static let needsBash =
         "this line needs bash, which sh is on most clusters and in few images; write #!/bin/bash"
@@ -37,53 +37,53 @@ struct ScriptSurvey {
     func remark() {
         let code = code
         var reported: Set<String> = []
-        func say(_ line: Int, _ subject: String, _ difference: Difference?, _ reason: String) {
+        func remarkOnce(_ line: Int, _ subject: String, _ difference: Difference?, _ reason: String) {
             if reported.insert(subject).inserted { draft.remark(line, subject, difference, reason) }
         }
         let assigned = Set(code.flatMap { assignedNames(in: $0.text) })
-        let given = draft.submitter.arguments.map { (line: 0, text: $0) }
+        let argumentLines = draft.submitter.arguments.map { (line: 0, text: $0) }
         for (line, text) in code {
             for name in variableNames(in: text)
-            where draft.variable(name) == nil && !script.lateVariables.contains(name) {
-                let isOfScheduler = name.hasPrefix("SLURM") || name.hasPrefix("PBS_")
-                if isOfScheduler, !assigned.contains(name),
+            where draft.variable(name) == nil && !script.launchVariables.contains(name) {
+                let isSchedulerVariable = name.hasPrefix("SLURM") || name.hasPrefix("PBS_")
+                if isSchedulerVariable, !assigned.contains(name),
                     !(SlurmScript.setOnRequest + JobSteps.variables).contains(name)
                 {
-                    say(line, "$" + name, .variables, "this variable is not set here")
+                    remarkOnce(line, "$" + name, .variables, "this variable is not set here")
                 } else if name.contains("SCRATCH") || ["WORK", "PROJECT"].contains(name), !assigned.contains(name) {
-                    say(line, "$" + name, .paths, "this folder of the other cluster is not set here")
+                    remarkOnce(line, "$" + name, .paths, "this folder of the other cluster is not set here")
                 }
             }
             if script.shell == "sh", text.fields.contains(where: { $0.hasPrefix("((") || $0 == "&>" }) {
-                say(line, "#!/bin/sh", .shell, Self.needsBash)
+                remarkOnce(line, "#!/bin/sh", .shell, Self.needsBash)
             }
             for words in commands(in: text) {
                 if words[0] == "module" || words[0] == "ml" {
                     if !script.programs.contains(where: { $0.name == words[0] }) {
                         script.programs.append((words[0], "#!/bin/sh\n"))
                     }
-                    say(
+                    remarkOnce(
                         line,
                         words.joined(separator: " "),
                         nil,
                         "no module is loaded; \(draft.software) must have the software in PATH"
                     )
                 } else if ["conda", "mamba", "source"].contains(words[0]), words.dropFirst().first == "activate" {
-                    say(line, words.joined(separator: " "), nil, "\(draft.software) must have this environment")
+                    remarkOnce(line, words.joined(separator: " "), nil, "\(draft.software) must have this environment")
                 } else if ["source", "[[", "declare", "function"].contains(words[0]), script.shell == "sh" {
-                    say(line, "#!/bin/sh", .shell, Self.needsBash)
+                    remarkOnce(line, "#!/bin/sh", .shell, Self.needsBash)
                 } else if draft.submitter.sbatch != nil, SbatchCall.commands.contains(words[0]) {
                     continue
-                } else if Self.ofSchedulers.contains(words[0]), !JobSteps.showsHostnames(words) {
-                    say(line, words[0], .scheduler, "this command of the other system does not exist here")
-                } else if Self.ofContainers.contains(words[0]) {
-                    say(line, words[0], .containers, "a container cannot start another; give its image with --image")
+                } else if Self.schedulerCommands.contains(words[0]), !JobSteps.showsHostnames(words) {
+                    remarkOnce(line, words[0], .scheduler, "this command of the other system does not exist here")
+                } else if Self.containerCommands.contains(words[0]) {
+                    remarkOnce(line, words[0], .containers, "a container cannot start another; give its image with --image")
                 }
             }
         }
-        for (line, text) in code + given {
+        for (line, text) in code + argumentLines {
             for path in paths(in: text, assigned: assigned) where !draft.isMounted(path.resolved) {
-                say(line, path.written, .paths, Reason.unseen)
+                remarkOnce(line, path.written, .paths, Reason.pathNotMounted)
             }
         }
         draft.remark(0, "", nil, "the script sees \(draft.visibleFiles)")
@@ -98,7 +98,7 @@ struct ScriptSurvey {
             var found: [[String]] = []
             while let first = words.first, found.count < 8 {
                 found.append(Array(words))
-                guard Self.openers.contains(first) else { break }
+                guard Self.commandPrefixes.contains(first) else { break }
                 words = words.dropFirst().drop { $0.hasPrefix("-") }
             }
             return found

@@ -2,7 +2,7 @@
 ///
 /// The format is RFC 3339, except that the seconds and the time zone are optional, and a space may replace the `T` or
 /// precede the zone. The date must exist.
-package struct WrittenMoment: Sendable, Equatable {
+package struct ParsedDateTime: Sendable, Equatable {
     /// The written date and time, read as UTC.
     package let clock: Timestamp
     /// The offset from UTC in seconds; nil if the text has none.
@@ -23,35 +23,35 @@ package struct WrittenMoment: Sendable, Equatable {
             rest = rest.dropFirst(count)
             return Int64(taken)
         }
-        func mark(_ allowed: String) -> Character? {
+        func consumeOneOf(_ allowed: String) -> Character? {
             guard let first = rest.first, allowed.contains(first) else { return nil }
             rest = rest.dropFirst()
             return first
         }
-        guard let year = digits(4), mark("-") != nil, let month = digits(2), mark("-") != nil, let day = digits(2),
-            mark("Tt ") != nil, let hour = digits(2), mark(":") != nil, let minute = digits(2),
+        guard let year = digits(4), consumeOneOf("-") != nil, let month = digits(2), consumeOneOf("-") != nil, let day = digits(2),
+            consumeOneOf("Tt ") != nil, let hour = digits(2), consumeOneOf(":") != nil, let minute = digits(2),
             (1970...2200).contains(year), (1...12).contains(month), hour < 24, minute < 60
         else { return nil }
-        let hasSeconds = mark(":") != nil
+        let hasSeconds = consumeOneOf(":") != nil
         guard let second = hasSeconds ? digits(2) : 0, second < 60 else { return nil }
         let isLeap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)
         let lengths: [Int64] = [31, isLeap ? 29 : 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31]
         guard (1...lengths[Int(month - 1)]).contains(day) else { return nil }
         var nanoseconds: Int64 = 0
-        if hasSeconds, mark(".") != nil {
+        if hasSeconds, consumeOneOf(".") != nil {
             let fraction = rest.prefix { $0.isASCII && $0.isNumber }
             guard !fraction.isEmpty else { return nil }
-            let nine = fraction.prefix(9) + String(repeating: "0", count: max(0, 9 - fraction.count))
-            nanoseconds = Int64(nine) ?? 0
+            let nanosecondDigits = fraction.prefix(9) + String(repeating: "0", count: max(0, 9 - fraction.count))
+            nanoseconds = Int64(nanosecondDigits) ?? 0
             rest = rest.dropFirst(fraction.count)
         }
-        _ = mark(" ")
+        _ = consumeOneOf(" ")
         if ["UTC", "GMT"].contains(rest.uppercased()) { rest = "Z" }
-        let zone = mark("Zz+-")
+        let zone = consumeOneOf("Zz+-")
         switch zone {
         case nil: offset = nil
         case "+", "-":
-            guard let hours = digits(2), mark(":") != nil, let minutes = digits(2), hours < 24, minutes < 60 else {
+            guard let hours = digits(2), consumeOneOf(":") != nil, let minutes = digits(2), hours < 24, minutes < 60 else {
                 return nil
             }
             offset = (hours * 3600 + minutes * 60) * (zone == "-" ? -1 : 1)
@@ -65,9 +65,9 @@ package struct WrittenMoment: Sendable, Equatable {
 }
 
 extension Timestamp {
-    /// Parses a time in the syntax of `WrittenMoment`, and returns nil if it is invalid or has no time zone.
+    /// Parses a time in the syntax of `ParsedDateTime`, and returns nil if it is invalid or has no time zone.
     package init?(text: String) {
-        guard let moment = WrittenMoment(text: text)?.moment else { return nil }
+        guard let moment = ParsedDateTime(text: text)?.moment else { return nil }
         self = moment
     }
 }

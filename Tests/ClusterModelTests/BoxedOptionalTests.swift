@@ -2,9 +2,9 @@ import JobModel
 import Foundation
 import Testing
 
-struct RareTests {
+struct BoxedOptionalTests {
     private struct Holder: Codable, Equatable {
-        @Rare var words: [String]?
+        @BoxedOptional var words: [String]?
     }
 
     @Test(arguments: [(nil, "{}"), ([], #"{"words":[]}"#), (["a"], #"{"words":["a"]}"#)] as [([String]?, String)])
@@ -28,6 +28,6 @@ struct RareTests {
     }
 
     @Test func itTakesOneWord() {
-        #expect(MemoryLayout<Rare<JobSpecification>>.size == MemoryLayout<Int>.size)
+        #expect(MemoryLayout<BoxedOptional<JobSpecification>>.size == MemoryLayout<Int>.size)
     }
 }
