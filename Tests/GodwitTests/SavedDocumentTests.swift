@@ -83,7 +83,7 @@ struct SavedDocumentTests {
         (1_792_897_200, .once(offsetMinutes: 60)),
     ])
     func clocksThatAreSetAreRead(clock: Double, reading: LocalCalendar.LocalTimeOccurrence) {
-        #expect(LocalCalendar.reading(ofClock: clock, offset: Self.berlin) == reading)
+        #expect(LocalCalendar.occurrence(ofLocalTime: clock, offset: Self.berlin) == reading)
     }
 
     @Test func `An ambiguous local time gets a warning`() throws {

@@ -86,7 +86,7 @@ struct NodeControllerPostCopyTests {
         }
         bench.host.endArrival(of: bench.key(id, 3), .complete)
         // The new container may have run since, for part of those five seconds.
-        #expect(record.ledger.settled == .seconds(10))
+        #expect(record.ledger.endedContainersTime == .seconds(10))
         #expect(record.checkpoint(CheckpointGeneration(rawValue: 2))?.state == .damaged)
         #expect(try await bench.sentences(id, .warned).contains { $0.contains("region 7 is not what was written") })
         await bench.stop()

@@ -86,7 +86,7 @@ package final class ControlClient: Sendable {
                     configuration: configuration,
                     group: group
                 )
-                guard let revocationError = await credentials.revocations?.revocationError(to: client) else {
+                guard let revocationError = await credentials.revocations?.revocationError(for: client) else {
                     guard client.isAgentStarting else { return client }
                     startingAgent = startingAgent ?? client
                     continue

@@ -44,7 +44,7 @@ package struct RevocationFile: Sendable {
     }
 
     /// Returns an error for a revoked agent; from any other agent it fetches new revocations and returns nil.
-    func revocationError(to agent: RPCClient) async -> RPCFailure? {
+    func revocationError(for agent: RPCClient) async -> RPCFailure? {
         guard let certificate = agent.certificate, let node = agent.peer.node else { return nil }
         let knownRevocations = ReportedRevocations(read())
         let reporters = knownRevocations.reporters(of: certificate)

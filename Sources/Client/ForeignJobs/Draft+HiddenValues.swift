@@ -37,7 +37,7 @@ extension Draft {
     }
 
     /// Stores a text in a new environment variable, and returns the variable's name.
-    func makeVariable(of text: String) -> String {
+    func makeVariable(holding text: String) -> String {
         repeat { helperVariableCount += 1 } while variable("GODWIT_TEXT_\(helperVariableCount)") != nil
         setVariable("GODWIT_TEXT_\(helperVariableCount)", text)
         return "GODWIT_TEXT_\(helperVariableCount)"
@@ -67,7 +67,7 @@ extension Draft {
             // `$${` would be an escape.
             let dollars = literal.reversed().prefix { $0 == "$" }
             result += literal.dropLast(dollars.count).replacing("${", with: "$${")
-            if !dollars.isEmpty { result += "${\(makeVariable(of: String(dollars)))}" }
+            if !dollars.isEmpty { result += "${\(makeVariable(holding: String(dollars)))}" }
             result += "${\(name)}"
             literal = ""
         }
@@ -78,7 +78,7 @@ extension Draft {
                     literal += part
                     continue
                 }
-                refer(to: isVariableName(name) && variable(name) == part ? name : makeVariable(of: part))
+                refer(to: isVariableName(name) && variable(name) == part ? name : makeVariable(holding: part))
             }
         }
         return result + literal.replacing("${", with: "$${")

@@ -226,7 +226,7 @@ final class Draft {
         }
         // The text around the index stays in the environment, where other users cannot see it.
         let exports = indexedVariables.map { name, value in
-            let parts = value.parts(between: "\0").map { $0.isEmpty ? "" : "\"$\(makeVariable(of: $0))\"" }
+            let parts = value.parts(between: "\0").map { $0.isEmpty ? "" : "\"$\(makeVariable(holding: $0))\"" }
             return "export \(name)=\(parts.joined(separator: "\"$GODWIT_TASK_INDEX\""))\n"
         }.joined()
         if has("expandCommand") {

@@ -79,7 +79,7 @@ package struct ForeignJob: Sendable {
     }
 
     /// The first of `train`, `train-2`, `train-3` and so on that is not taken.
-    package func name(beside taken: Set<String>) -> String {
+    package func name(avoiding taken: Set<String>) -> String {
         var candidate = name
         var number = 1
         while taken.contains(candidate) {

@@ -41,7 +41,7 @@ struct NomadFiles {
             if parts[0].hasPrefix("/") {
                 draft.mount(parts[0], at: parts[1], isReadOnly: parts.last == "ro")
             } else {
-                show(all, below: absolute(parts[0], from: root), at: parts[1], for: volume)
+                copy(all, below: absolute(parts[0], from: root), at: parts[1], for: volume)
             }
         }
     }
@@ -88,7 +88,7 @@ struct NomadFiles {
         return name
     }
 
-    private func show(_ all: [PlacedFile], below source: String, at target: String, for volume: Field) {
+    private func copy(_ all: [PlacedFile], below source: String, at target: String, for volume: Field) {
         let matchingFiles = all.filter { $0.target.lies(in: source) }
         guard !matchingFiles.isEmpty, !all.contains(where: { $0.unpacks && source.lies(in: $0.target) && source != $0.target })
         else { return volume.remark(.volumes, "only whole artifacts and templates can be shown at another path") }
@@ -118,7 +118,7 @@ struct NomadFiles {
         // Other users see neither the URL's query nor the credentials before its host.
         let visible = source.prefix { $0.variable != nil || !$0.content.contains("?") }
         let login = visible.firstIndex { $0.variable == nil && $0.content.prefix { $0 != "/" }.contains("@") }
-        draft.show(visible.dropFirst(login ?? 0), in: field)
+        draft.recordExposure(visible.dropFirst(login ?? 0), in: field)
         var (address, query) = source.text.cut(at: "?")
         var options: [String: String] = [:]
         var queryParameters: [String] = []

@@ -23,7 +23,7 @@ func withTimeZone(
     guard let dateTime = ParsedDateTime(text: String(text)) else { return nil }
     let (minutes, remark) =
         dateTime.offset.map { (Int($0 / 60), "") }
-        ?? offset(of: dateTime, calendar.reading(ofClock: dateTime.clock.seconds))
+        ?? offset(of: dateTime, calendar.occurrence(ofLocalTime: dateTime.clock.seconds))
     let moment = dateTime.text + LocalCalendar.offsetText(minutes)
     guard moment != text else { return nil }
     lines[line] = start + quote + moment + rest.dropFirst(text.count)

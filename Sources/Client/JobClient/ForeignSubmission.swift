@@ -43,7 +43,7 @@ extension Submission {
 
     /// Reports the remarks and, if all differences are accepted, passes the job to `sendRequest` under the first free
     /// name.
-    func ask<Reply>(about job: ForeignJob, _ sendRequest: (WireDocument) async throws -> Reply) async throws -> Reply {
+    func perform<Reply>(with job: ForeignJob, _ sendRequest: (WireDocument) async throws -> Reply) async throws -> Reply {
         report(.remarks(job.remarks))
         let differences = job.differences(beyond: conversion.accepted)
         guard differences.isEmpty else {
@@ -53,7 +53,7 @@ extension Submission {
         var omittedKeys = Set<String>()
         var attemptCount = 0
         while true {
-            let name = job.name(beside: taken)
+            let name = job.name(avoiding: taken)
             var document = source
             document.name += " (converted)"
             document.content = Data(job.text(named: name, without: omittedKeys, usesCompatibleKeys: true).utf8)

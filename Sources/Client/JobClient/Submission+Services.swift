@@ -33,7 +33,7 @@ extension Submission {
     private func requireAvailableNames(of services: ArraySlice<ServiceDocument>) async throws {
         for service in services {
             do {
-                _ = try await perform(about: service.document, attaching: .digests) { agent, document in
+                _ = try await perform(with: service.document, attaching: .digests) { agent, document in
                     try await agent.call(.servicePlan, .with { $0.document = document })
                 }
             } catch let failure as any AgentFailure where failure.rpcFailure.reason.code == .nameTaken {
@@ -55,11 +55,11 @@ extension Submission {
     ) async throws {
         for service in services {
             do {
-                do { try receive(await perform(about: service.document, attaching: extent, send)) } catch {
+                do { try receive(await perform(with: service.document, attaching: extent, send)) } catch {
                     guard let compatibleDocument = service.forOlderAgents, Self.refusesNewerKeys(error) else { throw error }
                     let note = "until all nodes are upgraded, secret files have the mode 0400, and checks no headers"
                     report(.remarks([Remark(note: note)]))
-                    try receive(await perform(about: compatibleDocument, attaching: extent, send))
+                    try receive(await perform(with: compatibleDocument, attaching: extent, send))
                 }
             } catch let failure as any AgentFailure where failure.rpcFailure.reason.code == .infeasible {
                 throw SubmissionFailure.infeasible(failure.rpcFailure)
@@ -67,8 +67,8 @@ extension Submission {
         }
     }
 
-    private func ask<Reply>(
-        about document: WireDocument,
+    private func perform<Reply>(
+        with document: WireDocument,
         attaching extent: Attachments,
         _ send: (any AgentConnection, WireDocument) async throws -> Reply
     ) async throws -> Reply {

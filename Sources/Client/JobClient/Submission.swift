@@ -80,7 +80,7 @@ package struct Submission {
     ///
     /// An agent refuses a deadline without a time zone, and reports its position. The client inserts the user's zone
     /// there and retries, which works with agents of every release.
-    package func ask<Reply>(
+    package func perform<Reply>(
         attaching extent: Attachments,
         _ sendRequest: (WireDocument) async throws -> Reply
     ) async throws -> Reply {
@@ -88,7 +88,7 @@ package struct Submission {
         func attempt(_ document: WireDocument) async throws -> Reply {
             try await sendRequest(attacher.attach(to: document))
         }
-        if let job = try await foreignJob() { return try await perform(about: job, attempt) }
+        if let job = try await foreignJob() { return try await perform(with: job, attempt) }
         try requireNoConversionOption()
         do {
             do { return try await attempt(source) } catch let failure as any AgentFailure {

@@ -84,12 +84,12 @@ package struct LocalCalendar: Sendable {
     }
 
     /// Resolves a local time, given as seconds since 1970 as if it were UTC.
-    package func reading(ofClock clock: Double) -> LocalTimeOccurrence {
-        Self.reading(ofClock: clock) { date($0).offsetMinutes }
+    package func occurrence(ofLocalTime clock: Double) -> LocalTimeOccurrence {
+        Self.occurrence(ofLocalTime: clock) { date($0).offsetMinutes }
     }
 
     /// Resolves a local time in the zone that `offset` describes, assuming at most one clock change within two days.
-    package static func reading(ofClock clock: Double, offset: (Double) -> Int) -> LocalTimeOccurrence {
+    package static func occurrence(ofLocalTime clock: Double, offset: (Double) -> Int) -> LocalTimeOccurrence {
         let before = offset(clock - 86_400)
         let after = offset(clock + 86_400)
         guard before != after else { return .once(offsetMinutes: before) }

@@ -22,7 +22,7 @@ struct APICall: Sendable {
 
     private var caller: (credential: Credential, agent: PooledConnection) {
         get throws {
-            guard let authenticated else { throw Sessions.missing }
+            guard let authenticated else { throw Sessions.notSignedIn }
             return authenticated
         }
     }

@@ -71,13 +71,18 @@ package enum ContainerExit: Sendable, Codable, Equatable {
 /// A job's total CPU time across all its containers, whose kernel counters each start at zero.
 package struct CPULedger: Sendable, Codable, Equatable {
     /// Consumed by containers that have ended.
-    package var settled: Duration = .zero
+    package var endedContainersTime: Duration = .zero
     /// Consumed by the present container, as of the last sample.
     package var current: Duration = .zero
+
+    private enum CodingKeys: String, CodingKey {
+        case endedContainersTime = "settled"
+        case current
+    }
     package init() {}
 
     /// Everything consumed so far, as of the last sample.
-    package var total: Duration { settled + current }
+    package var total: Duration { endedContainersTime + current }
 
     /// Takes a reading of the present container's counter.
     ///
@@ -87,14 +92,14 @@ package struct CPULedger: Sendable, Codable, Equatable {
     }
 
     /// Adds the time of a container that has ended to the total.
-    package mutating func settle() {
-        settled += current
+    package mutating func finishContainer() {
+        endedContainersTime += current
         current = .zero
     }
 
     /// Resets the total to its value at a checkpoint, because the work done since then was lost.
     package mutating func rollBack(to total: Duration) {
-        settled = total
+        endedContainersTime = total
         current = .zero
     }
 }

@@ -27,7 +27,7 @@ enum TimeArgument: Sendable {
         case .ago(let duration): return context.now() - duration.inSeconds
         case .written(let written):
             if let moment = written.moment { return moment.seconds }
-            switch context.calendar.reading(ofClock: written.clock.seconds) {
+            switch context.calendar.occurrence(ofLocalTime: written.clock.seconds) {
             case .once(let minutes), .never(let minutes, _), .twice(let minutes, _):
                 return written.clock.seconds - Double(minutes * 60)
             }

@@ -247,7 +247,7 @@ extension JobChange {
         if record.role == .member { return memberEnded(exit, cause: cause) }
         let ran = record.incarnationStarted.map { time - $0 }
         let base = record.iterationBase
-        record.ledger.settle()
+        record.ledger.finishContainer()
         let keptOutput = record.keptOutput.take()
         // The next container stores its output again.
         defer { if !record.state.isFinal { record.outputWarning = nil } }

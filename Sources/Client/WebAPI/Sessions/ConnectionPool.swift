@@ -108,7 +108,7 @@ actor ConnectionPool {
 
     private func credentials(_ credential: Credential) throws -> Credentials {
         if let token = credential.token { return try cluster.credentials(for: token) }
-        guard case .owner(let load) = settings.audience else { throw Sessions.missing }
+        guard case .owner(let load) = settings.audience else { throw Sessions.notSignedIn }
         let ownerCredentials = try load()
         return Credentials(identity: ownerCredentials.identity, agents: agents, revocations: ownerCredentials.revocations)
     }

@@ -76,7 +76,7 @@ struct ProxyExchange: Sendable {
     }
 
     private func accountForTransfer(_ byteCount: Int, after count: inout Int) async throws {
-        guard isSignedIn() else { throw Sessions.missing }
+        guard isSignedIn() else { throw Sessions.notSignedIn }
         let before = count / Self.transferBytes
         count += byteCount
         if count / Self.transferBytes > before, !ProxyRules.isWebSocket(request) { await recordActivity() }

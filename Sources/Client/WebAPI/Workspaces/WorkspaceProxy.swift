@@ -81,7 +81,7 @@ final class WorkspaceProxy: Sendable {
     private func enter(_ request: Request) throws -> Response {
         let host = host(of: request)
         guard let session = sessions.withLock({ $0.session(.ticket, request.query, at: host) }) else {
-            throw Sessions.missing
+            throw Sessions.notSignedIn
         }
         let cookie = try sessions.withLock { try $0.issue(.cookie, for: session) }
         var response = Response.redirect(to: scheme + host + session.path).secured()

@@ -73,7 +73,7 @@ extension DocumentArgument {
             options: options,
             in: context
         )
-        do { return try await submission.ask(attaching: extent, sendRequest) } catch {
+        do { return try await submission.perform(attaching: extent, sendRequest) } catch {
             throw CommandFailure.rendering(error, outcome: outcome, options: options.outputOptions, in: context)
         }
     }

@@ -143,7 +143,7 @@ extension SlurmClient {
     private func test(_ script: Script) async throws -> ExitStatus {
         let submission = try await submission(of: script)
         let plan = try await sending {
-            try await submission.ask(attaching: .digests) { document in
+            try await submission.perform(attaching: .digests) { document in
                 try await connected { try await $0.call(.jobPlan, .with { $0.document = document }) }
             }
         }

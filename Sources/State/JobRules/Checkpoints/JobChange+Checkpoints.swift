@@ -69,7 +69,7 @@ extension JobChange {
         }
         guard open.stops else { return enter(.running, record.runningMessage) }
         record.lastExit = open.exit ?? record.lastExit
-        record.ledger.settle()
+        record.ledger.finishContainer()
         fallBack(to: entry)
         record.incarnationStarted = nil
         record.resumption = nil

@@ -18,7 +18,7 @@ extension JobChange {
         let wasStopped = cause == nil && isResultOfStop(exit)
         let end = record.member?.end ?? MemberEnd(exit: exit, time: time, cause: cause, wasStopped: wasStopped)
         record.flow?.member?.end = end
-        record.ledger.settle()
+        record.ledger.finishContainer()
         record.lastExit = exit
         record.request = nil
         record.openCheckpoint = nil

@@ -103,9 +103,9 @@ extension JobChange {
             throw refuse("node \(migration.destination) is no longer available", "Abort the migration.")
         }
         if let consumed = handover.consumed { record.ledger.record(consumed) }
-        migration.settled = record.ledger.settled
+        migration.settled = record.ledger.endedContainersTime
         migration.current = record.ledger.current
-        record.ledger.settle()
+        record.ledger.finishContainer()
         checkObjective()
         migration.phase = .handedOver
         migration.phaseSince = time
@@ -200,7 +200,7 @@ extension JobChange {
         if migration.releasesLocks == true { return rollBack(migration, because: reason) }
         record.lastIncarnation = record.incarnation
         record.incarnation = migration.incarnation
-        record.ledger.settled = migration.settled
+        record.ledger.endedContainersTime = migration.settled
         record.ledger.current = migration.current
         record.migration = nil
         let downtime = migration.handover.map { max($0.downtime, time - $0.frozen) } ?? .zero

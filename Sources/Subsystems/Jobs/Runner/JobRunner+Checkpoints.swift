@@ -96,7 +96,7 @@ extension JobRunner {
                 key: key,
                 specification: record.specification,
                 cpuLimit: record.cpuLimit,
-                settled: record.ledger.settled,
+                settled: record.ledger.endedContainersTime,
                 oldestSegment: record.catalog.first?.segment
             ),
             limits: settings.checkpointLimits,

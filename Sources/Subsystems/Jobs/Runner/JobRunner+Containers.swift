@@ -102,7 +102,7 @@ extension JobRunner {
         if let (array, began) = taskStart.take() { controller.blockSizes.add(moment - began, of: array, at: moment) }
         // Add a last sample to the history. After a migration the ledger already includes this container.
         if let last, let record = await newestState.job(job), record.incarnation == key.incarnation {
-            runtimeStatus?.consumed = record.ledger.settled + last.cpuTime
+            runtimeStatus?.consumed = record.ledger.endedContainersTime + last.cpuTime
         }
         recordSample(at: moment)
         // Wait for the report of the start, or a very short job would have no start time.

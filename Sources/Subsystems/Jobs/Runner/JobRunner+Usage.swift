@@ -77,7 +77,7 @@ extension JobRunner {
         guard let status = container, status.key.incarnation == record.incarnation,
             let reading = status.recent.last?.cpuTime
         else { return record.ledger.total }
-        return record.ledger.settled + max(reading, record.ledger.current)
+        return record.ledger.endedContainersTime + max(reading, record.ledger.current)
     }
 
     /// Adds a sample to the job's history.
