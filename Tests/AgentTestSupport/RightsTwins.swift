@@ -15,7 +15,7 @@ struct PlainSigner: Signer {
     func signer(of message: [UInt8], _ signature: Signature) throws -> PeerIdentity {
         let words = String(decoding: signature.certificates, as: UTF8.self).split(separator: " ").map(String.init)
         guard words.count == 2, signature.bytes == Self.sum(message) else {
-            throw TLSError(.certificateRefused, "the signature does not fit the request")
+            throw TLSError(.certificateRefused, "the signature does not match the request")
         }
         return try PeerIdentity(uri: words[0], organizationalUnit: words[1])
     }

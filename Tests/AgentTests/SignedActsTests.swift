@@ -44,8 +44,8 @@ struct SignedActsTests {
         )
         let rows = [
             (ofWorker, "godwit access relax signed-requests"), (try signed(by: bo), "signed by user bo"),
-            (try signed(.nodeUndrain), "does not fit"), (changed, "does not fit"),
-            (try signed(by: foreign), "does not fit"),
+            (try signed(.nodeUndrain), "does not match"), (changed, "does not match"),
+            (try signed(by: foreign), "does not match"),
             (try signed(at: PeersBench.now - .seconds(301)), "Set the clock"),
             (try signed(at: Timestamp(rawValue: .max)), "Set the clock"),
         ]

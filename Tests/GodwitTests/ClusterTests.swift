@@ -246,7 +246,7 @@ struct ClusterTests {
             .answer(WireNodeCordonReply.with { $0.node.runningJobs = 1 })
             .answer(WireNodeDrainReply.with { $0.jobsLeaving = 2 })
         let cordoned = await execute("node", "cordon", "stint", agent: agent)
-        #expect(cordoned.output == "stint takes no new jobs; 1 job on it runs on\n")
+        #expect(cordoned.output == "stint takes no new jobs; 1 job on it keeps running\n")
         let drained = await execute("node", "drain", "stint", "--now", agent: agent)
         #expect(drained.output.hasPrefix("stint takes no new jobs, and 2 jobs will leave it; follow with"))
         let back = await execute("node", "undrain", "stint", agent: agent)

@@ -28,7 +28,7 @@ struct GuestTests {
     @Test func `An agent cannot add lines to the configuration`() async {
         let agent = ScriptedAgent().answer(WireGuestAddReply.with { $0.networks = ["10.0.0.0/8\nPostUp = true"] })
         let result = await execute("site", "vpn", "add", "ada", agent: agent)
-        #expect(result.output.isEmpty && result.diagnostics.contains("more than addresses"))
+        #expect(result.output.isEmpty && result.diagnostics.contains("invalid addresses"))
     }
 
     @Test func `The network of an IPv6 endpoint stays outside the tunnel`() async {

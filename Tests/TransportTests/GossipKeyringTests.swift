@@ -37,7 +37,7 @@ struct GossipKeyringTests {
         }
         #expect(
             GossipKeyringError.full(numbers: [1, 2], sending: 1).description
-                == "the keyring holds 2 keys, as many as it may: remove one that is not in use (2) first"
+                == "the keyring holds 2 keys, which is the maximum: remove one that is not in use (2) first"
         )
     }
 

@@ -30,7 +30,7 @@ struct ControlConnection: AgentConnection {
             !hasWarned.exchange(true, ordering: .relaxed)
         else { return }
         OutputChannel.standardError().write(
-            "godwit: warning: the agent has heard no leader for \(Duration.seconds(Int(seconds)).text). This answer may "
+            "godwit: warning: the agent has had no contact with a leader for \(Duration.seconds(Int(seconds)).text). This answer may "
                 + "be out of date, and jobs and services may be frozen. 'godwit status' says why.\n"
         )
     }

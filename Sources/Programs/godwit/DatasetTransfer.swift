@@ -38,7 +38,7 @@ final class DatasetTransfer {
 
     func upload(_ path: String) async throws -> WireDatasetTransferReply {
         guard FileSystem.status(path, followingLinks: true)?.kind == .folder else {
-            throw CommandFailure(.failure, "\(path) is no folder on this machine; for one on the nodes add --shared")
+            throw CommandFailure(.failure, "\(path) is not a folder on this machine; for one on the nodes add --shared")
         }
         let folder = try await convertingErrors { SourceFolder(try HeldFile(path)) }
         let manifest = try await convertingErrors { try folder.manifest { showProgress("reading", $0, of: $1) } }
@@ -134,7 +134,7 @@ final class DatasetTransfer {
         }
         let manifest = try Manifest(bytes: bytes)
         guard manifest.digest == digest else {
-            throw RPCFailure(.unavailable, "node \(read.node) sent another manifest")
+            throw RPCFailure(.unavailable, "node \(read.node) sent a manifest with the wrong digest")
         }
         return manifest
     }

@@ -39,7 +39,7 @@ enum File {
     /// The folder in which the program was started.
     static func workingDirectory() throws -> String {
         guard let path = unsafe getcwd(nil, 0) else {
-            throw CommandFailure(.failure, "cannot tell the working directory: \(reason())")
+            throw CommandFailure(.failure, "cannot determine the working directory: \(reason())")
         }
         defer { unsafe free(path) }
         return unsafe String(cString: path)

@@ -21,7 +21,7 @@ struct ForegroundJob {
         in context: CommandContext
     ) async throws -> ExitStatus {
         let (interruptions, receiver) = interrupts
-        context.onInterrupt("godwit: job \(reply.name) may go on; see 'godwit job show \(reply.id)'\n")
+        context.onInterrupt("godwit: job \(reply.name) may still be running; see 'godwit job show \(reply.id)'\n")
         async let interruption = cancel(reply, at: interruptions, in: context)
         let endedJob: WireJobShowReply
         do { endedJob = try await attach(to: reply, in: context) } catch is OutputClosed {
@@ -29,7 +29,7 @@ struct ForegroundJob {
             try await cancel(reply.id, in: context)
             return .success
         } catch var failure as CommandFailure {
-            failure.message = withoutFinalPeriod(failure.message) + "; job \(reply.name) may go on"
+            failure.message = withoutFinalPeriod(failure.message) + "; job \(reply.name) may still be running"
             throw failure
         }
         receiver.finish()
@@ -80,7 +80,7 @@ struct ForegroundJob {
         in context: CommandContext
     ) async -> ExitStatus? {
         for await status in interruptions {
-            context.diagnostics.write("godwit: cancelling \(printable(job.name)); another Ctrl-C leaves at once\n")
+            context.diagnostics.write("godwit: cancelling \(printable(job.name)); press Ctrl-C again to exit immediately\n")
             do { try await cancel(job.id, in: context) } catch {
                 (error as? CommandFailure)?.report(in: context)
             }

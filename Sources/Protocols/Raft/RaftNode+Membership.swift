@@ -135,7 +135,7 @@ package enum TransferError: Error, Sendable, Equatable, CustomStringConvertible 
         switch self {
         case .notLeader(let leader?): "member \(leader) is the leader: ask it"
         case .notLeader(nil): "no leader is known: try again"
-        case .notVoter(let target): "member \(target) is no other voter: choose one"
+        case .notVoter(let target): "member \(target) cannot take over: choose a voter other than the leader"
         case .inProgress: "leadership is being handed over already: wait for the outcome"
         }
     }

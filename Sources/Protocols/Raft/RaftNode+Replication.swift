@@ -166,7 +166,7 @@ package enum ProposalError: Error, Sendable, Equatable, CustomStringConvertible 
         case .notLeader(let leader?): "member \(leader) is the leader: ask it"
         case .notLeader(nil): "no leader is known: try again"
         case .transferring: "leadership is being handed over: try again"
-        case .busy: "too much is waiting for a quorum: try again later"
+        case .busy: "too many proposals are waiting for a quorum: try again later"
         case .tooLong(let count, let limit): "a proposal of \(count) bytes is longer than \(limit)"
         }
     }

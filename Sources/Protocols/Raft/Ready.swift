@@ -82,9 +82,9 @@ package enum RestartError: Error, Sendable, Equatable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .gap(let expected, let found):
-            "the log on disk goes on with entry \(found) where \(expected) was expected: remove this member and add it again as a new one"
+            "the log on disk continues with entry \(found) where \(expected) was expected: remove this member and add it again as a new one"
         case .disorder(let index):
-            "entry \(index) on disk has a term that it cannot have: remove this member and add it again as a new one"
+            "entry \(index) on disk has an invalid term: remove this member and add it again as a new one"
         case .appliedBeyondLog(let applied, let last):
             "entry \(applied) was applied, but the log on disk ends at \(last): remove this member and add it again as a new one"
         }

@@ -168,7 +168,7 @@ extension GossipMessage {
         case .poolEntry: message = .poolEntry(try span.readPoolEntry(at: &contentOffset))
         case .poolDigest:
             let isWhole = try span.readInteger(UInt8.self, at: &contentOffset)
-            guard isWhole < 2 else { throw .invalid(field: "wholeness of a digest", value: UInt64(isWhole)) }
+            guard isWhole < 2 else { throw .invalid(field: "digest completeness flag", value: UInt64(isWhole)) }
             var fingerprints: [PoolFingerprint] = []
             while contentOffset < span.count {
                 guard fingerprints.count < GossipLimits.digestCount else {

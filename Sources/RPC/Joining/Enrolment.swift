@@ -103,7 +103,7 @@ package struct Enrolment: Sendable {
             if refusalCount == addresses.count {
                 throw RPCFailure(
                     .forbidden,
-                    "no agent knows this invitation: it has expired, or is of another cluster; ask for a new one"
+                    "no agent knows this invitation: it has expired, or belongs to another cluster; ask for a new one"
                 )
             }
             try await Task.sleep(for: backoff.next())
@@ -115,7 +115,7 @@ package struct Enrolment: Sendable {
         guard caFingerprint != nil else {
             return RPCFailure(
                 .forbidden,
-                "it had until \(deadline) to ask; raise the --boot-limit of its class, or set its clock"
+                "this machine's bootstrap certificate expired at \(deadline); raise the --boot-limit of its class, or set its clock"
             )
         }
         return RPCFailure(

@@ -101,7 +101,7 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
         guard let reply = try? Reply(serializedBytes: bytes.readableBytesSpan) else {
             throw RPCFailure(
                 .internal,
-                "the agent's answer is not a \(Reply.protoMessageName) message: the versions do not fit, upgrade the older side"
+                "the agent's answer is not a \(Reply.protoMessageName) message: the versions are incompatible, upgrade the older side"
             )
         }
         return reply

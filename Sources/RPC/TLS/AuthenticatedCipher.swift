@@ -62,7 +62,7 @@ package final class AuthenticatedCipher {
         }
         guard isDone else {
             LibSSL.enter()
-            throw TLSError.library("sealing a message")
+            throw TLSError.library("encrypting a message")
         }
     }
 
@@ -129,7 +129,7 @@ package enum SecureRandom {
     package static func bytes(_ count: Int) throws(TLSError) -> [UInt8] {
         LibSSL.enter()
         var bytes = [UInt8](repeating: 0, count: count)
-        guard unsafe RAND_bytes(&bytes, Int32(count)) == 1 else { throw TLSError.library("drawing random bytes") }
+        guard unsafe RAND_bytes(&bytes, Int32(count)) == 1 else { throw TLSError.library("generating random bytes") }
         return bytes
     }
 }

@@ -41,7 +41,7 @@ package enum BackupEnvelope {
     /// Verifies and decrypts a backup file, using `name` in error messages.
     package static func unwrap(_ file: [UInt8], name: String, passphrase: [UInt8]?) throws(TLSError) -> [UInt8] {
         guard file.starts(with: header) else {
-            throw TLSError(.file, "\(name) was not written by `godwit cluster backup`, or by a newer release of it")
+            throw TLSError(.file, "\(name) was not written by `godwit cluster backup`, or needs a newer release")
         }
         let end = file.count - digestByteCount
         guard end > header.count, try digest(of: file, count: end).elementsEqual(file[end...]) else {

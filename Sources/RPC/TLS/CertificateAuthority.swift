@@ -181,7 +181,7 @@ package struct CertificateAuthority: Sendable {
         guard bundle.identity.cluster == cluster else {
             throw TLSError(
                 .wrongCluster,
-                "\(bundle.identity) is of cluster \(bundle.identity.cluster), this CA of cluster \(cluster): "
+                "\(bundle.identity) belongs to cluster \(bundle.identity.cluster), but this CA to cluster \(cluster): "
                     + "name the folder of that cluster's CA"
             )
         }
@@ -343,12 +343,12 @@ struct CertificateDraft {
     /// It is unique without a counter file, and unpredictable (CA/Browser Forum BR, section 7.1).
     private func setRandomSerial(_ pointer: OpaquePointer) throws {
         var bytes = [UInt8](repeating: 0, count: 16)
-        guard unsafe RAND_bytes(&bytes, 16) == 1 else { throw TLSError.library("drawing a serial number") }
+        guard unsafe RAND_bytes(&bytes, 16) == 1 else { throw TLSError.library("generating a serial number") }
         bytes[0] &= 0x7f
-        guard let number = unsafe BN_bin2bn(bytes, 16, nil) else { throw TLSError.library("drawing a serial number") }
+        guard let number = unsafe BN_bin2bn(bytes, 16, nil) else { throw TLSError.library("generating a serial number") }
         defer { unsafe BN_free(number) }
         guard unsafe BN_to_ASN1_INTEGER(number, X509_get_serialNumber(pointer)) != nil else {
-            throw TLSError.library("drawing a serial number")
+            throw TLSError.library("generating a serial number")
         }
     }
 }

@@ -27,7 +27,7 @@ final class CertificateRequest {
     convenience init(pem: [UInt8]) throws {
         LibSSL.enter()
         guard pem.count <= 16 << 10 else {
-            throw TLSError(.argument, "the request for a certificate has \(pem.count) bytes; the most is 16 KiB")
+            throw TLSError(.argument, "the request for a certificate has \(pem.count) bytes; the limit is 16 KiB")
         }
         let read = unsafe pem.withUnsafeBufferPointer { bytes -> OpaquePointer? in
             guard let bio = unsafe BIO_new_mem_buf(bytes.baseAddress, Int32(bytes.count)) else { return nil }
@@ -42,7 +42,7 @@ final class CertificateRequest {
         guard unsafe X509_REQ_verify(pointer, key.pointer) == 1 else {
             throw TLSError(
                 .argument,
-                "the request for a certificate is not signed with its own key: do not trust who sent it"
+                "the request for a certificate is not signed with its own key: do not trust its sender"
             )
         }
     }
@@ -152,7 +152,7 @@ package struct PendingCertificate: Sendable {
         // An autoscaled machine requests a worker identity, but gets an owned one if its machine class belongs to a
         // user.
         let isOwnedInstead = identity.owner != nil && identity.uri == requestedIdentity.uri && requestedIdentity != oldBundle.identity
-        guard identity == requestedIdentity || isOwnedInstead else { throw refuse("its certificate is of \(identity)") }
+        guard identity == requestedIdentity || isOwnedInstead else { throw refuse("its certificate is for \(identity)") }
         guard certificate.notAfter > oldBundle.certificate.notAfter || requestedIdentity != oldBundle.identity, certificate.notAfter > now
         else {
             throw refuse("its certificate expires at \(certificate.notAfter), no later than the current one")

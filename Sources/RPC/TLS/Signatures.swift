@@ -59,7 +59,7 @@ extension TLSContext: Signer {
         defer { unsafe EVP_MD_CTX_free(context) }
         guard unsafe context != nil, unsafe EVP_DigestVerifyInit(context, nil, nil, nil, key) == 1,
             unsafe EVP_DigestVerify(context, signature.bytes, signature.bytes.count, message, message.count) == 1
-        else { throw TLSError(.certificateRefused, "the signature does not fit the request") }
+        else { throw TLSError(.certificateRefused, "the signature does not match the request") }
         let signer =
             try chain[0].isSelfIssued
             ? revocations.summary(of: chain[0], issuer: nil, anchor: nil).identity : chain[0].identity

@@ -49,7 +49,7 @@ package final class TLSContext: Sendable {
         guard bundle.identity == identity else {
             throw TLSError(
                 .argument,
-                "the new certificate is of \(bundle.identity), this is \(identity): restart with it to change identity"
+                "the new certificate is for \(bundle.identity), but this process is \(identity): restart with it to change identity"
             )
         }
         let fresh = try LibSSLContext(role, bundle, authorities, revocations)

@@ -28,7 +28,7 @@ package struct TokenKey: Sendable {
     package static func random() throws -> TokenKey {
         LibSSL.enter()
         var secret = [UInt8](repeating: 0, count: 32)
-        guard unsafe RAND_priv_bytes(&secret, 32) == 1 else { throw TLSError.library("drawing a key") }
+        guard unsafe RAND_priv_bytes(&secret, 32) == 1 else { throw TLSError.library("generating a key") }
         return try TokenKey(secret: secret)
     }
 

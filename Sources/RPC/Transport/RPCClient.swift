@@ -201,7 +201,7 @@ package final class RPCClient: Sendable {
         } catch {
             throw RPCFailure(
                 .internal,
-                "the agent's answer is not a \(Reply.protoMessageName) message: the versions do not fit, upgrade the older side"
+                "the agent's answer is not a \(Reply.protoMessageName) message: the versions are incompatible, upgrade the older side"
             )
         }
     }

@@ -115,7 +115,7 @@ final class RPCClientConnection: ChannelInboundHandler {
             abandon(
                 RPCFailure(
                     .forbidden,
-                    "what answers at \(place) shows the certificate of user \(user), not of an agent: do not trust this address"
+                    "the server at \(place) presents the certificate of user \(user), not of an agent: do not trust this address"
                 )
             )
         case .success(let peer) where !identity.mayCall(peer):
@@ -168,7 +168,7 @@ final class RPCClientConnection: ChannelInboundHandler {
             abandon(
                 RPCFailure(
                     .unavailable,
-                    "what answers at \(place) does not follow the Godwit protocol (\(error)): check the address and the versions"
+                    "the server at \(place) does not follow the Godwit protocol (\(error)): check the address and the versions"
                 )
             )
         }
@@ -195,7 +195,7 @@ final class RPCClientConnection: ChannelInboundHandler {
             abandon(
                 RPCFailure(
                     .unavailable,
-                    "the agent at \(place) sent a \(header.kind) frame out of place: the versions do not fit, upgrade the older side"
+                    "the agent at \(place) sent a \(header.kind) frame out of place: the versions are incompatible, upgrade the older side"
                 )
             )
         }
@@ -258,7 +258,7 @@ final class RPCClientConnection: ChannelInboundHandler {
             }
         case .stream(let storage):
             guard storage.receive(payload) else {
-                abandon(RPCFailure(.unavailable, "the agent at \(place) sends more than it was asked to: upgrade it"))
+                abandon(RPCFailure(.unavailable, "the agent at \(place) exceeded its flow-control window: upgrade it"))
                 return
             }
             if header.endsStream {

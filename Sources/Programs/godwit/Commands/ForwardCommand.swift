@@ -120,7 +120,7 @@ struct ForwardCommand: GodwitCommand {
         } catch {
             throw CommandFailure(
                 .failure,
-                "cannot listen on \(local): \(error); take an address of this machine and a free port, or 0"
+                "cannot listen on \(local): \(error); use a local address and a free port, or port 0"
             )
         }
     }

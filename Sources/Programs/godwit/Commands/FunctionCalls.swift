@@ -50,7 +50,7 @@ struct FunctionCallCommand: GodwitCommand {
         if !parameters.allSatisfy({ $0.dropFirst().contains("=") }) {
             throw ValidationError("give --set a name and a value, as in --set THRESHOLD=0.8")
         }
-        if noWait, results.to != nil { throw ValidationError("give --to to 'godwit function result', or wait") }
+        if noWait, results.to != nil { throw ValidationError("--to cannot be used with --no-wait; pass it to 'godwit function result'") }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {

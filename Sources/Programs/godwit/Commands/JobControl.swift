@@ -30,7 +30,7 @@ struct JobSelection: ParsableArguments {
 
     func validate() throws {
         if user == "" { throw ValidationError("--user is empty") }
-        if label.byKey.count < label.count { throw ValidationError("a job has each label once; name each key once") }
+        if label.byKey.count < label.count { throw ValidationError("each --label key may be given only once") }
         if jobs.isEmpty, label.isEmpty, state.isEmpty, user == nil {
             throw ValidationError("name jobs, or choose them with --label, --state or --user")
         }

@@ -177,14 +177,14 @@ struct JobEdit: GodwitCommand {
         if let placeholder = new?.environment.first(where: { ["(sealed)", "(not kept)"].contains($0.value) }) {
             throw CommandFailure(
                 .failure,
-                "the value of \(placeholder.name) is not known here; write it in, and submit the file"
+                "the value of \(placeholder.name) is not available; fill it in, and submit the file"
             )
         }
         if let placeholder = new?.privateParts.first(where: ["(sealed)", "(not kept)"].contains) {
             throw CommandFailure(.failure, "a text or URL is not known here; replace '\(placeholder)', and submit the file")
         }
         guard job.hasEnded || new?.name ?? old.name == old.name else {
-            throw CommandFailure(.failure, "a job keeps its name; submit the file for another one")
+            throw CommandFailure(.failure, "a job cannot be renamed; submit the file to create a new job")
         }
         let previous = Self.uploads(of: old)
         let newUploads = new.map(Self.uploads) ?? []
@@ -192,7 +192,7 @@ struct JobEdit: GodwitCommand {
         }) {
             throw CommandFailure(
                 .failure,
-                "\(renamedUpload.path) has the `sha256` of the file that was named before; remove that"
+                "\(renamedUpload.path) still has the `sha256` of the previous file; remove that key"
             )
         }
         let file = DocumentArgument.only(document.name)
@@ -211,7 +211,7 @@ struct JobEdit: GodwitCommand {
         }
         guard plan.admission.verdict != .infeasible else {
             let hint =
-                old.objective == nil || job.hasEnded ? "" : " (it is judged beside the old one; cancel that first)"
+                old.objective == nil || job.hasEnded ? "" : " (the old job still holds its capacity; cancel it first)"
             throw CommandFailure(.refused, "\(withoutFinalPeriod(plan.admission.reason))\(hint); \(outcome)")
         }
         if !job.hasEnded { try await cancel(job, in: context) }
@@ -239,7 +239,7 @@ struct JobEdit: GodwitCommand {
         let consequence =
             job.counts.nextTurnUnixSeconds > 0
             ? "a run that has not ended is cancelled"
-            : job.startedUnixSeconds > 0 ? "what it has done is lost" : "it loses its place in the queue"
+            : job.startedUnixSeconds > 0 ? "its progress is lost" : "it loses its place in the queue"
         if !yes {
             guard let answer = context.ask("Cancel \(printable(job.name)) and resubmit it (\(consequence))? [y/N] ")
             else {

@@ -23,7 +23,7 @@ struct JobFilter: ParsableArguments {
 
     func validate() throws {
         if user == "" { throw ValidationError("--user is empty") }
-        if label.byKey.count < label.count { throw ValidationError("a job has each label once; name each key once") }
+        if label.byKey.count < label.count { throw ValidationError("each --label key may be given only once") }
     }
 
     /// Fetches one page, and drops jobs that do not match or were submitted before `since`.

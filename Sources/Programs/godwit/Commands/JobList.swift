@@ -84,7 +84,7 @@ struct JobList: GodwitCommand {
     func validate() throws {
         for state in state where JobState(rawValue: state) == nil {
             let stateNames = JobState.allCases.map(\.rawValue).joined(separator: ", ")
-            throw ValidationError("'\(state)' is not a state of a job; there are \(stateNames)")
+            throw ValidationError("'\(state)' is not a job state; valid states are \(stateNames)")
         }
     }
 

@@ -110,7 +110,7 @@ struct LoginCommand: GodwitCommand {
             guard !matchingCAs.isEmpty else {
                 throw RPCFailure(
                     .forbidden,
-                    "the agent's CA has another fingerprint; check the line that you were given"
+                    "the agent's CA has a different fingerprint; check the line that you were given"
                 )
             }
             return ClusterEndpoint(cluster: unverifiedEndpoint.cluster, authorities: matchingCAs, agents: addresses)

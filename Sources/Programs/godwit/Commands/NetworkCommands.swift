@@ -96,7 +96,7 @@ struct NetworkSet: GodwitCommand {
 
     func validate() throws {
         guard subnet != nil || !(lan + gatewayAddress).isEmpty else {
-            throw ValidationError("say --subnet, --lan or --gateway-address")
+            throw ValidationError("specify --subnet, --lan or --gateway-address")
         }
     }
 

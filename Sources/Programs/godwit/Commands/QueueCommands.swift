@@ -184,7 +184,7 @@ struct QueueReserve: GodwitCommand {
     }
 
     func validate() throws {
-        if node.isEmpty, label.isEmpty, !all { throw ValidationError("say which nodes: --node, --label or --all") }
+        if node.isEmpty, label.isEmpty, !all { throw ValidationError("select nodes with --node, --label or --all") }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {

@@ -116,7 +116,7 @@ struct RunOptions: ParsableArguments {
             throw ValidationError("Give --run-time with --deadline, and without --cpu-time")
         }
         if runTime == nil, (deadline == nil) != (cpuTime == nil) {
-            throw ValidationError("A deadline is kept for a known amount of work; give both --deadline and --cpu-time")
+            throw ValidationError("A deadline needs an estimate of the work; give both --deadline and --cpu-time")
         }
     }
 

@@ -51,7 +51,7 @@ extension DocumentArgument {
         guard loaded.count + paths.count <= Self.fileLimit else {
             throw CommandFailure(
                 .usage,
-                "these are more than \(Self.fileLimit) files; submit them in parts, or as an array"
+                "there are more than \(Self.fileLimit) files; submit them in parts, or as an array"
             )
         }
         let others = paths.map { Self.only($0, like: self) }

@@ -22,7 +22,7 @@ enum Limit {
 
     static func number(_ text: String) throws -> Double {
         if let number = Double(text), (0...1e9).contains(number) { return number }
-        guard text == "none" else { throw ArgumentProblem(description: "write a number from 0 on, or none") }
+        guard text == "none" else { throw ArgumentProblem(description: "write a number that is 0 or greater, or none") }
         return -1
     }
 

@@ -56,7 +56,7 @@ struct SiteSet: GodwitCommand {
     func validate() throws {
         guard (link == nil) == (limit == nil), link != "", link != nil || partitionTimeout != nil || setsPolicy else {
             throw ValidationError(
-                "say --preference, --price, --storage-networks, --partition-timeout, or --link together with --limit"
+                "specify --preference, --price, --storage-networks, --partition-timeout, or --link together with --limit"
             )
         }
         if let limit, limit != "none", UInt32(limit) ?? 0 == 0 {

@@ -206,7 +206,7 @@ extension CommandFailure {
             let all = differences.map(\.rawValue).joined(separator: ",")
             return CommandFailure(
                 .refused,
-                "the \(kind.rawValue) would do something else here, so \(outcome); change it, or add --accept \(all)"
+                "the \(kind.rawValue) would behave differently in Godwit, so \(outcome); change it, or add --accept \(all)"
             )
         case .invalidDocument(let document, let cause):
             var failure = CommandFailure(cause.wire)

@@ -22,7 +22,7 @@ struct UserList: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "list",
         abstract: "List the users who have logged in, have a token, or are disabled.",
-        discussion: "Certificates are in no list. Requires the admin role. JSON: UserListReply."
+        discussion: "Users who have only a certificate are not listed. Requires the admin role. JSON: UserListReply."
     )
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -38,7 +38,7 @@ struct UserShow: GodwitCommand {
         commandName: "show",
         abstract: "Show a user's role, groups, accounts and tokens.",
         discussion: """
-            With a name it also lists all that the user owns. Another user than yourself requires the admin role. JSON: \
+            With a name it also lists all that the user owns. Showing another user requires the admin role. JSON: \
             UserReply.
             """
     )
@@ -57,7 +57,7 @@ struct UserShow: GodwitCommand {
 struct UserDisable: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "disable",
-        abstract: "Shut a user out.",
+        abstract: "Disable a user's access.",
         discussion: """
             The user's tokens, logins and sessions end, and certificates are refused. Running jobs and services are \
             paused, and all other work is held, until 'godwit user enable'. \
@@ -88,7 +88,7 @@ struct UserDisable: GodwitCommand {
 struct UserEnable: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "enable",
-        abstract: "Let a disabled user in again.",
+        abstract: "Restore a disabled user's access.",
         discussion: """
             The user's work continues, also after 'godwit ca revoke'. Tokens and revoked certificates do not come back. \
             Requires the admin role. JSON: UserReply.

@@ -110,7 +110,7 @@ struct VPNAdd: GodwitCommand {
         else {
             throw CommandFailure(
                 .failure,
-                "the agent's answer holds more than addresses; remove the VPN client, and ask a voter"
+                "the agent's reply contains invalid addresses; remove the VPN client, and ask a voter"
             )
         }
         return """

@@ -42,9 +42,9 @@ extension Presentation {
         var fields = FieldList()
         fields.add("state", checkpoint.state, isDamaged ? .bad : .good)
         fields.add("damage", reply.damage, .bad)
-        fields.add("why it is here", reply.purpose)
+        fields.add("purpose", reply.purpose)
         fields.add("taken", moment(checkpoint.takenUnixSeconds))
-        fields.add("of", "incarnation \(reply.incarnation) on \(checkpoint.node), the job is \(job.jobState)")
+        fields.add("source", "incarnation \(reply.incarnation) on \(checkpoint.node), the job is \(job.jobState)")
         fields.add(
             "CPU time",
             length(checkpoint.cpuSeconds)
@@ -67,9 +67,9 @@ extension Presentation {
                 reply.isSafe ? .plain : .warning
             )
         }
-        fields.add("sealed", reply.sealKey > 0 ? "under checkpoint key \(reply.sealKey)" : "no")
+        fields.add("encrypted", reply.sealKey > 0 ? "under checkpoint key \(reply.sealKey)" : "no")
         fields.add("index", reply.indexSha256.isEmpty ? "" : "SHA-256 \(reply.indexSha256)")
-        fields.add("other good ones", reply.otherGenerations.map { "\($0)" }.joined(separator: ", "))
+        fields.add("also restorable", reply.otherGenerations.map { "\($0)" }.joined(separator: ", "))
         return [
             paint("checkpoint \(checkpoint.generation) of \(printable(job.jobName))", .strong)
                 + " (\(printable(job.jobID)))"

@@ -131,7 +131,7 @@ extension Presentation {
                 isExpired ? .bad : .plain
             )
         }
-        if node.reportedUnixSeconds > 0 { fields.add("told", distance(to: node.reportedUnixSeconds)) }
+        if node.reportedUnixSeconds > 0 { fields.add("last report", distance(to: node.reportedUnixSeconds)) }
         lines += fields.lines(self)
         if !node.gpus.isEmpty { lines += ["", paint("GPUs", .strong)] + deviceTable(node.gpus) }
         lines += faultLines(node.gpus)

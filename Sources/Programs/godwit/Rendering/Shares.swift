@@ -5,7 +5,7 @@ import ControlMessages
 extension Presentation {
     /// Accounts as a table.
     func accountTable(_ reply: WireSharesReply) -> [String] {
-        let note = "usage counts half after \(length(reply.halfLifeSeconds))"
+        let note = "usage has a half-life of \(length(reply.halfLifeSeconds))"
         guard !reply.accounts.isEmpty else { return ["no accounts; 'godwit account set' creates one", note] }
         var table = Table(columns: [.init(title: "NAME", minimumWidth: 10)])
         table.columns += ["WEIGHT", "SHARE", "USAGE", "VCPUS", "MEMORY", "GPUS", "JOBS", "WAITING"].map {
@@ -35,7 +35,7 @@ extension Presentation {
         fields.add("members", account.members.joined(separator: ", "))
         fields.add("work", account.sharesWork ? "shared among the members" : "")
         fields.add("weight", "\(account.weight.documentText), which is \(percent(account.share)) of all")
-        fields.add("usage", "\(percent(account.usage)) of all; it counts half after \(length(reply.halfLifeSeconds))")
+        fields.add("usage", "\(percent(account.usage)) of all; its half-life is \(length(reply.halfLifeSeconds))")
         fields.add(
             "",
             "\(hours(used.vcpus)) vCPU, \(hours(used.memoryBytes / 0x1p30)) GiB, \(hours(used.gpus)) GPU hours"

@@ -73,7 +73,7 @@ extension Presentation {
             "Set-up job": provider.setupJob.isEmpty ? "" : "yes",
         ])
         guard !provider.mappings.isEmpty else {
-            return lines + ["Nobody gets in until a group has a role: godwit access login map \(client.name) GROUP"]
+            return lines + ["Nobody can log in until a group has a role: godwit access login map \(client.name) GROUP"]
         }
         let rows = provider.mappings.map { mapping in
             let quota: [String?] = [

@@ -40,7 +40,7 @@ extension Gateway {
         guard let cost = map.cost(path), let end = siteGateways.first(where: { $0.node == path.last }) else {
             return "One of its links has just failed."
         }
-        if cost >= PathMap.lastResortCost { return "It passes a drained gateway, as nothing else leads there." }
+        if cost >= PathMap.lastResortCost { return "It passes a drained gateway, because there is no other path." }
         let others = siteGateways.filter { readyTunnel(to: $0) != nil }.compactMap { shortestPaths?[$0.node] }
         if let better = others.first(where: { map.cost($0) ?? .max < cost - 1000 }) {
             let names = better.map(\.rawValue).joined(separator: " > ")
@@ -106,8 +106,8 @@ extension Gateway {
             }
             if link.state == .up, link.loss >= 0.03 {
                 lines.append(
-                    "The line from \(peer.node) (site \(peer.site)) to \(node) (site \(site)) loses "
-                        + "\(Int(link.loss * 100)) % of its packets. `godwit site links` shows all lines."
+                    "The link from \(peer.node) (site \(peer.site)) to \(node) (site \(site)) loses "
+                        + "\(Int(link.loss * 100)) % of its packets. `godwit site links` shows all links."
                 )
             }
             if node < peer.node, let id = readyTunnel(to: peer), tunnels[id]?.unanswered.large ?? 0 >= 8 {

@@ -36,7 +36,7 @@ package struct RPCIncoming: AsyncSequence, Sendable {
                 throw RPCFailure(
                     .invalid,
                     "the client sent something that is not a \(Further.protoMessageName) message:"
-                        + " the versions do not fit, upgrade the older side"
+                        + " the versions are incompatible, upgrade the older side"
                 )
             }
             return message

@@ -188,7 +188,7 @@ package enum GossipKeyringError: Error, Sendable, Equatable, CustomStringConvert
     package var description: String {
         switch self {
         case .full(let numbers, let sending):
-            "the keyring holds \(numbers.count) keys, as many as it may: remove one that is not in use ("
+            "the keyring holds \(numbers.count) keys, which is the maximum: remove one that is not in use ("
                 + numbers.filter { $0 != sending }.map(String.init).joined(separator: ", ") + ") first"
         case .taken(let number):
             "another key has the number \(number): add the new one under a number that is free"

@@ -7,7 +7,7 @@ import time
 from cluster import Cluster, Node, is_running
 from expectations import eventually, expect, expect_equal
 
-STALE = "has heard no leader"
+STALE = "has had no contact with a leader"
 ON_SMALL_DISK = 'cd "$0" && mount -t tmpfs -o size=900m,mode=700 disk "$0" && cp -a . "$0" && cd / && exec "$@"'
 
 
