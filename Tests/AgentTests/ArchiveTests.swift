@@ -52,7 +52,7 @@ struct ArchiveTests {
             #expect(await replica.state.jobCount == 7)
             for reference in ["j2", "id1002x", "id1002"] {
                 let record = try await replica.resolve(reference)
-                #expect(record.specification.name == "j2" && record.hasLostEnvironment)
+                #expect(record.specification.name == "j2" && record.hasRedactedEnvironment)
             }
             let failure = await control.failure { _ = try await $0.call(.jobList, .with { $0.pageToken = "x" }) }
             #expect(failure?.code == .invalid)

@@ -98,15 +98,15 @@ struct MembershipIncidentTests {
         var configuration = AgentConfiguration(role: .worker)
         configuration.folders.state = folder
         configuration.identity.bundle = folder + "/node.pem"
-        #expect(ClusterTraces(configuration).objection(toStartingWith: StoredState()) == nil)
+        #expect(StartedMarker(configuration).startupError(for: StoredState()) == nil)
 
         try FileSystem.writeAtomically("", to: "\(folder)/\(trace)")
-        #expect(ClusterTraces(configuration).objection(toStartingWith: StoredState())?.contains(trace) == true)
+        #expect(StartedMarker(configuration).startupError(for: StoredState())?.contains(trace) == true)
         var used = StoredState()
         used.hardState = [1]
-        #expect(ClusterTraces(configuration).objection(toStartingWith: used) == nil)
+        #expect(StartedMarker(configuration).startupError(for: used) == nil)
         configuration.cluster.join = [try PeerAddress("a")]
-        #expect(ClusterTraces(configuration).objection(toStartingWith: StoredState()) == nil)
+        #expect(StartedMarker(configuration).startupError(for: StoredState()) == nil)
     }
 
     @Test func `A status says when it cannot ask every node`() {

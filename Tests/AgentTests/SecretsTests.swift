@@ -460,7 +460,7 @@ struct SecretsTests {
             limits.endedJobs = 0
             _ = state.apply(.job(.configure(limits)))
             let archived = state.apply(.job(.archive)).acceptance?.archived.first?.record as? JobRecord
-            #expect(archived?.hasLostParts == true && archived?.sealedEnvironment == nil)
+            #expect(archived?.hasRedactedFields == true && archived?.sealedEnvironment == nil)
         }
     }
 

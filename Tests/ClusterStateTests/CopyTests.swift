@@ -284,7 +284,7 @@ struct CopyTests {
     @Test("a job that is evicted with a checkpoint resumes automatically, without loss")
     func evicted() throws {
         var bench = Bench.onNodeOne()
-        let away = Command.migration(.moveAway(job: Bench.id(1), time: Bench.at(20)))
+        let away = Command.migration(.evictWithCheckpoint(job: Bench.id(1), time: Bench.at(20)))
         #expect(bench.refusal(away)?.message.contains("not being drained") == true)
         bench.apply(.node(.drain(node: Bench.nodeID(1), restartsJobs: false, by: Bench.user, time: Bench.at(19))))
         bench.apply(away)
@@ -346,7 +346,7 @@ struct CopyTests {
     func failedEviction() {
         var bench = Bench.onNodeOne()
         bench.apply(.node(.drain(node: Bench.nodeID(1), restartsJobs: false, by: Bench.user, time: Bench.at(19))))
-        bench.apply(.migration(.moveAway(job: Bench.id(1), time: Bench.at(20))))
+        bench.apply(.migration(.evictWithCheckpoint(job: Bench.id(1), time: Bench.at(20))))
         bench.apply(
             .checkpoint(.beginCheckpoint(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(20)))
         )

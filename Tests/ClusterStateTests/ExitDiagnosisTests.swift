@@ -35,11 +35,11 @@ struct ExitDiagnosisTests {
     }
 
     @Test func processesThatWereKilledForMemoryAreCounted() {
-        let own = MemoryShortage(killed: 3, node: nil, memoryLimit: .mebibytes(32)).sentence
+        let own = OOMKills(killed: 3, node: nil, memoryLimit: .mebibytes(32)).sentence
         #expect(
             own.hasPrefix("3 of its processes were killed because the job needed more than its memory limit of 32 MiB")
         )
-        let node = MemoryShortage(killed: 1, node: Bench.node, memoryLimit: .mebibytes(32)).sentence
+        let node = OOMKills(killed: 1, node: Bench.node, memoryLimit: .mebibytes(32)).sentence
         #expect(node.hasPrefix("Node n1 ran out of memory, so the kernel killed one of the job's processes."))
     }
 

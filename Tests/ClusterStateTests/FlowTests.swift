@@ -246,7 +246,7 @@ struct FlowTests {
         #expect(owed.map(\.job) == (isOwed ? [job.id] : []))
         #expect(bench.state.count(of: .archivable) == (isOwed ? 0 : 1))
         for notification in owed {
-            let settle = Command.flow(.settleNotification(notification, isSent: true, sentence: "Sent.", time: time))
+            let settle = Command.flow(.finishNotification(notification, isSent: true, sentence: "Sent.", time: time))
             bench.apply(settle)
             #expect(bench.state.apply(settle).refusal?.code == .stale)
         }

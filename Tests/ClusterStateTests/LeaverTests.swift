@@ -59,7 +59,7 @@ struct LeaverTests {
         bench.submit(Self.job("held"), number: 2)
         bench.apply(.steer(.steer(JobControl(.hold, by: Bench.user, time: Self.time), jobs: [Bench.id(2)])))
         bench.apply(command)
-        #expect(bench.job.isToBeFrozen)
+        #expect(bench.job.shouldBeFrozen)
         bench.apply(Self.enabling)
         #expect(bench.job.state == .running)
         #expect(!bench.job.isOnHold)

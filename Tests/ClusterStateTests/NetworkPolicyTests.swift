@@ -13,7 +13,7 @@ struct NetworkPolicyTests {
         _ = state.apply(
             .network(.reportNetwork(NetworkReport(node: Self.node, site: SiteID(rawValue: "east"), underlay: address)))
         )
-        apply(.reportEntrance(VPNEndpoint(node: Self.node, key: Array(0..<32), address: address, port: 7421)))
+        apply(.reportVPNEndpoint(VPNEndpoint(node: Self.node, key: Array(0..<32), address: address, port: 7421)))
         apply(Self.guest("bo", key: 1, until: 60))
     }
 
@@ -78,12 +78,12 @@ struct NetworkPolicyTests {
     @Test mutating func `A later guest inherits neither rules nor address`() throws {
         apply(Self.rule("guest:bo", "containers"))
         apply(Self.rule("guests", "job:u/web"))
-        apply(.expireGuests(time: Timestamp(seconds: 59)))
+        apply(.expireVPNClients(time: Timestamp(seconds: 59)))
         #expect(
             try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(state)).networkPolicy.rules.count
                 == 2
         )
-        apply(.expireGuests(time: Timestamp(seconds: 60)))
+        apply(.expireVPNClients(time: Timestamp(seconds: 60)))
         apply(Self.guest("bo", key: 1))
         #expect(
             state.networkPolicy.rules.map(\.number) == [2]

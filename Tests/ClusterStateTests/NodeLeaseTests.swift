@@ -85,8 +85,8 @@ struct NodeLivenessTests {
 
     @Test func eachRequestPutsTheLossOff() {
         var liveness = NodeLiveness(configuration: configuration, term: Term(rawValue: 3), leadingSince: at(0))
-        liveness.heard(from: node, at: at(50))
-        liveness.heard(from: node, at: at(20))
+        liveness.recordContact(from: node, at: at(50))
+        liveness.recordContact(from: node, at: at(20))
         #expect(liveness.lossDeadline(of: node, siteTimeout: .zero) == at(50) + configuration.lossDelay)
         liveness.forget(node)
         #expect(liveness.lastContact(with: node) == at(0))
@@ -94,11 +94,11 @@ struct NodeLivenessTests {
 
     @Test func `A pause is no silence, and does not put the loss off`() {
         var liveness = NodeLiveness(configuration: configuration, term: Term(rawValue: 3), leadingSince: at(0))
-        liveness.heard(from: node, pause: .seconds(4), at: at(50))
-        liveness.heard(from: node, at: at(49))
+        liveness.recordContact(from: node, pause: .seconds(4), at: at(50))
+        liveness.recordContact(from: node, at: at(49))
         #expect([53, 55].map { liveness.silence(of: node, at: at($0)) } == [.zero, .seconds(1)])
         #expect(liveness.lossDeadline(of: node, siteTimeout: .zero) == at(50) + configuration.lossDelay)
-        liveness.heard(from: node, at: at(51))
+        liveness.recordContact(from: node, at: at(51))
         #expect(liveness.silence(of: node, at: at(53)) == .seconds(2))
     }
 
@@ -136,7 +136,7 @@ struct NodeLivenessTests {
                 requests.append((arrives, arrives + 20 * generator.unit(), clock(0, time)))
             }
             for request in requests where request.arrives > time - 0.05 && request.arrives <= time && !declared {
-                liveness.heard(from: node, at: clock(1, time))
+                liveness.recordContact(from: node, at: clock(1, time))
             }
             for request in requests where request.answered > time - 0.05 && request.answered <= time {
                 authority.granted(index: 0, toRequestSentAt: request.sent)

@@ -32,7 +32,7 @@ struct UserRequestTests {
 
     @Test func aSignatureThatWasPushedOutIsRefusedAndHindersNobodyElse() throws {
         var stamps = ReplayCache()
-        for number in 0...ReplayCache.limit { stamps.spend(Self.act(signed: Double(number) / 100)) }
+        for number in 0...ReplayCache.limit { stamps.markUsed(Self.act(signed: Double(number) / 100)) }
         #expect(!stamps.contains(Self.act(signed: 0)) && stamps.contains(Self.act(signed: 1)))
         #expect(throws: Refusal.self) { try stamps.requireRecent(Self.act(signed: 0)) }
         try stamps.requireRecent(Self.act("bo", signed: 0))

@@ -128,7 +128,7 @@ struct FunctionWorld {
     }
 
     mutating func settleFailed(retries: Bool) {
-        let command = FunctionCommand.settleCalls(
+        let command = FunctionCommand.retryOrDiscardCalls(
             function: Self.id,
             calls: nil,
             retries: retries,

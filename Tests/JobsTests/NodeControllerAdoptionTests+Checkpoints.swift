@@ -158,7 +158,7 @@ extension NodeControllerAdoptionTests {
         bench.time.advance(.seconds(600))
         try await bench.start()
         let record = try await bench.until(id, "it has ended") { $0.state.isFinal }
-        #expect(record.ended == end && record.keptDeadline == true)
+        #expect(record.ended == end && record.finalDeadlineOutcome == true)
         await bench.stop()
     }
 

@@ -35,7 +35,7 @@ extension ScalingPlanTests {
         for _ in 1...6 { cloud.submit(runs: 300) { $0.scheduling.priority = 100 } }
         cloud.run(10)
         let task = try #require(cloud.state.activeJobs.first { $0.parent == array && $0.assignedNode != nil })
-        #expect(task.heldAllocation == 4)
+        #expect(task.fixedAllocation == 4)
 
         func verdict(work: Double) -> AdmissionSummary {
             var job = task.specification

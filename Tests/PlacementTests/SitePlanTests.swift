@@ -36,7 +36,7 @@ struct SitePlanTests {
     @discardableResult
     private mutating func hear(_ nodes: Int..., at seconds: Double = 1) -> [String] {
         let moment = origin + .seconds(seconds)
-        for node in nodes { liveness.heard(from: Bench.node(node), keeping: bench.state.sites.revision, at: moment) }
+        for node in nodes { liveness.recordContact(from: Bench.node(node), confirmedRevision: bench.state.sites.revision, at: moment) }
         return plan.commands(bench.state, liveness: liveness, voters: [1, 2], at: moment, now: Bench.at(seconds))
             .flatMap { bench.apply($0)?.decisions ?? [] }.map(\.decision.sentence)
     }
@@ -84,13 +84,13 @@ struct SitePlanTests {
 
     @Test func aLongerTimeoutAppliesToLaterLeasesAndAShorterOneToAll() {
         var authority = NodeLease(configuration: .init())
-        authority.keep(to: .seconds(600), at: origin + .seconds(1))
+        authority.applySiteTimeout(.seconds(600), at: origin + .seconds(1))
         authority.granted(index: 0, toRequestSentAt: origin)
         #expect(authority.deadline == origin + .seconds(30))
         authority.granted(index: 0, toRequestSentAt: origin + .seconds(2))
         authority.granted(index: 5, toRequestSentAt: origin + .seconds(3))
         #expect(authority.deadline == origin + .seconds(602))
-        authority.keep(to: .seconds(60), at: origin + .seconds(4))
+        authority.applySiteTimeout(.seconds(60), at: origin + .seconds(4))
         authority.applied(through: 5)
         #expect(authority.deadline == origin + .seconds(63))
     }

@@ -87,9 +87,9 @@ struct LeaderFenceTests {
         try withLease { lease in
             try lease.extend(until: .now + .seconds(9000))
             let fence = Self.fence(lease, isAlone: false)
-            #expect(!fence.keep(to: .seconds(2000)))
+            #expect(!fence.applySiteTimeout(.seconds(2000)))
             fence.note(isAlone: false, applied: 1, answer: (index: 1, sent: .now))
-            #expect(fence.keep(to: .seconds(2000)))
+            #expect(fence.applySiteTimeout(.seconds(2000)))
             let left = try #require(try Self.until(lease)) - BootClock.nanoseconds()
             #expect((1500...2000).contains(left / 1_000_000_000))
         }

@@ -198,13 +198,13 @@ struct DepartureServiceTests {
         try FileManager.default.createDirectory(at: folder.appending(path: "state"), withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(at: folder) }
         try Data("log".utf8).write(to: folder.appending(path: "state/log"))
-        let mark = DepartureMark(folder: folder.path)
-        #expect(mark.objection == nil)
-        for _ in 0..<2 { try mark.leave("Node knot has left the cluster.", now: Self.start) }
-        #expect(mark.objection?.contains("remove \(folder.path)/left") == true, "\(mark.objection ?? "")")
+        let mark = DepartureMarker(folder: folder.path)
+        #expect(mark.startupError == nil)
+        for _ in 0..<2 { try mark.recordDeparture("Node knot has left the cluster.", now: Self.start) }
+        #expect(mark.startupError?.contains("remove \(folder.path)/left") == true, "\(mark.startupError ?? "")")
         #expect(!FileManager.default.fileExists(atPath: folder.appending(path: "state").path))
         #expect(FileManager.default.fileExists(atPath: folder.appending(path: "state.left/log").path))
         try FileManager.default.removeItem(at: folder.appending(path: "left"))
-        #expect(mark.objection == nil)
+        #expect(mark.startupError == nil)
     }
 }

@@ -26,9 +26,9 @@ struct RenewalPlanTests {
     }
 
     @Test(arguments: [0.0, 0.3, 0.999]) func `Nobody is asked before half of the life is over, nor long after it`(
-        share: Double
+        jitter: Double
     ) {
-        let (plan, certificate) = (RenewalPlan(share: share), Self.certificate())
+        let (plan, certificate) = (RenewalPlan(jitter: jitter), Self.certificate())
         let half = Self.start + Self.day * 365 / 2
         #expect(
             plan.next(certificate, issuers: Self.issuers, now: half - .seconds(1))
@@ -39,18 +39,18 @@ struct RenewalPlanTests {
             Issue.record("it is time, and nobody is asked")
             return
         }
-        #expect(plan.next(certificate, issuers: [], now: plan.due(certificate)) == .nobody)
+        #expect(plan.next(certificate, issuers: [], now: plan.due(certificate)) == .noIssuer)
     }
 
     @Test func `After a failure the next issuer is asked, after pauses that grow to an hour`() {
-        var plan = RenewalPlan(share: 0)
+        var plan = RenewalPlan(jitter: 0)
         let certificate = Self.certificate()
         var now = plan.due(certificate)
         var (asked, pauses): ([NodeID], [Duration]) = ([], [])
         for _ in 0..<9 {
             guard case .ask(let issuer) = plan.next(certificate, issuers: Self.issuers, now: now) else { break }
             asked.append(issuer)
-            plan.failed(certificate, now: now, chance: 0.999)
+            plan.failed(certificate, now: now, random: 0.999)
             guard case .wait(let until) = plan.next(certificate, issuers: Self.issuers, now: now) else { break }
             pauses.append(until - now)
             now = until
@@ -60,13 +60,13 @@ struct RenewalPlanTests {
         #expect(pauses[0] <= .seconds(60) && pauses[0] >= .seconds(30))
         #expect(pauses[8] <= .seconds(3600) && pauses[8] >= .seconds(1800))
         plan.succeeded()
-        #expect(plan == RenewalPlan(share: 0))
+        #expect(plan == RenewalPlan(jitter: 0))
     }
 
     @Test func `Shortly before the end it is tried more often, and never without a pause`() {
-        var plan = RenewalPlan(share: 0)
+        var plan = RenewalPlan(jitter: 0)
         let certificate = Self.certificate(lifetime: .seconds(600))
-        for _ in 0..<12 { plan.failed(certificate, now: certificate.notAfter - .seconds(80), chance: 0) }
+        for _ in 0..<12 { plan.failed(certificate, now: certificate.notAfter - .seconds(80), random: 0) }
         guard
             case .wait(let until) = plan.next(
                 certificate,
@@ -78,7 +78,7 @@ struct RenewalPlanTests {
             return
         }
         #expect(until == certificate.notAfter - .seconds(75))
-        plan.failed(certificate, now: certificate.notAfter + .seconds(5), chance: 0)
+        plan.failed(certificate, now: certificate.notAfter + .seconds(5), random: 0)
         guard
             case .wait(let later) = plan.next(
                 certificate,
@@ -108,7 +108,7 @@ struct RenewalPlanTests {
         var renewed: [Timestamp] = []
         let certificate = Self.certificate()
         for _ in 0..<64 {
-            var plan = RenewalPlan(share: generator.unit())
+            var plan = RenewalPlan(jitter: generator.unit())
             var now = Self.start
             loop: for _ in 0..<10_000 {
                 switch plan.next(certificate, issuers: [Self.issuers[0]], now: now) {
@@ -118,8 +118,8 @@ struct RenewalPlanTests {
                         renewed.append(now)
                         break loop
                     }
-                    plan.failed(certificate, now: now, chance: generator.unit())
-                case .nobody: break loop
+                    plan.failed(certificate, now: now, random: generator.unit())
+                case .noIssuer: break loop
                 }
             }
         }
@@ -130,7 +130,7 @@ struct RenewalPlanTests {
         #expect(issuer.hours.filter { $0.key > 186 * 24 }.values.allSatisfy { $0 <= 3 })
     }
 
-    @Test func `People are told when nobody renews, and later when nobody succeeds`() {
+    @Test func `People are told when noIssuer renews, and later when noIssuer succeeds`() {
         let certificate = Self.certificate(lifetime: Self.day * 100)
         func problem(_ day: Double, hasIssuer: Bool, _ failure: String? = nil) -> String? {
             RenewalPlan.problem(

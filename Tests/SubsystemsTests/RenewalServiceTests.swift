@@ -109,7 +109,7 @@ struct RenewalServiceTests {
                 metrics: AgentMetrics(registry: metrics),
                 logger: log.logger,
                 now: { now },
-                chance: { 0.5 }
+                random: { 0.5 }
             )
             let scene = Scene(
                 folder: folder,
@@ -220,8 +220,8 @@ struct RenewalServiceTests {
         )
         let record = await (try Self.replica(Bench())).state.node(Self.asking)
         func objection(_ identity: PeerIdentity, isRevoked: Bool = false, record: NodeRecord?) -> String? {
-            CertificateIssuer.objection(
-                to: identity,
+            CertificateIssuer.refusalReason(
+                for: identity,
                 certificate,
                 record,
                 isSelf: false,
@@ -231,7 +231,7 @@ struct RenewalServiceTests {
         }
         #expect(objection(identity, record: record) == nil)
         #expect(objection(identity, isRevoked: true, record: record)?.contains("revoked") == true)
-        #expect(objection(identity, record: nil)?.contains("not of this cluster") == true)
+        #expect(objection(identity, record: nil)?.contains("not joined this cluster") == true)
         let gateway = PeerIdentity.node(cluster: identity.cluster, site: Self.coast, node: Self.asking, role: .gateway)
         #expect(objection(gateway, record: record) != nil)
     }

@@ -38,7 +38,7 @@ struct SiteSettingsTests {
                     bench.network.cut(from: other.node, to: far.node, isCut)
                 }
             }
-            #expect(await failure { _ = try await set(2, at: near) }?.message.contains("no site has less") == true)
+            #expect(await failure { _ = try await set(2, at: near) }?.message.contains("cannot be less") == true)
             #expect(await failure { _ = try await set(.max, at: near) }?.code == .invalid)
             #expect(await failure { _ = try await set(9, of: "wast", at: near) }?.message.contains("'west'?") == true)
             let job = try await near.submit("far", on: far.node)

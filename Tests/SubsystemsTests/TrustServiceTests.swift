@@ -87,7 +87,7 @@ struct TrustServiceTests {
             handler: Echo()
         )
         let port = try await server.start(host: "127.0.0.1", port: 0).port ?? 0
-        let late = LateServer()
+        let late = LateBoundServer()
         late.connect(server)
         let service = TrustService(
             replica: replica,
@@ -160,7 +160,7 @@ struct TrustServiceTests {
     @Test func `The authority that the leader lives on stays, and others go only when nobody needs them`() {
         let nodes = [NodeID(rawValue: "plover"), NodeID(rawValue: "stint")]
         func objection(_ fingerprint: String, _ nodes: [NodeID], isForced: Bool = false) -> String? {
-            TrustView.objection(toRemoving: fingerprint, own: "aa", nodes: nodes, isForced: isForced)
+            TrustView.refusalReason(forRemoving: fingerprint, own: "aa", nodes: nodes, isForced: isForced)
         }
         #expect(objection("aa", [], isForced: true)?.contains("uses this CA") == true)
         #expect(objection("bb", nodes)?.contains("plover, stint") == true)

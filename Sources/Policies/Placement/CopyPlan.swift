@@ -214,7 +214,7 @@ package struct CopyPlan: Sendable {
             while chosen.count < count {
                 let needsOtherSite = leavesSite && sites.count < 2
                 let best = nodes.values.filter { record in
-                    canFetch(record.node) && record.admitsMemory(of: job)
+                    canFetch(record.node) && record.mayHoldCheckpoints(of: job)
                         && record.label(CopyPlan.fullLabel.key) != CopyPlan.fullLabel.value
                         && !entry.holders.contains(record.node) && !existingHolders.contains(record.node)
                         && !chosen.contains(record.node) && mayAsk(record.node, for: entry)

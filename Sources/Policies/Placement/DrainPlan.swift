@@ -13,7 +13,7 @@ package struct DrainPlan: Sendable {
 
     package init(perNodeLimit: Int = 2) { self.perNodeLimit = perNodeLimit }
 
-    /// Returns the `moveAway` commands for the leader to propose, oldest job first.
+    /// Returns the `evictWithCheckpoint` commands for the leader to propose, oldest job first.
     ///
     /// Suspect nodes are neither sources nor destinations. Without checkpoint keys nothing is evicted, because only
     /// encrypted checkpoints may leave their node.
@@ -32,7 +32,7 @@ package struct DrainPlan: Sendable {
                 if state.has(.migrations), migration.migratesLive(job, among: views, now: now) { continue }
                 let candidate = PlacementCandidate(job, now: now).leaving(record)
                 guard Self.canResume(candidate, from: record.site, among: views) else { continue }
-                commands.append(.migration(.moveAway(job: job.id, time: now)))
+                commands.append(.migration(.evictWithCheckpoint(job: job.id, time: now)))
                 freeSlots -= 1
             }
         }

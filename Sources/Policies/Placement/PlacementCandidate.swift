@@ -65,7 +65,7 @@ package struct PlacementCandidate: Sendable {
     package init(_ record: JobRecord, now: Timestamp) {
         var view = JobView(id: record.id, specification: record.specification, submitted: record.submitted)
         view.cpuLimit = record.cpuLimit
-        view.pinnedAllocation = record.heldAllocation
+        view.pinnedAllocation = record.fixedAllocation
         view.started = record.firstStarted
         view.consumed = record.progress(at: now)
         view.completedIterations = record.completedIterations

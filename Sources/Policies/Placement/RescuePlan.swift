@@ -158,8 +158,8 @@ package struct RescuePlan: Sendable {
         let account = job.shareAccount
         return !job.isOnHold && !job.isGated && scheduling.queue.flatMap(state.shares.queue)?.isStopped != true
             && scheduling.reservation.flatMap(state.shares.reservation)?.end ?? now <= now
-            && state.shares.rules(of: account).quota.exceeded(
-                by: state.usage.held(by: account) + job.demand.ofMembers(job.specification.memberCount)
+            && state.shares.effectiveSettings(of: account).quota.exceeded(
+                by: state.usage.held(by: account) + job.demand.totalForGang(job.specification.memberCount)
             ) == nil
     }
 

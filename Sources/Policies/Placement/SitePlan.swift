@@ -51,7 +51,7 @@ package struct SitePlan: Sendable {
         for (site, nodes) in sites.sorted(by: { $0.key < $1.key }) {
             let timeSinceContact = nodes.map { moment - liveness.lastContact(with: $0.node) }.min() ?? .zero
             if let since = state.sites[site].cutOffSince {
-                guard timeSinceContact < limit, nodes.contains(where: { liveness.hasHeard($0.node) }) else { continue }
+                guard timeSinceContact < limit, nodes.contains(where: { liveness.hasRequestedLease($0.node) }) else { continue }
                 let jobs = Set(Self.jobs(at: site, state).map(\.id)).union(notifiedJobs.removeValue(forKey: site) ?? [])
                 let event = JobEvent.siteBack(site, after: max(.zero, now - since))
                 commands.append(.site(.setCutOff(site: site, since: nil, time: now)))

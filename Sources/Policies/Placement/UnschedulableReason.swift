@@ -244,7 +244,7 @@ package enum UnschedulableReason: Sendable, Equatable {
 
     /// The first static requirement of a job that a node fails, or nil.
     package static func constraint(of specification: JobSpecification, on record: NodeRecord) -> UnschedulableReason? {
-        if let sites = specification.allowedSites, !record.isInside(sites) { return .residency(sites) }
+        if let sites = specification.allowedSites, !record.isInAllowedSites(sites) { return .residency(sites) }
         if specification.execution.needsLoginNode, !record.takesMirroredJobs { return .batchSystem }
         for mount in specification.volumes where mount.nodes.map(record.hasStorage) == false {
             return .volume(mount.name)

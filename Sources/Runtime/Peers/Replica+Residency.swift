@@ -36,8 +36,8 @@ extension Replica {
         var path: [NodeID] = CallPath.nodes
         if let caller = call.peer.node { path.append(caller) }
         path.append(node)
-        guard let outsider = path.first(where: { state.node($0)?.isInside(sites) != true }) else { return }
-        let inside: [NodeRecord] = state.nodes.filter { $0.state == .active && $0.isInside(sites) }
+        guard let outsider = path.first(where: { state.node($0)?.isInAllowedSites(sites) != true }) else { return }
+        let inside: [NodeRecord] = state.nodes.filter { $0.state == .active && $0.isInAllowedSites(sites) }
         var reason = Reason(.dataResidency)
         if outsider != path[0] {
             // Only a voter may gather output from several nodes.

@@ -62,7 +62,7 @@ package actor Leadership {
             // A sole voter that cannot write may still renew leases. No other member can declare the node lost, and a
             // new term restarts the node's timeout.
             guard !pendingLosses.contains(node) else { return nil }
-            liveness?.heard(from: node, keeping: revision, pause: pause, at: heard)
+            liveness?.recordContact(from: node, confirmedRevision: revision, pause: pause, at: heard)
             return end
         }
         guard await replica.isUpToDate(isUnhurried: true), let term = await replica.leadingTerm,
@@ -72,7 +72,7 @@ package actor Leadership {
         // No suspension between the check and the renewal: the node cannot be declared lost until the new lease
         // expires, and every earlier decision about it is already in the log.
         guard liveness?.term == term, !pendingLosses.contains(node) else { return nil }
-        liveness?.heard(from: node, keeping: revision, pause: pause, at: heard)
+        liveness?.recordContact(from: node, confirmedRevision: revision, pause: pause, at: heard)
         return await replica.lastIndex
     }
 
@@ -124,7 +124,7 @@ package actor Leadership {
         let state = await replica.state
         let moment = steady()
         // A single node sends no lease requests.
-        liveness?.heard(from: node, keeping: group.isAlone ? state.sites.revision : 0, at: moment)
+        liveness?.recordContact(from: node, confirmedRevision: group.isAlone ? state.sites.revision : 0, at: moment)
         guard group.isLeader, group.term == term, let liveness, liveness.term == term else { return nil }
         shutOut = shutOut.filter { $0.value > moment }
         return LeaderView(

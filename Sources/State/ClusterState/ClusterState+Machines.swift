@@ -56,7 +56,7 @@ extension ClusterState {
         case .reclaim(let name, let time):
             guard machines.reclaim(name, at: time) else { break }
             auditLog.add(machine: name, machines[name]?.reason ?? "", at: time)
-        case .withdrawPromise(let job, let sentence, let end, let time):
+        case .withdrawGuarantee(let job, let sentence, let end, let time):
             return try jobTable.withdrawAdmission(of: job, sentence, end: end, at: time, in: context)
         case .admitDeadline(let job, let sentence, let end, let time):
             return try jobTable.admitDeadline(of: job, sentence, end: end, at: time, in: context)

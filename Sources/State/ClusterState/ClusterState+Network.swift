@@ -48,7 +48,7 @@ extension ClusterState {
         }
         let wasEnabled = network.settings != nil
         try network.apply(command, in: { [self] in networkContext }, audit: &auditLog)
-        if network.settings == nil { networkPolicy.removeGuests() }
+        if network.settings == nil { networkPolicy.removeAllVPNClients() }
         var acceptance = Acceptance()
         acceptance.changedNodes = concerned.map(\.node).filter { nodeTable.offer(network.offer(of: $0), on: $0) }
         if !wasEnabled, network.settings != nil, has(.privacy), let time = command.time {

@@ -18,7 +18,7 @@ extension ClusterState {
 
     /// Whether the node record or the jobs of a single-node cluster still use a previous name of this node.
     package func needsRename(to node: NodeID) -> Bool {
-        isSingleNode && nodeTable[node] == nil && (!nodes.isEmpty || jobs.contains { $0.namesNode(otherThan: node) })
+        isSingleNode && nodeTable[node] == nil && (!nodes.isEmpty || jobs.contains { $0.refersToNode(otherThan: node) })
     }
 
     /// The GPUs and GPU shares that are allocated to a node's jobs.
@@ -66,7 +66,7 @@ extension ClusterState {
         // An older node can join only before the first private job, because that job raises the state format.
         if isOlderNewcomer { access.relaxPrivacy() }
         _ = bind(node)
-        if isFurtherSite, has(.sites) { sites.noteFurtherSite(at: registration.time) }
+        if isFurtherSite, has(.sites) { sites.recordAdditionalSite(at: registration.time) }
         var acceptance = Acceptance(changing: node)
         raiseVersion()
         if hasOtherGPUs { jobTable.gpusChanged(on: node, at: registration.time, in: context, into: &acceptance) }
@@ -85,7 +85,7 @@ extension ClusterState {
 
     private mutating func nodeLeft(_ departure: NodeDeparture) throws(Refusal) -> Acceptance {
         let node = departure.node
-        let record = try nodeTable.known(node)
+        let record = try nodeTable.requireNode(node)
         guard record.state != .left else { throw Refusal(.stale, "Node \(node) has left.") }
         guard !isUnsettled(record) else {
             throw Refusal(
@@ -99,7 +99,7 @@ extension ClusterState {
         try requireVolumeAccess(after: departure)
         nodeTable.leave(departure, audit: &auditLog)
         shares.forget(node)
-        if !isSettling { sites.keep(knownSites) }
+        if !isSettling { sites.removeAll(except: knownSites) }
         if network.settings != nil { network.forget(node, in: networkContext) }
         var acceptance = Acceptance(changing: node)
         jobTable.nodeLeft(node, at: departure.time, in: context, into: &acceptance)
@@ -108,7 +108,7 @@ extension ClusterState {
     }
 
     private mutating func nodeLost(_ node: NodeID, reason: String, at time: Timestamp) throws(Refusal) -> Acceptance {
-        let cause = try nodeTable.lose(node, reason: reason, at: time, audit: &auditLog)
+        let cause = try nodeTable.declareLost(node, reason: reason, at: time, audit: &auditLog)
         var acceptance = Acceptance(changing: node)
         jobTable.nodeLost(node, cause: cause, at: time, in: context, into: &acceptance)
         raiseVersion()

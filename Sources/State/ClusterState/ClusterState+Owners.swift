@@ -60,7 +60,7 @@ extension ClusterState {
         case .checkpoint(.checkpointRecorded(let job, _, _)), .migration(.handOver(let job, _, _, _)): id = job
         default: return
         }
-        guard let record = job(id), !node.admitsMemory(of: record) else { return }
+        guard let record = job(id), !node.mayHoldCheckpoints(of: record) else { return }
         throw Refusal(.invalid, "An owned node checkpoints only its owner's jobs with `checkpoint.portable: true`.")
     }
 }

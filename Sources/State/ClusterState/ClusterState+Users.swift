@@ -124,7 +124,7 @@ extension ClusterState {
 
     private mutating func endKeys(into acceptance: inout Acceptance, where isEnded: (UserKey) -> Bool) {
         users.removeKeys(where: isEnded)
-        jobTable.endTokens(into: &acceptance, where: isEnded)
+        jobTable.revokeJobTokens(into: &acceptance, where: isEnded)
         acceptance.changed = Set(acceptance.changed).sorted()
     }
 
@@ -191,7 +191,7 @@ extension ClusterState {
         let known = users.user(issuer: login.issuer, subject: login.subject)
         let role = UserRole(mappings: provider.mappings(of: login.groups))
         guard known != nil || role != nil, known?.isRemoved != true else { return }
-        try users.spend(login)
+        try users.markUsed(login)
         var record = if let known { known } else { try createUser(login, provider) }
         record.membership?.groups = login.groups
         record.membership?.email = login.email
@@ -231,7 +231,7 @@ extension ClusterState {
         note("User \(name) is created for subject '\(login.subject)' of \(provider.name).", by: name, at: login.time)
         let mappings = provider.mappings(of: login.groups)
         if let quota = mappings.compactMap(\.quota).first {
-            var account = shares.rules(of: AccountID(rawValue: name.rawValue))
+            var account = shares.effectiveSettings(of: AccountID(rawValue: name.rawValue))
             let timeLimit = account.quota.timeLimit
             account.quota = quota
             account.quota.timeLimit = timeLimit

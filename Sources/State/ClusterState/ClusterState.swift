@@ -73,7 +73,7 @@ package struct ClusterState: Sendable, Equatable {
             reviewAccess(after: command, from: before, into: &acceptance)
             chargeMirroredJob(after: command, acceptance)
             if has(.parentJobs), let time = command.time {
-                jobTable.settle(&acceptance, at: time, in: context, reconcilesGangs: !command.isMeasurement)
+                jobTable.propagateChanges(&acceptance, at: time, in: context, reconcilesGangs: !command.isMeasurement)
             }
             reconcileDatasets(after: command, creating: newDatasets, into: &acceptance)
             return .accepted(acceptance)

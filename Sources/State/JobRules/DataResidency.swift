@@ -25,8 +25,8 @@ extension ServiceView {
 
 extension JobChange {
     /// Refuses a node outside the job's sites, whatever a leader proposes.
-    func requireInside(_ node: NodeRecord) throws(Refusal) {
-        guard let sites = record.specification.allowedSites, !node.isInside(sites) else { return }
+    func requireAllowedSite(_ node: NodeRecord) throws(Refusal) {
+        guard let sites = record.specification.allowedSites, !node.isInAllowedSites(sites) else { return }
         throw refuse("its data may not leave \(sites.siteNames)", "Choose a node there.")
     }
 }

@@ -41,8 +41,8 @@ package struct ExitDiagnosis: Sendable, Equatable {
             sentence = "It was ended by \(Self.name(ofSignal: number))\(Self.meaning(ofSignal: number, logs))."
         case .notStarted(let reason):
             let text = reason.isEmpty ? "no reason is known" : reason
-            let lead = specification.execution.startFailureSummary
-            sentence = "\(lead): \(text)" + (text.hasSuffix(".") ? "" : ".")
+            let summary = specification.execution.startFailureSummary
+            sentence = "\(summary): \(text)" + (text.hasSuffix(".") ? "" : ".")
         case .fenced:
             sentence =
                 "Its node had lost contact with the cluster for longer than `cluster.partitionTimeout` and ended it, so that it "
@@ -130,7 +130,7 @@ package struct ExitDiagnosis: Sendable, Equatable {
 }
 
 /// OOM kills of a job's processes that did not end its main program.
-package struct MemoryShortage: Sendable, Equatable {
+package struct OOMKills: Sendable, Equatable {
     /// The number of killed processes; at least one.
     package var killed: UInt64
     /// The node that had no memory left; nil when the job had reached its own limit.
@@ -146,14 +146,14 @@ package struct MemoryShortage: Sendable, Equatable {
     /// A message with the cause and the remedy, ending with a full stop.
     package var sentence: String {
         if let node {
-            let whom = killed == 1 ? "one of the job's processes" : "\(killed) of the job's processes"
+            let victims = killed == 1 ? "one of the job's processes" : "\(killed) of the job's processes"
             return
-                "Node \(node) ran out of memory, so the kernel killed \(whom). Run fewer jobs there, or give them limits with "
+                "Node \(node) ran out of memory, so the kernel killed \(victims). Run fewer jobs there, or give them limits with "
                 + "`resources.memory`."
         }
-        let who = killed == 1 ? "One of its processes was" : "\(killed) of its processes were"
+        let subject = killed == 1 ? "One of its processes was" : "\(killed) of its processes were"
         let limit = memoryLimit.map { "its memory limit of \($0)" } ?? "the memory that it may use"
-        return "\(who) killed because the job needed more than \(limit), so its result may be incomplete. Raise "
+        return "\(subject) killed because the job needed more than \(limit), so its result may be incomplete. Raise "
             + "`resources.memory`, or make the program use less."
     }
 }

@@ -6,7 +6,7 @@ extension JobChange {
     /// The delay after a declined start.
     ///
     /// It gives the node time to report its fault, so that the job is not placed there again.
-    private static let declinePause = Duration.seconds(5)
+    private static let declineDelay = Duration.seconds(5)
     /// About a day of attempts.
     private static let restoreAttemptLimit = 1440
 
@@ -18,20 +18,20 @@ extension JobChange {
         try require(incarnation)
         guard record.state == .starting || record.state == .restoring, record.role.runsOnNode, let node = record.node
         else {
-            throw Refusal(.stale, "Job \(record.id) is \(record.state.rawValue); its start is known or past.")
+            throw Refusal(.stale, "Job \(record.id) is \(record.state.rawValue); the start report is outdated.")
         }
         let cause = Reason(code, node: node)
         let sentence =
             "Node \(node) could not start it: \(Self.clause(String(reason.prefix(1000)))). This uses no retry."
         let event = JobEvent.reported(.warned, sentence, reason: cause)
         if record.role.hasOwnLifecycle {
-            requeue(event, notBefore: time + Self.declinePause)
+            requeue(event, notBefore: time + Self.declineDelay)
             return report(wait: cause)
         }
         // Mark the member as stopped rather than failed, so that its gang is placed again.
         let end = record.member?.end ?? MemberEnd(exit: .lost, time: time, wasStopped: true)
         record.flow?.member?.end = end
-        record.notBefore = time + Self.declinePause
+        record.notBefore = time + Self.declineDelay
         enter(.suspended, event)
     }
 
@@ -78,7 +78,7 @@ extension JobRecord {
     ///
     /// The timeout is longer if failing the job would lose completed iterations.
     fileprivate var startTimeout: Duration {
-        let longest = Duration.seconds(completedIterations > 0 ? 86400 : 600)
-        return min(longest, specification.scheduling.timeLimit ?? longest)
+        let maximum = Duration.seconds(completedIterations > 0 ? 86400 : 600)
+        return min(maximum, specification.scheduling.timeLimit ?? maximum)
     }
 }

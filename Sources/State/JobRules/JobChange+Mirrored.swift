@@ -46,7 +46,7 @@ extension Reason.Code {
 
 extension JobRecord {
     /// Refuses an operation that needs a container if this is a mirrored job; `verb` is a past participle.
-    package func requireUnmirrored(_ verb: String) throws(Refusal) {
+    package func requireNotMirrored(_ verb: String) throws(Refusal) {
         guard specification.isMirrored else { return }
         throw Refusal(
             .conflict,

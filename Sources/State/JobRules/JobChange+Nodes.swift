@@ -10,7 +10,7 @@ extension JobChange {
         }
         try requireUngated()
         guard !record.specification.type.isCoscheduled else {
-            throw refuse("the members of a job are assigned together", "Wait for the leader's choice.")
+            throw refuse("the members of a job are assigned together", "Wait for the scheduler to place it.")
         }
         try place(on: node, because: reason)
     }
@@ -20,11 +20,11 @@ extension JobChange {
         guard let target = nodes[node] else {
             throw Refusal(.notFound, "There is no node \(node). `godwit node list` shows all nodes.")
         }
-        try requireInside(target)
+        try requireAllowedSite(target)
         guard target.admits(record) else { throw refuse("node \(node) is another user's", "Choose another node.") }
         guard target.acceptsAssignments else {
-            let what = target.state == .active ? (target.isDraining ? "draining" : "cordoned") : target.state.rawValue
-            throw refuse("node \(node) is \(what) and takes no new jobs", "Choose another node.")
+            let nodeStatus = target.state == .active ? (target.isDraining ? "draining" : "cordoned") : target.state.rawValue
+            throw refuse("node \(node) is \(nodeStatus) and takes no new jobs", "Choose another node.")
         }
         if let resumption = record.resumption, let entry = record.checkpoint(resumption.generation),
             !nodes.canRestore(entry, on: node)
@@ -42,7 +42,7 @@ extension JobChange {
 
     mutating func unassign(because reason: String, _ cause: Reason? = nil) throws(Refusal) {
         guard record.state == .queued, record.assignment != nil else {
-            throw refuse("only a queued job that has a node can be taken from it", "There is nothing to do.")
+            throw refuse("only a queued job that has a node can be unassigned", "There is nothing to do.")
         }
         record.assignment = nil
         enter(.queued, reason)
@@ -61,7 +61,7 @@ extension JobChange {
         }
         guard record.assignedNode == node else {
             let place = record.assignedNode.map { "it is assigned to node \($0), not to \(node)" }
-            throw refuse(place ?? "it is not assigned to a node yet", "Wait for the leader's choice.")
+            throw refuse(place ?? "it is not assigned to a node yet", "Wait for the scheduler to place it.")
         }
     }
 
@@ -88,7 +88,7 @@ extension JobChange {
             enter(.queued, cause)
             emit(.assignedNodeGone(because: cause))
         }
-        guard record.role.hasOwnLifecycle, let entry = chosenEntry, entry.holders.contains(node), !nodes.holds(entry)
+        guard record.role.hasOwnLifecycle, let entry = checkpointToRestore, entry.holders.contains(node), !nodes.holds(entry)
         else {
             return
         }
@@ -123,7 +123,7 @@ extension JobChange {
     }
 
     /// The checkpoint that a queued job will restore, or that a suspended job would resume from.
-    private var chosenEntry: CatalogEntry? {
+    private var checkpointToRestore: CatalogEntry? {
         if record.state == .queued { return record.resumption.flatMap { record.checkpoint($0.generation) } }
         return record.state == .suspended ? record.newestGoodCheckpoint : nil
     }

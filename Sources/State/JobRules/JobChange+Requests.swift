@@ -6,16 +6,16 @@ import StateCore
 // an agent that crashes in between resumes it.
 extension JobChange {
     mutating func requestCheckpoint(stops: Bool, by user: UserID) throws(Refusal) {
-        try record.requireNoParent()
-        try record.requireNoMember("checkpointed")
-        try record.requireUnmirrored("checkpointed")
+        try record.requireRunnable()
+        try record.requireNotGangMember("checkpointed")
+        try record.requireNotMirrored("checkpointed")
         try requireLive(else: "nothing is left to checkpoint.")
         if let obstacle = record.specification.checkpointObstacle {
             throw refuse("it cannot be checkpointed: \(obstacle)", "Let the program write its own checkpoints.")
         }
-        if stops { try record.requireNoService("stopped with a checkpoint") }
+        if stops { try record.requireNotService("stopped with a checkpoint") }
         guard record.state == .running || record.state == .checkpointing else {
-            throw refuse("only a running job can be checkpointed", remedyUntilItRuns)
+            throw refuse("only a running job can be checkpointed", notRunningRemedy)
         }
         if case .checkpoint(let known, let requested, let moves, let other) = record.request {
             // One checkpoint serves both requests. It stops the container if either of them asks for that.
@@ -34,20 +34,20 @@ extension JobChange {
     }
 
     /// The advice for a user whose request needs a running job.
-    var remedyUntilItRuns: String {
+    var notRunningRemedy: String {
         let name = record.specification.name
-        guard record.state == .suspended else { return "Wait until it runs; `godwit job show \(name)` tells." }
+        guard record.state == .suspended else { return "Wait until it runs; `godwit job show \(name)` shows its state." }
         return record.goodCheckpoints.isEmpty
             ? "Restart it with `godwit job restore \(name) --from-beginning`."
             : "Continue it with `godwit job restore \(name)`."
     }
 
     mutating func requestRestore(_ generation: CheckpointGeneration?, by user: UserID) throws(Refusal) {
-        try record.requireNoParent()
+        try record.requireRunnable()
         let isWaitingWorkspace = record.specification.isWorkspace && record.state == .queued && record.resumption != nil
-        if !isWaitingWorkspace { try record.requireNoService("restored") }
-        try record.requireNoMember("restored")
-        try record.requireUnmirrored("restored")
+        if !isWaitingWorkspace { try record.requireNotService("restored") }
+        try record.requireNotGangMember("restored")
+        try record.requireNotMirrored("restored")
         try requireLive(else: "its checkpoints are deleted. Submit it again.")
         if generation != .beginning { try requireRestorable(generation) }
         switch record.state {
@@ -63,8 +63,8 @@ extension JobChange {
                 throw refuse("another request is being carried out", "Try again when that is done.")
             }
             record.request = .restore(generation: generation, requested: time)
-            let which = generation.map { "checkpoint \($0)" } ?? "its newest checkpoint"
-            let what = generation == .beginning ? "restart" : "resume from \(which)"
+            let checkpointText = generation.map { "checkpoint \($0)" } ?? "its newest checkpoint"
+            let what = generation == .beginning ? "restart" : "resume from \(checkpointText)"
             enter(.stopping, "Is being stopped, to \(what) as \(user) asked.")
         case .restoring
         where keepsWaitingRestores && (generation == nil || generation == record.resumption?.generation):
@@ -76,8 +76,8 @@ extension JobChange {
     }
 
     private func requireRestorable(_ generation: CheckpointGeneration?) throws(Refusal) {
-        let good = record.goodCheckpoints.map { "\($0.generation)" }.joined(separator: ", ")
-        guard !good.isEmpty else {
+        let completeList = record.goodCheckpoints.map { "\($0.generation)" }.joined(separator: ", ")
+        guard !completeList.isEmpty else {
             throw refuse(
                 "it has no complete checkpoint",
                 record.state == .running
@@ -92,10 +92,10 @@ extension JobChange {
             throw Refusal(
                 .conflict,
                 "Checkpoint \(generation) of '\(record.specification.name)' is damaged: \(Self.clause(entry.damage ?? "no details")). "
-                    + "Good ones: \(good)."
+                    + "Good ones: \(completeList)."
             )
         }
-        throw Refusal(.notFound, "'\(record.specification.name)' has no checkpoint \(generation). Good ones: \(good).")
+        throw Refusal(.notFound, "'\(record.specification.name)' has no checkpoint \(generation). Good ones: \(completeList).")
     }
 
     /// Refuses the restore unless a live node has the generation or, for nil, any generation.
@@ -146,8 +146,8 @@ extension JobChange {
 
     mutating func resize(_ resize: Resize) throws(Refusal) {
         try requireLive(else: "nothing is left to resize.")
-        if !record.role.isRunnable { try record.requireNoService("resized") }
-        try record.requireUnmirrored("resized")
+        if !record.role.isRunnable { try record.requireNotService("resized") }
+        try record.requireNotMirrored("resized")
         try record.requireResizable()
         var parts: [String] = []
         var numbers: [Decision.Number] = []
@@ -198,9 +198,9 @@ extension JobChange {
     mutating func requestCancel(grace: Duration?, by user: UserID) throws(Refusal) {
         let grace = max(.zero, grace ?? record.specification.stopGrace)
         try requireLive(else: "nothing is left to cancel.")
-        try record.requireNoMember("cancelled")
+        try record.requireNotGangMember("cancelled")
         if record.role.isTemplate {
-            try record.requireNoService("cancelled")
+            try record.requireNotService("cancelled")
             throw record.templateRefusal
         }
         // The first cancellation lets an instance finish its requests. A second one stops it at once.

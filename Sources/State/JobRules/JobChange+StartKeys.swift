@@ -36,7 +36,7 @@ extension JobChange {
     }
 
     /// Shortens the time limit of a starting job, so that the job ends by its `notAfter`.
-    mutating func fitTimeLimit() {
+    mutating func clampTimeLimitToNotAfter() {
         guard let end = record.specification.notAfter else { return }
         let limit = record.runTime(at: time) + max(.seconds(1), end - time)
         record.specification.scheduling.timeLimit = min(limit, record.specification.scheduling.timeLimit ?? limit)
@@ -47,7 +47,7 @@ extension JobTable {
     mutating func expire(_ id: JobID, at time: Timestamp, in cluster: JobContext) throws(Refusal) -> Acceptance {
         var acceptance = try change(id, at: time, in: cluster) { (change) throws(Refusal) in
             guard let latest = change.record.latestStart, latest < time, let end = change.record.specification.notAfter
-            else { throw Refusal(.stale, "Job \(id) has started, or still has time to.") }
+            else { throw Refusal(.stale, "Job \(id) has started, or has not expired yet.") }
             guard let tasks = change.record.tasks else {
                 change.record.lastExit = nil
                 let sentence = "It did not start in time to end by \(end.secondsText)."

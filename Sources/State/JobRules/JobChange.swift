@@ -80,7 +80,7 @@ struct JobChange {
         guard record.incarnation == incarnation else {
             throw Refusal(
                 .stale,
-                "Job \(record.id) is at incarnation \(record.incarnation); what happened to incarnation \(incarnation) is past."
+                "Job \(record.id) is at incarnation \(record.incarnation); the report about incarnation \(incarnation) is outdated."
             )
         }
     }
@@ -101,8 +101,8 @@ struct JobChange {
 extension JobChange {
     mutating func submitted(_ submission: Submission) {
         if let admission = record.admission {
-            let isPlain = submission.flow == nil && submission.specification.objective == nil
-            var reason = submission.waitReason ?? (isPlain ? Reason(.noDeadline) : nil)
+            let isSimpleJob = submission.flow == nil && submission.specification.objective == nil
+            var reason = submission.waitReason ?? (isSimpleJob ? Reason(.noDeadline) : nil)
             // An older leader may have written the submission, without a wait reason.
             if !has(.storedReasons) { reason = LegacyMessages.reason(ofDecision: "admitted", admission.reason) }
             emit(.admitted(admission, reason: reason))
@@ -160,7 +160,7 @@ extension JobChange {
         try requireReleased()
         record.node = node
         record.notBefore = nil
-        fitTimeLimit()
+        clampTimeLimitToNotAfter()
         nextIncarnation()
     }
 
@@ -185,7 +185,7 @@ extension JobChange {
         try require(incarnation)
         if record.state == .migrating { return migrationStarted() }
         guard record.state == .starting || record.state == .restoring else {
-            throw Refusal(.stale, "Job \(record.id) is \(record.state.rawValue); its start is known or past.")
+            throw Refusal(.stale, "Job \(record.id) is \(record.state.rawValue); the start report is outdated.")
         }
         let waited = time - record.stateSince
         record.incarnationStarted = time
@@ -225,7 +225,7 @@ extension JobChange {
     ) throws(Refusal) {
         try require(incarnation)
         guard record.state.mayHaveContainer else {
-            throw Refusal(.stale, "Job \(record.id) is \(record.state.rawValue); the end of its container is known.")
+            throw Refusal(.stale, "Job \(record.id) is \(record.state.rawValue); its exit is already recorded.")
         }
         if let consumed { record.ledger.record(consumed) }
         if record.state == .checkpointing, record.openCheckpoint?.stops == true, record.role.hasOwnLifecycle {
@@ -262,7 +262,7 @@ extension JobChange {
         let isReportedLate = record.specification.files.hasOutput || record.heldBlock != nil
         if isReportedLate, case .move(_, let requested, _) = record.request, time < requested { record.request = nil }
         checkObjective()
-        keepWorkspaceThatWasToSleep()
+        cancelSleepOfLostWorkspace()
         if record.instance?.retirement != nil { return finish(.instanceStopped) }
         switch record.request {
         case .cancel(_, _, let user):
@@ -304,8 +304,8 @@ extension JobChange {
         record.quickLosses = 0
         guard record.specification.kind == .iterative else {
             // The duration counts from the first start, since a restored job began before its last container did.
-            let whole = record.firstStarted.map { time - $0 } ?? ran
-            return finish(.completed(record, after: whole))
+            let totalDuration = record.firstStarted.map { time - $0 } ?? ran
+            return finish(.completed(record, after: totalDuration))
         }
         record.completedIterations += 1
         let seconds = ran.inSeconds
@@ -367,7 +367,7 @@ extension JobChange {
         trigger = trigger ?? exit.reason(on: record.node)
         let diagnosis = cause ?? ExitDiagnosis(exit, of: record).sentence
         let began = ran.map { time - $0 }
-        record.quickLosses = (ran ?? .zero) < JobRecord.quickLoss && exit != .shutdown ? record.quickLosses + 1 : 0
+        record.quickLosses = (ran ?? .zero) < JobRecord.quickLossWindow && exit != .shutdown ? record.quickLosses + 1 : 0
         let rule = record.specification.checkpoint.recovery
         let entry = rule == .restore ? newestRestorable(before: nil) : nil
         let checkpointOnLostNode = rule == .restore && keepsWaitingRestores ? self.checkpointOnLostNode : nil
@@ -449,7 +449,7 @@ extension JobChange {
         record.address = nil
         retireAll()
         enter(state, event.ending(record, at: time))
-        if state == .completed { settleDeadline(cpuTime: nil) }
+        if state == .completed { recordDeadlineOutcome(cpuTime: nil) }
     }
 
     /// Records the deadline's outcome once the job has had its objective's CPU time; the job may keep running.
@@ -457,14 +457,14 @@ extension JobChange {
         guard case .cpuTime(let amount, _) = record.specification.objective, record.metDeadline == nil,
             record.ledger.total >= amount, !record.specification.hasFixedCPUs
         else { return }
-        settleDeadline(cpuTime: amount)
+        recordDeadlineOutcome(cpuTime: amount)
     }
 
-    private mutating func settleDeadline(cpuTime: Duration?) {
+    private mutating func recordDeadlineOutcome(cpuTime: Duration?) {
         guard let deadline = record.deadline, record.metDeadline == nil else { return }
         let slack = deadline - time
         record.metDeadline = slack >= .zero
-        emit(.deadlineSettled(slack: slack, cpuTime: cpuTime))
+        emit(.deadlineOutcome(slack: slack, cpuTime: cpuTime))
     }
 
     /// Rolls the CPU ledger back to `consumed`, and counts the difference as lost work.

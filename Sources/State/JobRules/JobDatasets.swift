@@ -50,9 +50,9 @@ extension JobTable {
     ///
     /// Schedules and functions are never pinned, so that each run and call gets the newest data.
     package func isDueForPinning(_ job: JobRecord) -> Bool {
-        guard job.datasets == nil, !job.state.isFinal, !job.awaitsOthers else { return false }
+        guard job.datasets == nil, !job.state.isFinal, !job.hasUnmetDependencies else { return false }
         guard job.role.pinsDatasets else { return false }
-        return job.parent.flatMap { records[$0] }?.awaitsOthers != true
+        return job.parent.flatMap { records[$0] }?.hasUnmetDependencies != true
     }
 
     /// The array or service version from which a job inherits its data set versions.

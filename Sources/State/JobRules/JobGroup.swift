@@ -95,7 +95,7 @@ extension JobRecord {
     /// Whether it has ended and nothing needs its record.
     ///
     /// A job whose checkpoint files are still on a disk is kept, so that nobody forgets to delete them.
-    var mayLeaveState: Bool { ended != nil && catalog.isEmpty && pendingNotifications.isEmpty && !isKeptForRetry }
+    var isArchivable: Bool { ended != nil && catalog.isEmpty && pendingNotifications.isEmpty && !isKeptForRetry }
 
     /// Whether it is in ``JobGroup/needingFiles``.
     package var needsFiles: Bool {
@@ -119,7 +119,7 @@ extension JobRecord {
         }
         if !hasSealedParts, !specification.privateParts.isEmpty { groups.append(.plainParts) }
         if !pendingNotifications.isEmpty { groups.append(.withPendingNotifications) }
-        if mayLeaveState { groups.append(role.isSummarizedByParent ? .archivableTasks : .archivable) }
+        if isArchivable { groups.append(role.isSummarizedByParent ? .archivableTasks : .archivable) }
         guard !state.isFinal else { return groups + [.ended] + endedCallGroups }
         groups += [.live, awaitsFirstPlacement ? .waiting : .active]
         groups += flowGroups

@@ -190,14 +190,14 @@ extension JobRecord {
     /// The number of recent iteration measurements that a record keeps.
     package static let measuredIterationLimit = 64
     /// A container that is lost within this time of its start counts in ``quickLosses``.
-    package static let quickLoss: Duration = .seconds(60)
+    package static let quickLossWindow: Duration = .seconds(60)
     /// A job fails instead of restarting once ``quickLosses`` exceeds this limit.
     package static let quickLossLimit = 10
 
     /// When the job must be done; nil without an objective.
-    package var deadline: Timestamp? { specification.objective != nil && role.isRunnable ? endOfObjective : nil }
+    package var deadline: Timestamp? { specification.objective != nil && role.isRunnable ? objectiveDeadline : nil }
 
-    var endOfObjective: Timestamp? {
+    var objectiveDeadline: Timestamp? {
         switch specification.objective {
         case .cpuTime(_, let frame): submitted + frame
         case .iterations(_, _, _, let deadline): submitted + deadline
@@ -208,7 +208,7 @@ extension JobRecord {
     /// Whether the job met its deadline.
     ///
     /// Nil if it has no deadline, the outcome is still undecided, or it was cancelled before the outcome was decided.
-    package var keptDeadline: Bool? {
+    package var finalDeadlineOutcome: Bool? {
         guard let deadline else { return nil }
         // A job may get its declared CPU time before the deadline, and still end after it.
         if let ended, state != .cancelled, ended > deadline || state == .completed { return ended <= deadline }
@@ -279,11 +279,11 @@ extension JobRecord {
             return nil
         }
         let last = [started, lastCheckpointAttempt].compactMap { $0 }.filter { $0 <= now }.max()
-        return last.map { $0 + checkpointPause(interval) } ?? now
+        return last.map { $0 + checkpointBackoff(interval) } ?? now
     }
 
-    private func checkpointPause(_ interval: Duration) -> Duration {
-        let bound = max(interval, Self.longestCheckpointPause)
+    private func checkpointBackoff(_ interval: Duration) -> Duration {
+        let bound = max(interval, Self.maximumCheckpointBackoff)
         return Backoff(first: interval, maximum: bound).delay(attempt: (failedCheckpoints ?? 0) + 1)
     }
 
@@ -299,11 +299,11 @@ extension JobRecord {
         guard let failures = failedCheckpoints, failures > 0, let last = lastCheckpointAttempt, last <= now else {
             return true
         }
-        return now >= last + checkpointPause(.seconds(10))
+        return now >= last + checkpointBackoff(.seconds(10))
     }
 
-    /// The longest pause after failed checkpoints, unless the interval itself is longer.
-    package static let longestCheckpointPause: Duration = .seconds(3600)
+    /// The maximum backoff after failed checkpoints, unless the interval itself is longer.
+    package static let maximumCheckpointBackoff: Duration = .seconds(3600)
 
     /// What the agent of `node` must do about this job now.
     package var task: JobTask {

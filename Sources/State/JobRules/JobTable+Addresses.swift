@@ -11,7 +11,7 @@ extension JobTable {
 
     /// Why a job cannot get its address on a node with this network; nil if it can, or needs no address.
     package func addressObstacle(to record: JobRecord, on network: NodeNetwork?) -> String? {
-        guard let wanted = record.specification.network else { return nil }
+        guard let requested = record.specification.network else { return nil }
         guard let network else {
             return "the node has no bridge for containers with an address of their own (network.bridge)"
         }
@@ -22,8 +22,8 @@ extension JobTable {
             return network.keeps(address)
                 ? nil : "it has the address \(address), and the node's bridge is in \(network.subnet)"
         }
-        if let address = wanted.text {
-            return wanted.fits(network)
+        if let address = requested.text {
+            return requested.fits(network)
                 ? nil : "it asks for the address \(address), and the node's bridge is in \(network.subnet)"
         }
         guard network.lowestFree(except: usedAddresses) == nil else { return nil }
@@ -37,15 +37,15 @@ extension JobTable {
         at time: Timestamp,
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
-        guard let record = records[job], let wanted = record.specification.network else {
+        guard let record = records[job], let requested = record.specification.network else {
             return try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.begin(on: node) }
         }
-        let obstacle = addressObstacle(to: record, on: network)
-        let address = record.address?.address ?? wanted.address ?? network?.lowestFree(except: usedAddresses)
+        let problem = addressObstacle(to: record, on: network)
+        let address = record.address?.address ?? requested.address ?? network?.lowestFree(except: usedAddresses)
         return try change(job, at: time, in: cluster) { (change) throws(Refusal) in
-            guard obstacle == nil, let address, let network else {
+            guard problem == nil, let address, let network else {
                 throw change.refuse(
-                    obstacle ?? "no address is free",
+                    problem ?? "no address is free",
                     "Choose another node, or widen its network.range."
                 )
             }

@@ -31,10 +31,10 @@ extension JobTable {
 
     /// Takes an ended job out of the state, unless something needs its record.
     mutating func archive(_ id: JobID, into acceptance: inout Acceptance) {
-        guard var record = records[id], record.mayLeaveState else { return }
+        guard var record = records[id], record.isArchivable else { return }
         records[id] = nil
         // Key rotation does not reach the archives, so they get no secrets, not even encrypted ones.
-        record.specification = record.specification.withoutValues(JobRecord.lostValue, andParts: record.hasSealedParts)
+        record.specification = record.specification.withoutValues(JobRecord.redactedValue, andParts: record.hasSealedParts)
         record.sealedEnvironment = nil
         lastArchived += 1
         acceptance.archived.append(ArchivedRecord(number: lastArchived, record: record))
@@ -42,13 +42,13 @@ extension JobTable {
     }
 
     mutating func prune(at time: Timestamp, in cluster: JobContext) -> Acceptance {
-        var over = jobs(in: .archivable).prefix { ($0.ended ?? time) + limits.endedRetention <= time }.map(\.id)
+        var expiredIDs = jobs(in: .archivable).prefix { ($0.ended ?? time) + limits.endedRetention <= time }.map(\.id)
         if !cluster.archivesJobs {
             let ended = jobs(in: .all).compactMap { job in job.ended.map { JobSortKey(time: $0, id: job.id) } }
-            over += ended.sorted().dropLast(limits.endedJobs).map(\.id).filter { records[$0]?.mayLeaveState == true }
+            expiredIDs += ended.sorted().dropLast(limits.endedJobs).map(\.id).filter { records[$0]?.isArchivable == true }
         }
         var acceptance = Acceptance()
-        acceptance.pruned = Set(over).sorted()
+        acceptance.pruned = Set(expiredIDs).sorted()
         for id in acceptance.pruned { records[id] = nil }
         return acceptance
     }
@@ -56,11 +56,11 @@ extension JobTable {
 
 extension JobRecord {
     /// The placeholder for each environment value in an archived record.
-    static let lostValue = "(not kept)"
+    static let redactedValue = "(not kept)"
 
     /// Whether archiving has removed the job's environment values, so that it cannot be run again.
-    package var hasLostEnvironment: Bool { specification.environment.first?.value == Self.lostValue }
+    package var hasRedactedEnvironment: Bool { specification.environment.first?.value == Self.redactedValue }
 
     /// Whether archiving has removed the job's sensitive fields (`privateParts`).
-    package var hasLostParts: Bool { specification.privateParts.first == Self.lostValue }
+    package var hasRedactedFields: Bool { specification.privateParts.first == Self.redactedValue }
 }

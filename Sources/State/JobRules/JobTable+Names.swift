@@ -17,16 +17,16 @@ extension JobTable {
     ///
     /// Throws if the name is ambiguous because several other users have a job with it.
     package func job(named reference: String, for viewer: Visibility) throws(Refusal) -> JobRecord? {
-        let wanted = QualifiedName(reference)
+        let qualifiedName = QualifiedName(reference)
         var matches: [RecordTable.NameKey] = []
-        for key in records.jobs(named: wanted.name)
-        where wanted.owner ?? key.owner == key.owner && viewer.includes(owner: key.owner, account: key.account) {
+        for key in records.jobs(named: qualifiedName.name)
+        where qualifiedName.owner ?? key.owner == key.owner && viewer.includes(owner: key.owner, account: key.account) {
             // Without privacy, names are cluster-wide, so only the newest ended job of a name counts.
             if !viewer.isPrivate, !key.isLive, !matches.isEmpty { break }
             if key.owner == viewer.user { return records[key.sortKey.id] }
             if key.isLive == matches.first?.isLive ?? key.isLive { matches.append(key) }
         }
-        try wanted.requireOneOwner(among: matches.map(\.owner))
+        try qualifiedName.requireOneOwner(among: matches.map(\.owner))
         return matches.first.flatMap { records[$0.sortKey.id] }
     }
 
@@ -36,11 +36,11 @@ extension JobTable {
     /// unambiguous prefix of an ID.
     package func resolve(_ reference: String, for viewer: Visibility) throws(Refusal) -> JobRecord {
         func visible(_ record: JobRecord?) -> JobRecord? { record.flatMap { viewer.includes($0) ? $0 : nil } }
-        let identified = visible(records[JobID(rawValue: reference)])
+        let jobWithID = visible(records[JobID(rawValue: reference)])
         // Otherwise a user could capture an ID by giving it to a job as its name.
-        if viewer.isPrivate, let identified { return identified }
+        if viewer.isPrivate, let jobWithID { return jobWithID }
         let named = try job(named: reference, for: viewer)
-        if let record = named?.state.isFinal == false ? named : identified { return record }
+        if let record = named?.state.isFinal == false ? named : jobWithID { return record }
         guard !reference.isEmpty else {
             throw Refusal(.invalid, "Name a job by its name, its ID, or the first characters of its ID.")
         }
@@ -63,8 +63,8 @@ extension JobTable {
         let first = matches.prefix(5).compactMap { records[$0] }.sorted { $0.sortKey < $1.sortKey }
         if matches.count == 1 { return first[0] }
         if matches.count > 1 {
-            let some = first.map { "\($0.id) (\($0.specification.name))" }.joined(separator: ", ")
-            throw Refusal(.conflict, "'\(reference)' matches \(matches.count) jobs: \(some). Give more characters.")
+            let examples = first.map { "\($0.id) (\($0.specification.name))" }.joined(separator: ", ")
+            throw Refusal(.conflict, "'\(reference)' matches \(matches.count) jobs: \(examples). Give more characters.")
         }
         // With very many names, a suggestion is slow to find and says little.
         let names = jobCount <= 2000 ? jobs(in: .all).filter(viewer.includes).map(\.specification.name) : []

@@ -22,7 +22,7 @@ extension JobTable {
     ) throws(Refusal) -> Acceptance {
         var gpus: GPUAllocation?
         if cluster.has(.checkedAssignments), let record = records[job] ?? implicitTask(job) {
-            try requireSharing(node, with: record)
+            try requireNoExclusiveConflict(node, with: record)
             try requireVolumes(of: record)
             gpus = try allocateGPUs(chosen, to: record, on: node, in: cluster)
         }
@@ -35,7 +35,7 @@ extension JobTable {
     /// Refuses a second job on a node if either job is exclusive.
     ///
     /// A submission and the scheduler may choose the same node concurrently.
-    func requireSharing(_ node: NodeID, with job: JobRecord) throws(Refusal) {
+    func requireNoExclusiveConflict(_ node: NodeID, with job: JobRecord) throws(Refusal) {
         // An exclusive job is alone on its node, so it is enough to check the first other job.
         guard let other = jobs(in: .on(node)).first(where: { $0.id != job.id && $0.occupiedNodes.contains(node) }),
             other.specification.isExclusive || job.specification.isExclusive
@@ -74,7 +74,7 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        for job in jobs where job.namesNode(otherThan: node) {
+        for job in jobs where job.refersToNode(otherThan: node) {
             var change = JobChange(job, at: time, in: cluster)
             if job.node != nil { change.record.node = node }
             change.record.assignment?.node = node
@@ -92,25 +92,25 @@ extension JobTable {
         let node = departure.node
         // Mirrored jobs stay on a lost node, and must not keep it from being removed.
         let isLost = cluster.nodes[node]?.state == .lost
-        let left = jobs(in: .on(node)).filter {
+        let remainingJobs = jobs(in: .on(node)).filter {
             ($0.state.mayHaveContainer && $0.node == node
                 && !(isLost && $0.specification.execution.isExternallyManaged))
                 || ($0.migration?.isSourceLost == false && $0.occupiedNodes.contains(node))
         }
-        guard left.isEmpty else {
+        guard remainingJobs.isEmpty else {
             throw Refusal(
                 .conflict,
-                "Node \(node) still runs \(Self.names(left)). Drain it first with `godwit node drain \(node)`; if it "
+                "Node \(node) still runs \(Self.names(remainingJobs)). Drain it first with `godwit node drain \(node)`; if it "
                     + "is dead, wait until it is declared lost."
             )
         }
-        let needing = jobs(in: .checkpointOn(node)).filter {
+        let dependentJobs = jobs(in: .checkpointOn(node)).filter {
             JobChange($0, at: departure.time, in: cluster).needsFiles(of: node)
         }
-        guard needing.isEmpty || departure.abandonsCheckpoints else {
+        guard dependentJobs.isEmpty || departure.abandonsCheckpoints else {
             throw Refusal(
                 .conflict,
-                "Node \(node) has the only checkpoints of \(Self.names(needing)). Restore or cancel them first, or "
+                "Node \(node) has the only checkpoints of \(Self.names(dependentJobs)). Restore or cancel them first, or "
                     + "abandon the checkpoints with --force."
             )
         }
@@ -265,14 +265,14 @@ extension JobTable {
     }
 
     private static func names(_ jobs: [JobRecord]) -> String {
-        let some = jobs.prefix(3).map { "'\($0.specification.name)'" }.joined(separator: ", ")
-        return jobs.count > 3 ? "\(jobs.count) jobs (\(some), ...)" : "\(some)"
+        let firstNames = jobs.prefix(3).map { "'\($0.specification.name)'" }.joined(separator: ", ")
+        return jobs.count > 3 ? "\(jobs.count) jobs (\(firstNames), ...)" : "\(firstNames)"
     }
 }
 
 extension JobRecord {
     /// Whether the job ran on, is assigned to, or has a checkpoint on any node except the given one.
-    package func namesNode(otherThan other: NodeID) -> Bool {
+    package func refersToNode(otherThan other: NodeID) -> Bool {
         ([node, assignedNode, lease?.node].compactMap(\.self) + catalog.flatMap(\.holders)).contains { $0 != other }
     }
 
@@ -282,8 +282,8 @@ extension JobRecord {
             !specification.hasFixedCPUs
         else { return false }
         // Any other array was evaluated at its submission.
-        let isLate = parent != nil || flow?.awaited != nil
-        return deadline != nil || deadlineOfTasks != nil && isLate && mayQueueChildren && firstStarted == nil
+        let isEvaluatedLater = parent != nil || flow?.awaited != nil
+        return deadline != nil || deadlineOfTasks != nil && isEvaluatedLater && mayQueueChildren && firstStarted == nil
     }
 
     /// Whether the job is unplaced, and its deadline was admitted on the assumption that autoscaling adds a machine.

@@ -8,7 +8,7 @@ extension JobTable {
     /// A job from before state format 10 gets its number at its next change.
     mutating func assignNumber(to record: inout JobRecord, after old: JobRecord?) {
         guard record.number == nil, !record.role.isTask else { return }
-        if let known = old?.number { return record.number = known }
+        if let existingNumber = old?.number { return record.number = existingNumber }
         if let gang = record.gangID { return record.number = records[gang]?.number }
         record.number = lastNumber + 1
         lastNumber += 1 + (record.tasks?.count ?? 0)
@@ -35,7 +35,7 @@ extension JobRecord {
     }
 
     /// The environment variables that tell a container which job it is.
-    package var ownVariables: [JobSpecification.EnvironmentVariable] {
+    package var identityVariables: [JobSpecification.EnvironmentVariable] {
         (flow?.variables ?? []) + (number.map { [.init(name: "GODWIT_JOB_NUMBER", value: "\($0)")] } ?? [])
     }
 
@@ -45,8 +45,8 @@ extension JobRecord {
     /// The path of the file to which the program writes its output, with the job and array numbers filled in.
     package var logFile: String? {
         let index = flow?.variables?.last { $0.name == Self.indexVariable }.flatMap { Int($0.value) } ?? index
-        let (own, array) = tasks == nil ? (number, arrayNumber) : (nil, number)
-        return specification.logFile(ofTask: index)?.replacing("$GODWIT_JOB_NUMBER", with: own?.description ?? "*")
+        let (jobNumber, array) = tasks == nil ? (number, arrayNumber) : (nil, number)
+        return specification.logFile(ofTask: index)?.replacing("$GODWIT_JOB_NUMBER", with: jobNumber?.description ?? "*")
             .replacing("$" + Self.arrayVariable, with: array?.description ?? "*")
     }
 

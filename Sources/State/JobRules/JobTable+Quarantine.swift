@@ -13,7 +13,7 @@ extension JobTable {
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         guard let job = records[id], job.mayBeQuarantined(by: node) else {
-            throw Refusal(.stale, "Job \(id) has ended, or runs on another node than \(node).")
+            throw Refusal(.stale, "Job \(id) has ended, or does not run on node \(node).")
         }
         let hold = JobHalt(by: UserID(rawValue: node.rawValue), isAdministrator: true, crashedNode: node)
         let cause = "The agent of node \(node) crashed repeatedly while it worked on this job."

@@ -14,8 +14,8 @@ extension JobRecord {
 
 extension JobTable {
     /// Revokes the selected tokens of live jobs, which keep running.
-    package mutating func endTokens(into acceptance: inout Acceptance, where isEnded: (UserKey) -> Bool) {
-        for var job in jobs(in: .live) where job.token.map(isEnded) == true {
+    package mutating func revokeJobTokens(into acceptance: inout Acceptance, where shouldRevoke: (UserKey) -> Bool) {
+        for var job in jobs(in: .live) where job.token.map(shouldRevoke) == true {
             job.token = nil
             records[job.id] = job
             acceptance.changed.append(job.id)
@@ -25,9 +25,9 @@ extension JobTable {
     /// Revokes the job's token if the job is placed on a node owned by another user, who could read it there.
     ///
     /// This affects all tasks of an array, because they share the token.
-    mutating func endTokenIfExposed(of job: JobRecord, into acceptance: inout Acceptance) {
+    mutating func revokeTokenIfExposed(of job: JobRecord, into acceptance: inout Acceptance) {
         guard let token = job.token else { return }
         let owners = [job.node, job.assignedNode, job.migration?.destination].compactMap { $0?.owner }
-        if owners.contains(where: { $0 != job.submitter }) { endTokens(into: &acceptance) { $0 == token } }
+        if owners.contains(where: { $0 != job.submitter }) { revokeJobTokens(into: &acceptance) { $0 == token } }
     }
 }

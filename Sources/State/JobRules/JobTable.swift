@@ -194,7 +194,7 @@ extension JobTable {
     mutating func configure(_ new: StateLimits) throws(Refusal) -> Acceptance {
         guard (1...250_000).contains(new.liveJobs), (0...1_000_000).contains(new.endedJobs), new.endedRetention >= .zero
         else {
-            throw Refusal(.invalid, "The bounds of the state must be 1...250000 live jobs and at least 0 ended ones.")
+            throw Refusal(.invalid, "The job limits must be 1...250000 live jobs and at least 0 ended ones.")
         }
         limits = new
         return Acceptance()
@@ -215,7 +215,7 @@ extension JobTable {
                     "An idempotency key has 1 to 64 characters; this one has \(key.utf8.count)."
                 )
             }
-            if let known = job(submittedBy: submission.submitter, withKey: key), let record = records[known] {
+            if let existingID = job(submittedBy: submission.submitter, withKey: key), let record = records[existingID] {
                 guard record.isRepeated(by: submission) else {
                     throw Refusal(
                         .conflict,
@@ -224,7 +224,7 @@ extension JobTable {
                     )
                 }
                 var acceptance = Acceptance()
-                acceptance.submitted = known
+                acceptance.submitted = existingID
                 return acceptance
             }
         }
@@ -255,7 +255,7 @@ extension JobTable {
             )
         }
         var change = JobChange(JobRecord(submission), at: submission.time, in: cluster)
-        try change.record.requireSmallMembers()
+        try change.record.requireMembersWithinSizeLimit()
         change.submitted(submission)
         change.report(wait: submission.waitReason)
         try change.applyStartKeys()

@@ -28,9 +28,9 @@ extension JobRecord {
     fileprivate mutating func addFileWarning(_ text: String) -> Bool {
         let start = text.unicodeScalars.prefix(Self.warningLengthLimit)
         let warning = start.endIndex == text.endIndex ? text : String(start.dropLast(3)) + "..."
-        let known = fileWarnings ?? []
-        guard !known.contains(warning) else { return false }
-        fileWarnings = Array(known.suffix(Self.fileWarningLimit - 1)) + [warning]
+        let existing = fileWarnings ?? []
+        guard !existing.contains(warning) else { return false }
+        fileWarnings = Array(existing.suffix(Self.fileWarningLimit - 1)) + [warning]
         return true
     }
 

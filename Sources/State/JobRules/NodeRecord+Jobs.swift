@@ -25,7 +25,7 @@ extension NodeRecord {
     ///
     /// The cluster's own nodes restore all but portable checkpoints as root. A user-owned node is limited to portable
     /// checkpoints, because its owner could otherwise forge one to become root there.
-    package func admitsMemory(of job: JobRecord) -> Bool {
+    package func mayHoldCheckpoints(of job: JobRecord) -> Bool {
         admits(job) && (owner == nil || job.specification.isPortable)
     }
 }

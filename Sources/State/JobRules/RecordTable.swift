@@ -9,13 +9,13 @@ struct RecordTable: Sendable, Equatable {
     fileprivate final class Box: Sendable {
         let record: JobRecord
         // These are cached, since they are needed again when the record is replaced.
-        let places: [(group: JobGroup, sortKey: JobSortKey)]
+        let indexEntries: [(group: JobGroup, sortKey: JobSortKey)]
         let textByteCount: Int
         let listByteCount: Int
 
         init(_ record: JobRecord) {
             self.record = record
-            places = record.places
+            indexEntries = record.indexEntries
             textByteCount = record.textByteCount
             listByteCount = record.listByteCount
         }
@@ -82,14 +82,14 @@ struct RecordTable: Sendable, Equatable {
     }
 
     private mutating func regroup(from old: Box?, to new: Box?) {
-        let places = new?.places ?? []
-        for place in old?.places ?? [] where !places.contains(where: { $0 == place }) {
+        let indexEntries = new?.indexEntries ?? []
+        for place in old?.indexEntries ?? [] where !indexEntries.contains(where: { $0 == place }) {
             groups.update(place.group) { members in
                 members?[place.sortKey] = nil
                 if members?.isEmpty == true { members = nil }
             }
         }
-        for place in places {
+        for place in indexEntries {
             groups.update(place.group) { members in
                 if members == nil { members = SortedMap() }
                 members?[place.sortKey] = new
@@ -166,7 +166,8 @@ extension JobRecord {
     /// The size in bytes of the job's command, environment and labels, which can make a record a thousand times larger.
     var textByteCount: Int {
         var count = sealedEnvironment?.box.utf8.count ?? 0
-        for word in specification.command + specification.arguments { count += word.utf8.count + 3 }
+        // JSON adds two quotes and a comma to each argument.
+        for argument in specification.command + specification.arguments { count += argument.utf8.count + 3 }
         for variable in specification.environment { count += variable.name.utf8.count + variable.value.utf8.count }
         for label in specification.labels { count += label.value.utf8.count }
         return count
@@ -197,7 +198,7 @@ extension JobRecord {
     /// The owner and the idempotency key; this is unambiguous because a user's name has no space.
     fileprivate var submissionKey: String? { idempotencyKey.map { "\(submitter) \($0)" } }
 
-    fileprivate var places: [(group: JobGroup, sortKey: JobSortKey)] {
+    fileprivate var indexEntries: [(group: JobGroup, sortKey: JobSortKey)] {
         groups.map { group in
             let time = group == .archivable ? ended : group == .expiring ? latestStart : nil
             return (group, JobSortKey(time: time ?? submitted, id: id))

@@ -54,7 +54,7 @@ extension JobRecord {
 extension JobTable {
     /// Replaces a job's environment values by encrypted ones, and returns whether any were in plain text before.
     package mutating func seal(_ environment: SealedEnvironment, of job: JobID) throws(Refusal) -> Bool {
-        guard var record = records[job] else { throw Refusal(.stale, "Job \(job) is forgotten.") }
+        guard var record = records[job] else { throw Refusal(.stale, "Job \(job) no longer exists.") }
         guard environment.hasParts || !record.hasSealedParts else {
             throw Refusal(.stale, "The files of job \(job) were encrypted meanwhile.")
         }

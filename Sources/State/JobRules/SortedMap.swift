@@ -24,7 +24,7 @@ package struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable 
     /// The value of a key; nil removes it.
     package subscript(key: Key) -> Value? {
         get {
-            let (chunk, index) = place { $0 >= key }
+            let (chunk, index) = position { $0 >= key }
             return chunk < chunks.count && chunks[chunk][index].key == key ? chunks[chunk][index].value : nil
         }
         set { update(key) { $0 = newValue } }
@@ -32,7 +32,7 @@ package struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable 
 
     /// Changes, adds or removes a value in place.
     package mutating func update(_ key: Key, _ change: (inout Value?) -> Void) {
-        var (chunk, index) = place { $0 >= key }
+        var (chunk, index) = position { $0 >= key }
         if chunks.isEmpty { chunks = [[]] }
         if chunk == chunks.count {
             chunk -= 1
@@ -60,20 +60,20 @@ package struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable 
         }
     }
 
-    private func place(where belongs: (Key) -> Bool) -> (chunk: Int, index: Int) {
-        let chunk = chunks.firstSortedIndex { belongs($0[$0.count - 1].key) }
-        return (chunk, chunk < chunks.count ? chunks[chunk].firstSortedIndex { belongs($0.key) } : 0)
+    private func position(where isInRange: (Key) -> Bool) -> (chunk: Int, index: Int) {
+        let chunk = chunks.firstSortedIndex { isInRange($0[$0.count - 1].key) }
+        return (chunk, chunk < chunks.count ? chunks[chunk].firstSortedIndex { isInRange($0.key) } : 0)
     }
 
-    /// The entries from the first key that satisfies `belongs`; all later keys must satisfy it too.
-    package func entries(from belongs: (Key) -> Bool) -> Iterator {
-        let (chunk, index) = place(where: belongs)
+    /// The entries from the first key that satisfies `isInRange`; all later keys must satisfy it too.
+    package func entries(from isInRange: (Key) -> Bool) -> Iterator {
+        let (chunk, index) = position(where: isInRange)
         return Iterator(chunks: chunks, chunk: chunk, index: index)
     }
 
-    /// The entries before the first key that satisfies `belongs`, in descending order.
-    func reversed(before belongs: (Key) -> Bool) -> some Sequence<Entry> {
-        let (chunk, index) = place(where: belongs)
+    /// The entries before the first key that satisfies `isInRange`, in descending order.
+    func reversed(before isInRange: (Key) -> Bool) -> some Sequence<Entry> {
+        let (chunk, index) = position(where: isInRange)
         let parts = chunks[..<chunk].map { $0[...] } + chunks[chunk...].prefix(1).map { $0[..<index] }
         return parts.reversed().lazy.flatMap { $0.reversed() }
     }
@@ -89,17 +89,17 @@ package struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable 
                 right.chunk += 1
                 continue
             }
-            let own = chunks[left.chunk][left.index]
-            let others = other.chunks[right.chunk][right.index]
-            if own.key == others.key {
-                if !isSame(own.value, others.value) { keys.append(own.key) }
+            let leftEntry = chunks[left.chunk][left.index]
+            let rightEntry = other.chunks[right.chunk][right.index]
+            if leftEntry.key == rightEntry.key {
+                if !isSame(leftEntry.value, rightEntry.value) { keys.append(leftEntry.key) }
                 left.advance()
                 right.advance()
-            } else if own.key < others.key {
-                keys.append(own.key)
+            } else if leftEntry.key < rightEntry.key {
+                keys.append(leftEntry.key)
                 left.advance()
             } else {
-                keys.append(others.key)
+                keys.append(rightEntry.key)
                 right.advance()
             }
         }

@@ -34,7 +34,7 @@ extension JobRecord {
     ) -> UsageRecord {
         var usage = UsageRecord(user: submitter, account: shareAccount.rawValue, start: meter.since, end: end.since)
         let hours = (usage.end - usage.start).inSeconds / 3600
-        let held = demand
+        let heldResources = demand
         usage.site = node.flatMap { nodes[$0] }?.site.rawValue ?? ""
         // A call that a service answers has no container. The service's instances are charged instead.
         guard !specification.execution.runsInService else { return usage }
@@ -42,17 +42,17 @@ extension JobRecord {
             usage.amounts.cpuHours = Double(mirror?.cpus ?? 0) * hours
             return usage
         }
-        usage.amounts.cpuHours = held.vcpus * hours
+        usage.amounts.cpuHours = heldResources.vcpus * hours
         usage.amounts.cpuUsedHours = max(.zero, end.cpuTime - meter.cpuTime).inSeconds / 3600
-        usage.amounts.memoryHours = held.memory / 0x1p30 * hours
-        usage.amounts.gpuHours = held.gpus * hours
+        usage.amounts.memoryHours = heldResources.memory / 0x1p30 * hours
+        usage.amounts.gpuHours = heldResources.gpus * hours
         if let machine = node.flatMap(machines.settings(of:)), machine.price > 0 {
-            let whole = Amounts(
+            let machineCapacity = Amounts(
                 vcpus: machine.vcpus.rawValue,
                 memory: Double(machine.memory.rawValue),
                 gpus: Double(machine.gpus)
             )
-            usage.amounts.cost = machine.price * min(1, held.dominantShare(of: whole)) * hours
+            usage.amounts.cost = machine.price * min(1, heldResources.dominantShare(of: machineCapacity)) * hours
             usage.currency = machine.currency
         }
         return usage
@@ -71,8 +71,8 @@ extension JobChange {
         var usage: UsageRecord?
         if let old, let meter = old.openMeter {
             let isResized = record.demand != old.demand || record.mirror?.cpus != old.mirror?.cpus
-            let isCut = has(.usageIntervals) && (isResized || old.mirror == nil && time.day > meter.since.day)
-            guard !continues || isCut else { return nil }
+            let isSplit = has(.usageIntervals) && (isResized || old.mirror == nil && time.day > meter.since.day)
+            guard !continues || isSplit else { return nil }
             usage = old.usage(from: meter, to: now, nodes: nodes, machines: machines)
         }
         record.meter = continues && has(.usageIntervals) ? now : nil
@@ -81,8 +81,8 @@ extension JobChange {
             usage ?? UsageRecord(user: record.submitter, account: record.shareAccount.rawValue, start: time, end: time)
         last.amounts.jobs = 1
         last.amounts.failedJobs = record.state == .failed ? 1 : 0
-        last.amounts.deadlinesMet = record.keptDeadline == true ? 1 : 0
-        last.amounts.deadlinesMissed = record.keptDeadline == false ? 1 : 0
+        last.amounts.deadlinesMet = record.finalDeadlineOutcome == true ? 1 : 0
+        last.amounts.deadlinesMissed = record.finalDeadlineOutcome == false ? 1 : 0
         return last
     }
 }

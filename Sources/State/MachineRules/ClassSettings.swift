@@ -104,23 +104,23 @@ package struct ClassSettings: Sendable, Codable, Equatable {
     }
 
     func check() throws(Refusal) {
-        func require(_ holds: Bool, _ remedy: String) throws(Refusal) {
-            guard holds else { throw Refusal(.invalid, "Class '\(name.prefix(70))' cannot be set: \(remedy).") }
+        func require(_ condition: Bool, _ remedy: String) throws(Refusal) {
+            guard condition else { throw Refusal(.invalid, "Class '\(name.prefix(70))' cannot be set: \(remedy).") }
         }
         try require(isLabel(name) && name.count <= 50, "name it with up to 50 of a-z, 0-9 and -")
         if let owner {
             try require(machine(0).owner == owner && nodes.isEmpty, "name it \(owner)--NAME, and give no --nodes")
         }
         try require(isLabel(provider), "say which provider has its machines, with --provider")
-        try require(isLabel(site.rawValue), "write --site as the certificates of that site have it")
+        try require(isLabel(site.rawValue), "give --site as it appears in that site's certificates")
         try require((1...16).contains(via.count), "name 1 to 16 agents with --via")
         try require((0.1...65_536).contains(vcpus.rawValue), "give a machine's --cpus, 0.1 to 65536")
         try require((1 << 20...1 << 50).contains(memory.rawValue), "give a machine's --memory, such as 16GiB")
         try require((0...64).contains(gpus) && gpuKind.model?.utf8.count ?? 0 <= 256, "give --gpus 0 to 64")
-        let most = nodes.isEmpty ? MachineTable.machineLimit : nodes.count
-        try require((0...most).contains(maximum), "give --maximum 0 to \(most)")
+        let machineLimit = nodes.isEmpty ? MachineTable.machineLimit : nodes.count
+        try require((0...machineLimit).contains(maximum), "give --maximum 0 to \(machineLimit)")
         try require((0...maximum).contains(minimum), "give --minimum 0 to the maximum, \(maximum)")
-        try require((0...most).contains(spare), "give --spare 0 to \(most)")
+        try require((0...machineLimit).contains(spare), "give --spare 0 to \(machineLimit)")
         try require((0...1e6).contains(spareVCPUs.rawValue), "give --spare-cpus 0 to 1000000")
         let week = Duration.seconds(7 * 86400)
         try require((.zero...week).contains(idle ?? .zero), "give --idle up to 7d")
@@ -143,13 +143,13 @@ package struct ClassSettings: Sendable, Codable, Equatable {
             try require((0...1e9).contains(amount), "give prices and budgets of 0 to 1000000000")
         }
         try require(price > 0 || dayBudget == nil && monthBudget == nil, "a budget needs a --price")
-        try require(currency.count <= 8 && isPlain(currency), "give a --currency such as EUR")
+        try require(currency.count <= 8 && isPrintable(currency), "give a --currency such as EUR")
         try require(Set(nodes).count == nodes.count && nodes.allSatisfy { isLabel($0.rawValue) }, "name each node once")
         try require(nodes.isEmpty || suspends, "nodes with agents of their own are suspended, never destroyed")
-        try require(!via.contains { number(of: $0) != nil }, "name --via agents that are none of its machines")
-        try require(join.count <= 16 && join.allSatisfy { $0.count <= 300 && isPlain($0) }, "give --join HOST:PORT")
+        try require(!via.contains { number(of: $0) != nil }, "name --via agents that are not machines of this class")
+        try require(join.count <= 16 && join.allSatisfy { $0.count <= 300 && isPrintable($0) }, "give --join HOST:PORT")
         let areShort = (labels + options).allSatisfy {
-            (1...63).contains($0.key.utf8.count) && $0.value.utf8.count <= 1024 && isPlain($0.key + $0.value)
+            (1...63).contains($0.key.utf8.count) && $0.value.utf8.count <= 1024 && isPrintable($0.key + $0.value)
         }
         try require(
             areShort && labels.count + options.count <= 60,
@@ -158,5 +158,5 @@ package struct ClassSettings: Sendable, Codable, Equatable {
         try require(!labels.contains { $0.key.hasPrefix("godwit-") }, "choose labels that do not begin with godwit-")
     }
 
-    private func isPlain(_ text: String) -> Bool { !text.unicodeScalars.contains(where: \.isControl) }
+    private func isPrintable(_ text: String) -> Bool { !text.unicodeScalars.contains(where: \.isControl) }
 }

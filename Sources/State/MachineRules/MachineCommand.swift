@@ -19,7 +19,7 @@ package enum MachineCommand: SubsystemCommand {
     /// A machine reports that its provider is reclaiming it, as with a spot instance.
     case reclaim(NodeID, time: Timestamp)
     /// Withdraws the guarantee of an admitted deadline, for example when no machine can meet it.
-    case withdrawPromise(job: JobID, sentence: String, end: Timestamp?, time: Timestamp)
+    case withdrawGuarantee(job: JobID, sentence: String, end: Timestamp?, time: Timestamp)
     /// Decides on a deadline that was not evaluated at submission.
     ///
     /// With a predicted `end`, the deadline is admitted and the job waits for a new machine.
@@ -27,7 +27,8 @@ package enum MachineCommand: SubsystemCommand {
 
     /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case setClass, removeClass, scale, decideMachines, enrol, reclaim, withdrawPromise, admitDeadline
+        case setClass, removeClass, scale, decideMachines, enrol, reclaim, admitDeadline
+        case withdrawGuarantee = "withdrawPromise"
     }
 
     package var requiredVersion: Int {
@@ -38,7 +39,7 @@ package enum MachineCommand: SubsystemCommand {
     package var time: Timestamp? {
         switch self {
         case .setClass(_, _, _, _, let time), .removeClass(_, _, let time), .scale(_, _, _, _, let time),
-            .enrol(_, _, _, let time), .reclaim(_, let time), .withdrawPromise(_, _, _, let time),
+            .enrol(_, _, _, let time), .reclaim(_, let time), .withdrawGuarantee(_, _, _, let time),
             .admitDeadline(_, _, _, let time):
             time
         case .decideMachines(let decision): decision.time

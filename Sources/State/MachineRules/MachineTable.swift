@@ -33,8 +33,8 @@ package struct MachineTable: Sendable, Codable, Equatable {
 
     /// The record of a machine.
     package subscript(name: NodeID) -> MachineRecord? {
-        let place = all.firstSortedIndex { $0.name >= name }
-        return place < all.count && all[place].name == name ? all[place] : nil
+        let position = all.firstSortedIndex { $0.name >= name }
+        return position < all.count && all[position].name == name ? all[position] : nil
     }
 
     /// The classes and machines of one owner.
@@ -71,10 +71,10 @@ package struct MachineTable: Sendable, Codable, Equatable {
     package func settings(of node: NodeID) -> ClassSettings? { self[node].flatMap { settings($0.className) } }
 
     /// The names of all machines that a class may have or still has.
-    package func places(of settings: ClassSettings) -> [NodeID] {
+    package func machineNames(of settings: ClassSettings) -> [NodeID] {
         guard settings.nodes.isEmpty else { return settings.nodes }
-        let there = all.lazy.filter { $0.className == settings.name && $0.power != .off }
-        let count = there.compactMap { settings.number(of: $0.name) }.reduce(settings.maximum) { max($0, $1 + 1) }
+        let existingMachines = all.lazy.filter { $0.className == settings.name && $0.power != .off }
+        let count = existingMachines.compactMap { settings.number(of: $0.name) }.reduce(settings.maximum) { max($0, $1 + 1) }
         return (0..<count).map(settings.machine)
     }
 
@@ -104,7 +104,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
         try new.check()
         let old = settings(new.name)
         let others = classes.filter { $0.name != new.name }
-        let available = Self.machineLimit - others.reduce(0) { $0 + places(of: $1).count }
+        let available = Self.machineLimit - others.reduce(0) { $0 + machineNames(of: $1).count }
         guard others.count < Self.classLimit, max(new.maximum, new.nodes.count) <= available else {
             throw Refusal(
                 .exhausted,
@@ -112,14 +112,14 @@ package struct MachineTable: Sendable, Codable, Equatable {
                     + "\(available) are left. Lower a maximum, or remove a class."
             )
         }
-        try requireOwnNames(new, beside: others, nodes)
+        try requireUniqueNames(new, beside: others, nodes)
         if let old {
             let isSame = old.provider == new.provider && old.site == new.site && old.nodes.isEmpty == new.nodes.isEmpty
-            try release(old) { !isSame || new.number(of: $0) == nil }
+            try removeRecords(old) { !isSame || new.number(of: $0) == nil }
             // A manual start above the maximum would count against other machines, and take effect when the maximum is
             // raised later.
-            for place in all.indices where new.nodes.isEmpty && all[place].manualOverride == .started {
-                if new.number(of: all[place].name) ?? -1 >= new.maximum { all[place].manualOverride = nil }
+            for position in all.indices where new.nodes.isEmpty && all[position].manualOverride == .started {
+                if new.number(of: all[position].name) ?? -1 >= new.maximum { all[position].manualOverride = nil }
             }
             var history = histories[new.name] ?? ClassHistory()
             if old.boot != new.boot {
@@ -146,7 +146,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
         revision += 1
     }
 
-    private func requireOwnNames(
+    private func requireUniqueNames(
         _ new: ClassSettings,
         beside others: [ClassSettings],
         _ nodes: [NodeID]
@@ -178,11 +178,11 @@ package struct MachineTable: Sendable, Codable, Equatable {
         let ends = [Double(time.day + 1) * 86400, time.calendarMonth.upperBound.seconds]
         var history = histories[settings.name] ?? ClassHistory()
         history.spendings = ends.enumerated().map { index, end in
-            let open = history.spendings.dropFirst(index).first.flatMap { time.seconds < $0.end ? $0 : nil }
+            let currentPeriod = history.spendings.dropFirst(index).first.flatMap { time.seconds < $0.end ? $0 : nil }
             return .init(
-                amount: (open?.amount ?? 0) + amount,
-                end: open?.end ?? end,
-                hasWarned: open?.hasWarned ?? false
+                amount: (currentPeriod?.amount ?? 0) + amount,
+                end: currentPeriod?.end ?? end,
+                hasWarned: currentPeriod?.hasWarned ?? false
             )
         }
         histories[settings.name] = history
@@ -191,26 +191,26 @@ package struct MachineTable: Sendable, Codable, Equatable {
 
     /// Removes a class that has no machine any more.
     package mutating func remove(_ name: String) throws(Refusal) {
-        try release(known(name)) { _ in true }
+        try removeRecords(requireClass(name)) { _ in true }
         classes.removeAll { $0.name == name }
         histories[name] = nil
         revision += 1
     }
 
     /// Deletes machine records, unless that would leave a machine at its provider that nothing manages any more.
-    private mutating func release(_ settings: ClassSettings, where isSelected: (NodeID) -> Bool) throws(Refusal) {
+    private mutating func removeRecords(_ settings: ClassSettings, where isSelected: (NodeID) -> Bool) throws(Refusal) {
         let selected = all.filter { $0.className == settings.name && isSelected($0.name) }
-        let isOwn = !settings.nodes.isEmpty
-        if let left = selected.first(where: { isOwn ? [.booting, .stopping].contains($0.power) : $0.power != .off }) {
+        let hasFixedNodes = !settings.nodes.isEmpty
+        if let remaining = selected.first(where: { hasFixedNodes ? [.booting, .stopping].contains($0.power) : $0.power != .off }) {
             let options = settings.minimum > 0 ? "--minimum 0 --maximum 0" : "--maximum 0"
-            let remedy = isOwn ? "Try again when that is over" : "`godwit scale set \(settings.name) \(options)` first"
-            throw Refusal(.conflict, "Machine \(left.name) is \(left.power.rawValue). \(remedy).")
+            let remedy = hasFixedNodes ? "Try again when that has finished" : "`godwit scale set \(settings.name) \(options)` first"
+            throw Refusal(.conflict, "Machine \(remaining.name) is \(remaining.power.rawValue). \(remedy).")
         }
         all.removeAll { $0.className == settings.name && isSelected($0.name) }
     }
 
     /// The class with this name; throws a refusal that suggests a similar name if there is none.
-    package func known(_ name: String) throws(Refusal) -> ClassSettings {
+    package func requireClass(_ name: String) throws(Refusal) -> ClassSettings {
         if let settings = settings(name) { return settings }
         let name = String(name.prefix(70))
         let names = classes.map(\.name) + all.map(\.name.rawValue)
@@ -218,7 +218,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
         throw Refusal(.notFound, "There is no class or machine '\(name)'.\(hint) `godwit scale status` shows all.")
     }
 
-    // MARK: By hand
+    // MARK: Manual scaling
 
     /// Records a manual operation for the leader to carry out, and returns the message for the audit log.
     package mutating func scale(
@@ -228,27 +228,27 @@ package struct MachineTable: Sendable, Codable, Equatable {
         at time: Timestamp
     ) throws(Refusal) -> String {
         let node = NodeID(rawValue: name)
-        let owning = settings(name) == nil ? classes.first { places(of: $0).contains(node) } : nil
-        let chosen = if let owning { [owning] } else if name.isEmpty { classes } else { [try known(name)] }
+        let machineClass = settings(name) == nil ? classes.first { machineNames(of: $0).contains(node) } : nil
+        let selectedClasses = if let machineClass { [machineClass] } else if name.isEmpty { classes } else { [try requireClass(name)] }
         defer { revision += 1 }
-        switch (verb, owning) {
+        switch (verb, machineClass) {
         case (.start, _) where !name.isEmpty:
-            let names = try startable(count, of: chosen[0], only: owning.map { _ in node })
-            for name in names { setOverride(.started, on: name, of: chosen[0], at: time) }
+            let names = try startableMachines(count, of: selectedClasses[0], only: machineClass.map { _ in node })
+            for name in names { setOverride(.started, on: name, of: selectedClasses[0], at: time) }
             return "Asked to start \(names.map(\.rawValue).joined(separator: ", "))."
-        case (.stop, let owning?):
-            setOverride(.stopped, on: node, of: owning, at: time)
+        case (.stop, let machineClass?):
+            setOverride(.stopped, on: node, of: machineClass, at: time)
             return "Asked to stop \(node)."
-        case (.resume, let owning?):
-            setOverride(nil, on: node, of: owning, at: time)
+        case (.resume, let machineClass?):
+            setOverride(nil, on: node, of: machineClass, at: time)
             return "Returned \(node) to autoscaling."
         case (.pause, nil), (.resume, nil):
-            for index in classes.indices where chosen.contains(classes[index]) {
+            for index in classes.indices where selectedClasses.contains(classes[index]) {
                 classes[index].isPaused = verb == .pause
                 guard verb == .resume else { continue }
                 histories[classes[index].name]?.pausedUntil = 0
-                for place in all.indices where all[place].className == classes[index].name {
-                    all[place].manualOverride = nil
+                for position in all.indices where all[position].className == classes[index].name {
+                    all[position].manualOverride = nil
                 }
             }
             return "\(verb == .pause ? "Paused" : "Resumed") the scaling of \(name.isEmpty ? "all classes" : name)."
@@ -258,7 +258,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
         }
     }
 
-    private func startable(_ count: Int, of settings: ClassSettings, only: NodeID?) throws(Refusal) -> [NodeID] {
+    private func startableMachines(_ count: Int, of settings: ClassSettings, only: NodeID?) throws(Refusal) -> [NodeID] {
         if let only, let record = self[only], record.power.isPaid || record.manualOverride == .started,
             !settings.nodes.isEmpty || settings.number(of: only) ?? 0 < settings.maximum
         {
@@ -273,7 +273,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
             throw Refusal(
                 .exhausted,
                 "Class \(settings.name) can start \(max(0, available)) more of at most \(settings.maximum) machines. Ask "
-                    + "for 1 up to that, or raise its maximum with `godwit scale set \(settings.name) --maximum`."
+                    + "for at most that many, or raise its maximum with `godwit scale set \(settings.name) --maximum`."
             )
         }
         // Suspended machines start faster.
@@ -290,7 +290,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
     ) {
         var record = record(name, of: settings, at: time)
         record.manualOverride = manualOverride
-        put(record)
+        upsert(record)
     }
 
     /// The record of a machine, or a default one if it has never run.
@@ -301,7 +301,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
         return record
     }
 
-    // MARK: By the leader, and by machines
+    // MARK: Autoscaling and machine reports
 
     /// Applies a decision of the autoscaler, unless the table has changed since it was read.
     package mutating func take(_ decision: MachineDecision) throws(Refusal) {
@@ -314,14 +314,14 @@ package struct MachineTable: Sendable, Codable, Equatable {
                 record.drained = nil
                 record.reclaimed = nil
             }
-            put(record)
+            upsert(record)
         }
         histories.merge(decision.histories) { $1 }
         for new in decision.keepers {
-            let own = keepers.indices.filter { keepers[$0].machine == new.machine }
+            let machineEntries = keepers.indices.filter { keepers[$0].machine == new.machine }
             // At most eight records are kept per machine. Output goes to a different node only after a leader change,
             // so the oldest of eight is far older than any retained job.
-            if let surplus = own.last.flatMap({ keepers[$0].keeper == new.keeper ? $0 : own.count >= 8 ? own[0] : nil })
+            if let surplus = machineEntries.last.flatMap({ keepers[$0].keeper == new.keeper ? $0 : machineEntries.count >= 8 ? machineEntries[0] : nil })
             {
                 keepers.remove(at: surplus)
             }
@@ -336,11 +336,11 @@ package struct MachineTable: Sendable, Codable, Equatable {
             throw Refusal(.conflict, "The cluster does not expect this machine \(name). Stop it.")
         }
         guard record.key ?? key == key, key.utf8.count <= 4096 else {
-            throw Refusal(.conflict, "Machine \(name) has its certificate, for another key. Tell an administrator.")
+            throw Refusal(.conflict, "Machine \(name) already has a certificate for another key. Tell an administrator.")
         }
         guard record.key == nil else { return false }
         record.key = key
-        put(record)
+        upsert(record)
         revision += 1
         return true
     }
@@ -355,13 +355,13 @@ package struct MachineTable: Sendable, Codable, Equatable {
         record.reclaimed = time
         let isPilot = settings(record.className)?.timeLimit != nil
         record.reason = "Drain \(name): \(isPilot ? "its allocation ends" : "its provider reclaims it")."
-        put(record)
+        upsert(record)
         revision += 1
         return true
     }
 
-    private mutating func put(_ record: MachineRecord) {
-        let place = all.firstSortedIndex { $0.name >= record.name }
-        if self[record.name] == nil { all.insert(record, at: place) } else { all[place] = record }
+    private mutating func upsert(_ record: MachineRecord) {
+        let position = all.firstSortedIndex { $0.name >= record.name }
+        if self[record.name] == nil { all.insert(record, at: position) } else { all[position] = record }
     }
 }

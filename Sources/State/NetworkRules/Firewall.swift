@@ -30,7 +30,7 @@ package struct Firewall: Sendable, Equatable {
         "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "169.254.0.0/16", "fc00::/7", "fe80::/10",
     ].compactMap { IPPrefix($0) }
 
-    private static let namePorts = [53, NetworkSettings.privateNamePort].map { $0...$0 }
+    private static let dnsPorts = [53, NetworkSettings.isolatedDNSPort].map { $0...$0 }
 
     /// The bridges of Docker, Podman, libvirt, LXC, LXD and Incus.
     private static let bridgesOfOtherEngines = [
@@ -51,19 +51,19 @@ package struct Firewall: Sendable, Equatable {
     }
 
     /// The sets and chains of its table.
-    package var text: String { (sets + hooks + policyChains).joined() }
+    package var text: String { (sets + baseChains + policyChains).joined() }
 
     private var sets: [String] {
         let settings = plan.settings
         let lans = plan.sites.flatMap(\.lans)
-        let here = Set(plan.containers.filter { $0.node == plan.own.node }.map(\.address) + expected).sorted()
+        let localAddresses = Set(plan.containers.filter { $0.node == plan.own.node }.map(\.address) + expected).sorted()
         let nodes = plan.members.map { IPPrefix($0.underlay) }
-        let senders = here.map { "\(Self.text($0.hardwareAddress)) . \(settings.ipv6($0))" }
+        let senders = localAddresses.map { "\(Self.text($0.hardwareAddress)) . \(settings.ipv6($0))" }
         let elements = senders.isEmpty ? "" : "elements = { \(senders.joined(separator: ", ")) }\n"
         return [
             "set senders {\ntype ether_addr . ipv6_addr\n\(elements)}\n",
             set("containers", plan.sites.flatMap { settings.both($0.subnet) }),
-            set("here", here.flatMap { settings.both($0) }),
+            set("here", localAddresses.flatMap { settings.both($0) }),
             set("isolated", addresses(of: plan.containers.filter(\.isIsolated))),
             set("cluster", plan.containerNetworks),
             set("routed", plan.containerNetworks + lans),
@@ -88,7 +88,7 @@ package struct Firewall: Sendable, Equatable {
     ///
     /// The lost node's kernel still answers on the frozen container's connections, which the restored container also
     /// uses.
-    private var fences: [String] {
+    private var lostNodeRules: [String] {
         let site = plan.members(of: plan.own.site)
         return [false, true].flatMap { isGateway -> [String] in
             let lost = site.filter { !$0.isLive && $0.isGateway == isGateway }.map { Self.text($0.hardwareAddress) }
@@ -104,18 +104,21 @@ package struct Firewall: Sendable, Equatable {
     }
 
     /// The base chains, which select the packets to filter and drop spoofed source addresses.
-    private var hooks: [String] {
-        func ours(_ side: String, _ rest: String) -> [String] { machine.interfaces.map { "\(side) \"\($0)\" \(rest)" } }
+    ///
+    /// The chain `inner` handles packets from the cluster's interfaces, and `outer` those from other interfaces.
+    /// `names` redirects the DNS queries of isolated containers, and `leaving` masquerades outbound traffic.
+    private var baseChains: [String] {
+        func onClusterInterfaces(_ side: String, _ rest: String) -> [String] { machine.interfaces.map { "\(side) \"\($0)\" \(rest)" } }
         let sitePort = "udp dport \(machine.sitePort)"
         let link = "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert, mld2-listener-report } accept"
         let probes = "ip6 saddr fe80::/64 ip6 daddr fe80::/64 icmpv6 type { echo-request, echo-reply } accept"
         // Accepts relayed tunnel packets, and bridged frames, which pass this hook when br_netfilter is loaded.
-        let others = [
+        let passThroughRules = [
             "udp sport \(machine.tunnelPort) ct state untracked accept",
             #"meta iifkind "bridge" meta oifkind "bridge" accept"#,
         ]
         // Other container engines rely on forwarding being on, and filter their own bridges.
-        let neighbours = Self.bridgesOfOtherEngines.flatMap {
+        let otherEngineRules = Self.bridgesOfOtherEngines.flatMap {
             [
                 "iifname \"\($0)\" accept", "oifname \"\($0)\" ct state established,related accept",
                 "oifname \"\($0)\" ct status dnat accept",
@@ -126,60 +129,62 @@ package struct Firewall: Sendable, Equatable {
                 "forward",
                 ["type filter hook forward priority filter"],
                 hairpinRules,
-                fences,
-                ours("iifname", "goto inner"),
-                ours("oifname", "goto outer"),
-                others,
-                machine.unforwarded.isEmpty ? [] : neighbours,
+                lostNodeRules,
+                onClusterInterfaces("iifname", "goto inner"),
+                onClusterInterfaces("oifname", "goto outer"),
+                passThroughRules,
+                machine.unforwarded.isEmpty ? [] : otherEngineRules,
                 machine.unforwarded.map { "meta nfproto \($0) drop" }
             ),
             chain(
                 "input",
                 ["type filter hook input priority filter", "iif lo accept", link, probes],
-                both { "\(sitePort) \($0) saddr != @neighbours_\($0) drop" },
-                ours("iifname", "goto inner"),
-                both { "\($0) daddr @cluster_\($0) goto outer" }
+                forEachFamily { "\(sitePort) \($0) saddr != @neighbours_\($0) drop" },
+                onClusterInterfaces("iifname", "goto inner"),
+                forEachFamily { "\($0) daddr @cluster_\($0) goto outer" }
             ),
-            chain("output", ["type filter hook output priority filter", link, probes], ours("oifname", "goto judge")),
+            chain("output", ["type filter hook output priority filter", link, probes], onClusterInterfaces("oifname", "goto judge")),
             chain(
                 "names",
                 [
                     "type nat hook prerouting priority dstnat",
                     "ip saddr @isolated_ip ip daddr \(plan.settings.gateway) meta l4proto { tcp, udp } th dport 53 "
-                        + "dnat ip to \(plan.settings.gateway):\(NetworkSettings.privateNamePort)",
+                        + "dnat ip to \(plan.settings.gateway):\(NetworkSettings.isolatedDNSPort)",
                 ]
             ),
             chain(
                 "leaving",
                 ["type nat hook postrouting priority srcnat"],
-                both { "\($0) saddr @cluster_\($0) \($0) daddr != @routed_\($0) masquerade" }
+                forEachFamily { "\($0) saddr @cluster_\($0) \($0) daddr != @routed_\($0) masquerade" }
             ),
             chain(
                 "inner",
-                both { "iifname \"\(RoutedNetwork.bridge)\" \($0) saddr != @here_\($0) counter drop" },
+                forEachFamily { "iifname \"\(RoutedNetwork.bridge)\" \($0) saddr != @here_\($0) counter drop" },
                 // IPV6_FREEBIND lets any process spoof its address, but spoofing the MAC address needs a capability.
                 ["iifname \"\(RoutedNetwork.bridge)\" ether saddr . ip6 saddr != @senders counter drop"],
                 // Masquerading would otherwise let a container inject any packet into the site's VXLAN.
-                both { "\(sitePort) \($0) daddr != @cluster_\($0) drop" },
+                forEachFamily { "\(sitePort) \($0) daddr != @cluster_\($0) drop" },
                 ["goto judge"]
             ),
             chain(
                 "outer",
                 ["ct status snat ct direction reply accept"],
-                both { "\($0) saddr @tunnelled_\($0) counter drop" },
+                forEachFamily { "\($0) saddr @tunnelled_\($0) counter drop" },
                 ["goto judge"]
             ),
         ]
     }
 
+    /// The policy: the chain `judge` tries `asks` (new connections), then `answers` (replies), and drops the rest.
     private var policyChains: [String] {
-        func all(isAnswer: Bool) -> [String] {
-            let given = rules.flatMap { lines(of: $0, isAnswer: isAnswer) }
+        func all(isReply: Bool) -> [String] {
+            let configuredRules = rules.flatMap { lines(of: $0, isReply: isReply) }
             // Without deny rules the order does not matter, so the defaults go first, since they match most packets.
             return rules.contains(where: \.denies)
-                ? given + defaults(isAnswer: isAnswer) : defaults(isAnswer: isAnswer) + given
+                ? configuredRules + defaults(isReply: isReply) : defaults(isReply: isReply) + configuredRules
         }
         // Clamps the TCP MSS for hosts that ignore ICMP; the kernel only ever lowers it.
+        // The IP and TCP headers take 40 bytes in IPv4, and 60 in IPv6.
         let clamp = "tcp flags & syn == syn tcp option maxseg size set"
         let errors = "destination-unreachable, time-exceeded, parameter-problem"
         return [
@@ -195,16 +200,16 @@ package struct Firewall: Sendable, Equatable {
             ),
             chain(
                 "asks",
-                all(isAnswer: false),
-                both {
+                all(isReply: false),
+                forEachFamily {
                     "\($0) saddr @containers_\($0) \($0) saddr != @isolated_\($0) \($0) daddr != @guarded_\($0) accept"
                 },
                 // This matches only forwarded packets, because the node itself may have public addresses.
-                both {
+                forEachFamily {
                     "\($0) saddr @isolated_\($0) \($0) daddr != @guarded_\($0) \(exceptNodes($0))meta oif != 0 accept"
                 }
             ),
-            chain("answers", all(isAnswer: true)),
+            chain("answers", all(isReply: true)),
         ]
     }
 
@@ -220,66 +225,66 @@ package struct Firewall: Sendable, Equatable {
     ///
     /// The owner is not affected, because the owner's connections originate inside the work space's network namespace.
     private var workspaceRules: [String] {
-        let closed = addresses(of: plan.containers.filter(\.refusesConnections))
+        let workspaceAddresses = addresses(of: plan.containers.filter(\.refusesConnections))
         return ["ip", "ip6"].compactMap { family in
-            Self.list(closed, family).map { "\(family) daddr \($0) tcp flags & (syn | ack) == syn counter drop" }
+            Self.list(workspaceAddresses, family).map { "\(family) daddr \($0) tcp flags & (syn | ack) == syn counter drop" }
         }
     }
 
     /// The default policy, under which an isolated container may connect only to containers of its own account.
-    private func defaults(isAnswer: Bool) -> [String] {
+    private func defaults(isReply: Bool) -> [String] {
         let accounts = Dictionary(grouping: plan.containers.filter(\.isIsolated), by: \.account).values
             .filter { $0.count > 1 }.sorted { $0[0].address < $1[0].address }
-        let from = isAnswer ? "daddr" : "saddr"
-        let to = isAnswer ? "saddr" : "daddr"
+        let from = isReply ? "daddr" : "saddr"
+        let to = isReply ? "saddr" : "daddr"
         let amongContainers = ["ip", "ip6"].flatMap { family -> [String] in
-            let ends =
+            let addressMatch =
                 "\(family) \(from) @containers_\(family) \(family) \(from) != @isolated_\(family) "
                 + "\(family) \(to) @containers_\(family)"
             // Any UDP packet to a high port looks like a reply, so an isolated container needs a rule to send one.
-            let kinds =
-                !isAnswer
+            let protocolMatches =
+                !isReply
                 ? [""]
                 : [
-                    Self.match(.tcp(1 ... .max), family, isAnswer: true), Self.match(.ping, family, isAnswer: true),
-                    "\(family) saddr != @isolated_\(family) " + Self.match(.udp(1 ... .max), family, isAnswer: true),
+                    Self.match(.tcp(1 ... .max), family, isReply: true), Self.match(.ping, family, isReply: true),
+                    "\(family) saddr != @isolated_\(family) " + Self.match(.udp(1 ... .max), family, isReply: true),
                 ]
-            let within = isAnswer ? [] : accounts.compactMap { Self.list(addresses(of: $0), family) }
-            return kinds.map { "\(ends) \($0)\($0.isEmpty ? "" : " ")accept" }
-                + within.map { "\(family) saddr \($0) \(family) daddr \($0) accept" }
+            let accountSets = isReply ? [] : accounts.compactMap { Self.list(addresses(of: $0), family) }
+            return protocolMatches.map { "\(addressMatch) \($0)\($0.isEmpty ? "" : " ")accept" }
+                + accountSets.map { "\(family) saddr \($0) \(family) daddr \($0) accept" }
         }
         let names = [FirewallRule(from: .containers, to: .names), FirewallRule(from: .guests, to: .names)]
-        return amongContainers + names.flatMap { lines(of: $0, isAnswer: isAnswer) }
+        return amongContainers + names.flatMap { lines(of: $0, isReply: isReply) }
     }
 
     private func addresses(of containers: [PlacedAddress]) -> [IPPrefix] {
         containers.flatMap { plan.settings.both($0.address) }
     }
 
-    private func lines(of rule: FirewallRule, isAnswer: Bool) -> [String] {
-        let ports = rule.to == .names ? Self.namePorts.flatMap { [.udp($0), .tcp($0)] } + [.ping] : rule.ports
+    private func lines(of rule: FirewallRule, isReply: Bool) -> [String] {
+        let ports = rule.to == .names ? Self.dnsPorts.flatMap { [.udp($0), .tcp($0)] } + [.ping] : rule.ports
         // A party that may not connect may still reply, except on a port that is explicitly denied.
         let verdict = !rule.denies ? "accept" : ports.isEmpty ? "return" : "drop"
         return ["ip", "ip6"].flatMap { family -> [String] in
             guard let from = addresses(of: rule.from, family), let to = addresses(of: rule.to, family) else {
                 return []
             }
-            let ends = "\(family) saddr \(isAnswer ? to : from) \(family) daddr \(isAnswer ? from : to)"
-            guard isAnswer || !ports.isEmpty else { return ["\(ends) \(verdict)"] }
+            let addressMatch = "\(family) saddr \(isReply ? to : from) \(family) daddr \(isReply ? from : to)"
+            guard isReply || !ports.isEmpty else { return ["\(addressMatch) \(verdict)"] }
             return (ports.isEmpty ? [.tcp(1 ... .max), .udp(1 ... .max), .ping] : ports).map {
-                "\(ends) \(Self.match($0, family, isAnswer: isAnswer)) \(verdict)"
+                "\(addressMatch) \(Self.match($0, family, isReply: isReply)) \(verdict)"
             }
         }
     }
 
-    private static func match(_ port: FirewallRule.Port, _ family: String, isAnswer: Bool) -> String {
-        switch (port, isAnswer) {
+    private static func match(_ port: FirewallRule.Port, _ family: String, isReply: Bool) -> String {
+        switch (port, isReply) {
         case (.tcp(let range), false): "tcp dport \(range.text)"
         case (.udp(let range), false): "udp dport \(range.text)"
         case (.tcp(let range), true): "tcp sport \(range.text) tcp flags & (syn | ack) != syn"
         // Replies go to ephemeral ports; DNS resolvers use a wider range (RFC 5452).
-        case (.udp(let range), true): "udp sport \(range.text) udp dport >= \(namePorts.contains(range) ? 1024 : 32768)"
-        case (.ping, _): "\(family == "ip" ? "icmp" : "icmpv6") type echo-\(isAnswer ? "reply" : "request")"
+        case (.udp(let range), true): "udp sport \(range.text) udp dport >= \(dnsPorts.contains(range) ? 1024 : 32768)"
+        case (.ping, _): "\(family == "ip" ? "icmp" : "icmpv6") type echo-\(isReply ? "reply" : "request")"
         }
     }
 
@@ -304,18 +309,18 @@ package struct Firewall: Sendable, Equatable {
     }
 
     private static func list(_ prefixes: [IPPrefix], _ family: String) -> String? {
-        let words = prefixes.filter { $0.address.isIPv6 == (family == "ip6") }.map(\.description)
-        return words.isEmpty ? nil : "{ \(words.joined(separator: ", ")) }"
+        let elements = prefixes.filter { $0.address.isIPv6 == (family == "ip6") }.map(\.description)
+        return elements.isEmpty ? nil : "{ \(elements.joined(separator: ", ")) }"
     }
 
     private static func text(_ hardwareAddress: [UInt8]) -> String {
         hexDigits(hardwareAddress, separator: ":")
     }
 
-    private func both(_ line: (String) -> String) -> [String] { ["ip", "ip6"].map(line) }
+    private func forEachFamily(_ line: (String) -> String) -> [String] { ["ip", "ip6"].map(line) }
 
     private func set(_ name: String, _ prefixes: [IPPrefix]) -> String {
-        both { family in
+        forEachFamily { family in
             let elements = Self.list(prefixes, family).map { "elements = \($0)\n" } ?? ""
             return
                 "set \(name)_\(family) {\ntype ipv\(family == "ip" ? 4 : 6)_addr; flags interval; auto-merge\n\(elements)}\n"

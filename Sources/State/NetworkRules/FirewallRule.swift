@@ -8,11 +8,13 @@ package struct FirewallRule: Sendable, Codable, Equatable {
         ///
         /// A job without its own IP address uses its node's address in these subnets.
         case containers
+        /// All VPN clients.
         case guests
         /// The cluster's DNS server.
         case names
         /// A site's subnet and LANs.
         case site(SiteID)
+        /// One VPN client.
         case guest(String)
         /// A job with its own IP address; the owner is included because anybody may reuse a free name.
         case job(String, of: UserID)
@@ -25,12 +27,12 @@ package struct FirewallRule: Sendable, Codable, Equatable {
         /// Parses the format of `description`, or a bare IP address.
         package init?(_ text: String) {
             let name = String(text.drop { $0 != ":" }.dropFirst())
-            var named: [Party] =
+            var candidates: [Party] =
                 isLabel(name) ? [.site(SiteID(rawValue: name)), .guest(name), .account(AccountID(rawValue: name))] : []
-            let words = name.split(separator: "/").map(String.init)
-            if words.count == 2, words.allSatisfy(isLabel) { named = [.job(words[1], of: UserID(rawValue: words[0]))] }
-            let known = ([.containers, .guests, .names] + named).first { $0.description == text }
-            guard let party = known ?? IPPrefix(text).map(Party.network) else { return nil }
+            let components = name.split(separator: "/").map(String.init)
+            if components.count == 2, components.allSatisfy(isLabel) { candidates = [.job(components[1], of: UserID(rawValue: components[0]))] }
+            let match = ([.containers, .guests, .names] + candidates).first { $0.description == text }
+            guard let party = match ?? IPPrefix(text).map(Party.network) else { return nil }
             self = party
         }
 
@@ -62,9 +64,9 @@ package struct FirewallRule: Sendable, Codable, Equatable {
             }
             let numbers = text.prefix { $0 != "/" }
             let kind = text[numbers.endIndex...]
-            let ends = numbers.split(separator: "-", maxSplits: 1, omittingEmptySubsequences: false)
-            guard ["", "/tcp", "/udp"].contains(kind), let low = UInt16(ends[0]),
-                let high = UInt16(ends[ends.count - 1]), low > 0, low <= high
+            let bounds = numbers.split(separator: "-", maxSplits: 1, omittingEmptySubsequences: false)
+            guard ["", "/tcp", "/udp"].contains(kind), let low = UInt16(bounds[0]),
+                let high = UInt16(bounds[bounds.count - 1]), low > 0, low <= high
             else { return nil }
             self = kind == "/udp" ? .udp(low...high) : .tcp(low...high)
         }

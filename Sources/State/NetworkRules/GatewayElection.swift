@@ -40,49 +40,49 @@ package struct GatewayElection: Sendable {
 
     /// This gateway's current heartbeat.
     package private(set) var own: Heartbeat
-    private var heard: [IPv4Address: (heartbeat: Heartbeat, at: ContinuousClock.Instant)] = [:]
-    private let began: ContinuousClock.Instant
-    private var ticked: ContinuousClock.Instant?
-    private var announced: ContinuousClock.Instant?
+    private var lastHeartbeats: [IPv4Address: (heartbeat: Heartbeat, at: ContinuousClock.Instant)] = [:]
+    private let startTime: ContinuousClock.Instant
+    private var lastTick: ContinuousClock.Instant?
+    private var lastAnnouncement: ContinuousClock.Instant?
     /// The number of heartbeats with which the address announcement is still repeated, in case it was lost.
-    private var repeats = 0
+    private var announcementsLeft = 0
 
     /// Starts the election; `holds` is true if the machine still has the addresses from an earlier run.
     package init(_ address: IPv4Address, holds: Bool, now: ContinuousClock.Instant) {
         own = Heartbeat(sender: address, rank: 0, holds: holds)
-        began = now
+        startTime = now
     }
 
     /// Whether another gateway has sent a heartbeat recently.
-    package var hearsOtherGateway: Bool { !heard.isEmpty }
+    package var hasLivePeer: Bool { !lastHeartbeats.isEmpty }
 
     /// Records the heartbeat of another gateway.
     package mutating func receive(_ heartbeat: Heartbeat, now: ContinuousClock.Instant) {
-        heard[heartbeat.sender] = (heartbeat, now)
+        lastHeartbeats[heartbeat.sender] = (heartbeat, now)
         // After a conflict, the remaining holder must announce the addresses last.
-        if heartbeat.holds { repeats = 3 }
+        if heartbeat.holds { announcementsLeft = 3 }
     }
 
     /// Advances the election; call it before each heartbeat, after receiving all pending ones.
     package mutating func tick(rank: UInt8, now: ContinuousClock.Instant) -> Effect? {
         own.rank = rank
         // Time in which this process was stalled does not count as the others' silence.
-        let stall = max(.zero, now - (ticked ?? now) - Self.period * 2)
-        heard = heard.mapValues { ($0.heartbeat, min(now, $0.at + stall)) }
-        ticked = now
-        heard = heard.filter { now - $0.value.at < Self.silence }
-        let better = heard.values.map(\.heartbeat).filter { $0.wins(over: own) }
-        if own.holds, better.contains(where: \.holds) {
+        let stall = max(.zero, now - (lastTick ?? now) - Self.period * 2)
+        lastHeartbeats = lastHeartbeats.mapValues { ($0.heartbeat, min(now, $0.at + stall)) }
+        lastTick = now
+        lastHeartbeats = lastHeartbeats.filter { now - $0.value.at < Self.silence }
+        let betterGateways = lastHeartbeats.values.map(\.heartbeat).filter { $0.wins(over: own) }
+        if own.holds, betterGateways.contains(where: \.holds) {
             own.holds = false
             return .release
         }
-        if !own.holds, better.isEmpty, now - began >= Self.silence {
+        if !own.holds, betterGateways.isEmpty, now - startTime >= Self.silence {
             own.holds = true
-            repeats = 3
+            announcementsLeft = 3
         }
-        guard own.holds, repeats > 0 || announced.map({ now - $0 >= .seconds(1) }) ?? true else { return nil }
-        announced = now
-        repeats = max(0, repeats - 1)
+        guard own.holds, announcementsLeft > 0 || lastAnnouncement.map({ now - $0 >= .seconds(1) }) ?? true else { return nil }
+        lastAnnouncement = now
+        announcementsLeft = max(0, announcementsLeft - 1)
         return .hold
     }
 }

@@ -1,20 +1,24 @@
 package import ClusterModel
 package import StateCore
 
-/// Changes the rules and the VPN clients of the cluster's network.
+/// Changes the firewall rules and the VPN clients of the cluster network.
+///
+/// In stored names, a *guest* is a VPN client and an *entrance* is a VPN endpoint.
 package enum NetworkPolicyCommand: SubsystemCommand {
     case addSiteRule(FirewallRule, by: UserID, time: Timestamp)
     case removeSiteRule(number: Int, by: UserID, time: Timestamp)
     case addGuest(name: String, key: [UInt8], gateway: NodeID, until: Timestamp?, by: UserID, time: Timestamp)
     case removeGuest(name: String, by: UserID, time: Timestamp)
     /// Removes the VPN clients that have expired.
-    case expireGuests(time: Timestamp)
+    case expireVPNClients(time: Timestamp)
     /// A gateway reports its VPN endpoint.
-    case reportEntrance(VPNEndpoint)
+    case reportVPNEndpoint(VPNEndpoint)
 
     /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case addSiteRule, removeSiteRule, addGuest, removeGuest, expireGuests, reportEntrance
+        case addSiteRule, removeSiteRule, addGuest, removeGuest
+        case expireVPNClients = "expireGuests"
+        case reportVPNEndpoint = "reportEntrance"
     }
 
     package var requiredVersion: Int {
@@ -24,9 +28,9 @@ package enum NetworkPolicyCommand: SubsystemCommand {
     package var time: Timestamp? {
         switch self {
         case .addSiteRule(_, _, let time), .removeSiteRule(_, _, let time), .addGuest(_, _, _, _, _, let time),
-            .removeGuest(_, _, let time), .expireGuests(let time):
+            .removeGuest(_, _, let time), .expireVPNClients(let time):
             time
-        case .reportEntrance: nil
+        case .reportVPNEndpoint: nil
         }
     }
 }
@@ -115,14 +119,14 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
             }
             audit.add("Removed rule \(number): \(rules.remove(at: place).sentence).", by: user.rawValue, at: time)
         case .addGuest(let name, let key, let gateway, let until, let user, let time):
-            let place = try freePlace(in: network.requireOn().guests)
+            let place = try nextFreeAddress(in: network.requireEnabled().guests)
             guard gateways.contains(gateway), let entrance = entrance(at: gateway) else {
-                let known = entrances.map(\.node).filter(gateways.contains).map(\.rawValue).joined(separator: ", ")
-                throw known.isEmpty
+                let gatewayList = entrances.map(\.node).filter(gateways.contains).map(\.rawValue).joined(separator: ", ")
+                throw gatewayList.isEmpty
                     ? Refusal(.conflict, "No gateway accepts VPN clients yet. `godwit status` says what is wrong.")
                     : Refusal(
                         .notFound,
-                        "'\(gateway)' is not a gateway that accepts VPN clients. Name one of \(known)."
+                        "'\(gateway)' is not a gateway that accepts VPN clients. Name one of \(gatewayList)."
                     )
             }
             try add(VPNClient(name: name, key: key, address: place.address, entrance: entrance, until: until), at: time)
@@ -134,15 +138,15 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
                 at: time
             )
         case .removeGuest(let name, let user, let time):
-            try requireGuest(name)
+            try requireClient(name)
             remove(name)
             audit.add("Removed VPN client \(name).", by: user.rawValue, at: time)
-        case .expireGuests(let time):
-            for guest in guests where guest.hasEnded(at: time) {
-                remove(guest.name)
-                audit.add("VPN client \(guest.name) has expired.", by: "leader", at: time)
+        case .expireVPNClients(let time):
+            for client in guests where client.hasEnded(at: time) {
+                remove(client.name)
+                audit.add("VPN client \(client.name) has expired.", by: "leader", at: time)
             }
-        case .reportEntrance(let entrance):
+        case .reportVPNEndpoint(let entrance):
             guard gateways.contains(entrance.node), entrance.key.count == 32 else {
                 throw Refusal(.stale, "Node \(entrance.node) is not a gateway with a key of 32 bytes.")
             }
@@ -152,8 +156,8 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
     }
 
     /// Removes all VPN clients and endpoints when the network is disabled.
-    package mutating func removeGuests() {
-        for guest in guests { remove(guest.name) }
+    package mutating func removeAllVPNClients() {
+        for client in guests { remove(client.name) }
         entrances = []
     }
 
@@ -163,20 +167,20 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
         rules.removeAll { [$0.from, $0.to].contains(.guest(name)) }
     }
 
-    private mutating func add(_ guest: VPNClient, at time: Timestamp) throws(Refusal) {
-        guard isLabel(guest.name) else {
+    private mutating func add(_ client: VPNClient, at time: Timestamp) throws(Refusal) {
+        guard isLabel(client.name) else {
             throw Refusal(.invalid, "A VPN client's name is 1 to 63 of a-z, 0-9 and '-', such as ada-laptop.")
         }
-        guard guest.key.count == 32 else { throw Refusal(.invalid, "A public key of WireGuard has 32 bytes.") }
-        guard !guest.hasEnded(at: time) else { throw Refusal(.invalid, "That date is in the past. Name a later one.") }
-        if let other = guests.first(where: { $0.name == guest.name || $0.key == guest.key })?.name {
-            let what = other == guest.name ? "exists already" : "has that key"
+        guard client.key.count == 32 else { throw Refusal(.invalid, "A public key of WireGuard has 32 bytes.") }
+        guard !client.hasEnded(at: time) else { throw Refusal(.invalid, "That date is in the past. Name a later one.") }
+        if let other = guests.first(where: { $0.name == client.name || $0.key == client.key })?.name {
+            let what = other == client.name ? "exists already" : "has that key"
             throw Refusal(.conflict, "VPN client \(other) \(what). Run `godwit site vpn remove \(other)` first.")
         }
-        guests.insert(guest, at: guests.firstSortedIndex { $0.name >= guest.name })
+        guests.insert(client, at: guests.firstSortedIndex { $0.name >= client.name })
     }
 
-    private func freePlace(in block: IPv4Prefix) throws(Refusal) -> (offset: UInt32, address: IPv4Address) {
+    private func nextFreeAddress(in block: IPv4Prefix) throws(Refusal) -> (offset: UInt32, address: IPv4Address) {
         let size = block.last.rawValue - block.address.rawValue - 1
         let used = Set(guests.map(\.address))
         for step in 0..<size where guests.count < Self.limits.guests {
@@ -190,14 +194,14 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
         )
     }
 
-    private func requireGuest(_ name: String) throws(Refusal) {
+    private func requireClient(_ name: String) throws(Refusal) {
         guard guests.contains(where: { $0.name == name }) else {
             throw Refusal(.notFound, "There is no VPN client \(name). `godwit site vpn list` shows every VPN client.")
         }
     }
 
     private func check(_ rule: FirewallRule, in network: NetworkTable) throws(Refusal) {
-        _ = try network.requireOn()
+        _ = try network.requireEnabled()
         guard rule.ports.count <= Self.limits.ports else {
             throw Refusal(.invalid, "A rule has at most \(Self.limits.ports) ports. Write a range, such as 8000-8099.")
         }
@@ -211,7 +215,7 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
         }
         for party in [rule.from, rule.to] {
             switch party {
-            case .guest(let name): try requireGuest(name)
+            case .guest(let name): try requireClient(name)
             case .site(let site) where network.site(site) == nil:
                 throw Refusal(
                     .notFound,

@@ -3,9 +3,11 @@ package import ClusterModel
 /// The settings of the cluster network.
 package struct NetworkSettings: Sendable, Codable, Equatable {
     /// The port at ``gateway`` to which the DNS queries of isolated containers are redirected.
-    package static let privateNamePort: UInt16 = 7453
+    package static let isolatedDNSPort: UInt16 = 7453
 
     /// The IPv4 range, divided into blocks: the first for the cluster itself, and one for each site.
+    ///
+    /// The default is 10.208.0.0/12.
     package var range = IPv4Prefix(IPv4Address(rawValue: 0x0AD0_0000), length: 12)
     /// The 96-bit prefix that forms an IPv6 address together with an IPv4 address.
     package var range6: IPPrefix

@@ -17,8 +17,8 @@ package struct NetworkTable: Sendable, Codable, Equatable {
 
     /// A node's place in the network; nil until the node has reported.
     package func attachment(of node: NodeID) -> NetworkAttachment? {
-        let place = attachments.firstSortedIndex { $0.report.node >= node }
-        return place < attachments.count && attachments[place].report.node == node ? attachments[place] : nil
+        let position = attachments.firstSortedIndex { $0.report.node >= node }
+        return position < attachments.count && attachments[position].report.node == node ? attachments[position] : nil
     }
 
     /// The network that a node offers to containers; nil unless the node is ready.
@@ -38,18 +38,18 @@ package struct NetworkTable: Sendable, Codable, Equatable {
         audit: inout AuditLog
     ) throws(Refusal) {
         switch command {
-        case .setNetwork(let wanted, let user, let time):
-            guard wanted != settings else { return }
-            try set(wanted, in: cluster())
-            let how = wanted.map { "on, with \($0.range), \($0.range6) and an MTU of \($0.mtu)" } ?? "off"
-            audit.add("The cluster's network is \(how).", by: user.rawValue, at: time)
+        case .setNetwork(let newSettings, let user, let time):
+            guard newSettings != settings else { return }
+            try set(newSettings, in: cluster())
+            let stateText = newSettings.map { "on, with \($0.range), \($0.range6) and an MTU of \($0.mtu)" } ?? "off"
+            audit.add("The cluster's network is \(stateText).", by: user.rawValue, at: time)
         case .setSiteNetwork(let change, let user, let time):
-            let site = try changed(change, in: cluster())
+            let site = try updatedSite(change, in: cluster())
             store(site)
             let parts =
                 site.lans.map { ", the LAN \($0)" } + site.gatewayAddresses.map { ", the gateway address \($0)" }
             audit.add("Site \(site.site) has the subnet \(site.subnet)\(parts.joined()).", by: user.rawValue, at: time)
-        case .reportNetwork(let report): try take(report)
+        case .reportNetwork(let report): try recordReport(report)
         }
     }
 
@@ -63,23 +63,23 @@ package struct NetworkTable: Sendable, Codable, Equatable {
         }
     }
 
-    private mutating func set(_ wanted: NetworkSettings?, in cluster: NetworkContext) throws(Refusal) {
-        try Self.requireNone(cluster.jobs.first)
-        guard let wanted else { return self = NetworkTable() }
-        try Self.check(IPPrefix(wanted.range), "The range", lengths: 8...22)
-        try Self.check(wanted.range6, "The IPv6 range", lengths: 96...96)
-        guard (1280...8920).contains(wanted.mtu) else { throw Refusal(.invalid, "The MTU is 1280 to 8920.") }
-        if let settings, (settings.range, settings.range6) != (wanted.range, wanted.range6) {
+    private mutating func set(_ newSettings: NetworkSettings?, in cluster: NetworkContext) throws(Refusal) {
+        try Self.requireAddressUnused(cluster.jobs.first)
+        guard let newSettings else { return self = NetworkTable() }
+        try Self.check(IPPrefix(newSettings.range), "The range", lengths: 8...22)
+        try Self.check(newSettings.range6, "The IPv6 range", lengths: 96...96)
+        guard (1280...8920).contains(newSettings.mtu) else { throw Refusal(.invalid, "The MTU is 1280 to 8920.") }
+        if let settings, (settings.range, settings.range6) != (newSettings.range, newSettings.range6) {
             throw Refusal(.conflict, "The network is on with other ranges. Run `godwit network disable` first.")
         }
-        for range in wanted.claims { try Self.requireApart(range, from: cluster.machines) }
-        settings = wanted
+        for range in newSettings.claims { try Self.requireNoOverlap(range, from: cluster.machines) }
+        settings = newSettings
     }
 
-    private func changed(_ change: SiteNetworkChange, in cluster: NetworkContext) throws(Refusal) -> SiteNetwork {
-        let settings = try requireOn()
-        let known = site(change.site)
-        guard known != nil || cluster.sites.contains(change.site) else {
+    private func updatedSite(_ change: SiteNetworkChange, in cluster: NetworkContext) throws(Refusal) -> SiteNetwork {
+        let settings = try requireEnabled()
+        let existing = site(change.site)
+        guard existing != nil || cluster.sites.contains(change.site) else {
             throw Refusal(.notFound, "There is no site \(change.site). `godwit site list` shows every site.")
         }
         var site = try record(of: change.site, subnet: change.subnet)
@@ -88,19 +88,19 @@ package struct NetworkTable: Sendable, Codable, Equatable {
         guard site.lans.count <= 16, site.gatewayAddresses.count <= 16 else {
             throw Refusal(.invalid, "A site has at most 16 LANs and 16 gateway addresses.")
         }
-        var taken = sites.filter { $0.site != site.site }.flatMap(\.claims)
-        if site.subnet != known?.subnet {
+        var usedPrefixes = sites.filter { $0.site != site.site }.flatMap(\.claims)
+        if site.subnet != existing?.subnet {
             try Self.check(IPPrefix(site.subnet), "A subnet", lengths: 8...26)
-            try Self.requireNone(cluster.jobs.first { known?.subnet.contains($0.address) == true })
+            try Self.requireAddressUnused(cluster.jobs.first { existing?.subnet.contains($0.address) == true })
             let first = (IPPrefix(settings.block(0)), "the cluster's own block")
-            try Self.requireApart(site.claims[0], from: taken + [first] + cluster.machines)
+            try Self.requireNoOverlap(site.claims[0], from: usedPrefixes + [first] + cluster.machines)
             guard indices(at: site.site).allSatisfy({ $0 < site.nodeLimit }) else { throw site.tooSmall }
         }
-        taken += [site.claims[0]] + settings.claims
+        usedPrefixes += [site.claims[0]] + settings.claims
         for lan in site.claims.dropFirst() {
             try Self.check(lan.prefix, "A LAN", lengths: 8...128)
-            try Self.requireApart(lan, from: taken)
-            taken.append(lan)
+            try Self.requireNoOverlap(lan, from: usedPrefixes)
+            usedPrefixes.append(lan)
         }
         for address in site.gatewayAddresses {
             guard site.lans.contains(where: { $0.contains(address) && $0.address != address }) else {
@@ -111,31 +111,31 @@ package struct NetworkTable: Sendable, Codable, Equatable {
                 )
             }
             let claim = (IPPrefix(address), "the gateway address of site \(site.site)")
-            try Self.requireApart(claim, from: cluster.machines.filter { $0.prefix == claim.0 })
+            try Self.requireNoOverlap(claim, from: cluster.machines.filter { $0.prefix == claim.0 })
         }
         return site
     }
 
-    private mutating func take(_ report: NetworkReport) throws(Refusal) {
+    private mutating func recordReport(_ report: NetworkReport) throws(Refusal) {
         let limits = NetworkReport.limits
         guard report.problems.count <= limits.count, report.publicAddresses?.count ?? 0 <= NetworkReport.addressLimit,
             report.problems.allSatisfy({ $0.unicodeScalars.count <= limits.length })
         else { throw Refusal(.invalid, "The report of node \(report.node) is too long.") }
         let site = try record(of: report.site, subnet: nil)
-        let known = attachment(of: report.node).flatMap { $0.report.site == report.site ? $0.index : nil }
-        let used = known == nil ? indices(at: report.site) : []
-        guard let index = known ?? (0..<site.nodeLimit).first(where: { !used.contains($0) }) else {
+        let existing = attachment(of: report.node).flatMap { $0.report.site == report.site ? $0.index : nil }
+        let used = existing == nil ? indices(at: report.site) : []
+        guard let index = existing ?? (0..<site.nodeLimit).first(where: { !used.contains($0) }) else {
             throw site.tooSmall
         }
         store(site)
         attachments.removeAll { $0.report.node == report.node }
-        let place = attachments.firstSortedIndex { $0.report.node >= report.node }
-        attachments.insert(NetworkAttachment(index: index, report: report), at: place)
+        let position = attachments.firstSortedIndex { $0.report.node >= report.node }
+        attachments.insert(NetworkAttachment(index: index, report: report), at: position)
     }
 
     /// A site's record with the given subnet, or else with its current one or the lowest free block.
     private func record(of name: SiteID, subnet: IPv4Prefix?) throws(Refusal) -> SiteNetwork {
-        let settings = try requireOn()
+        let settings = try requireEnabled()
         let free = (1..<settings.blockCount).lazy.map(settings.block).filter { block in
             !sites.contains { $0.subnet.contains(block.address) || block.contains($0.subnet.address) }
         }
@@ -160,7 +160,7 @@ package struct NetworkTable: Sendable, Codable, Equatable {
     }
 
     /// The settings; throws if the network is disabled.
-    package func requireOn() throws(Refusal) -> NetworkSettings {
+    package func requireEnabled() throws(Refusal) -> NetworkSettings {
         guard let settings else { throw Refusal(.conflict, "The network is off. Run `godwit network enable` first.") }
         return settings
     }
@@ -174,11 +174,11 @@ package struct NetworkTable: Sendable, Codable, Equatable {
             throw Refusal(.invalid, "\(prefix) is an address within a network. Write \(prefix.network).")
         }
         guard prefix.address.ipv4?.isUnicastHost ?? (0x20...0xFD).contains(prefix.address.bytes[0]) else {
-            throw Refusal(.invalid, "\(prefix) cannot be routed. Take a private network.")
+            throw Refusal(.invalid, "\(prefix) cannot be routed. Use a private network.")
         }
     }
 
-    private static func requireApart(_ claim: NetworkClaim, from others: [NetworkClaim]) throws(Refusal) {
+    private static func requireNoOverlap(_ claim: NetworkClaim, from others: [NetworkClaim]) throws(Refusal) {
         guard let other = others.first(where: { $0.prefix.overlaps(claim.prefix) }) else { return }
         throw Refusal(
             .conflict,
@@ -186,7 +186,7 @@ package struct NetworkTable: Sendable, Codable, Equatable {
         )
     }
 
-    private static func requireNone(_ job: (address: IPv4Address, name: String)?) throws(Refusal) {
+    private static func requireAddressUnused(_ job: (address: IPv4Address, name: String)?) throws(Refusal) {
         guard let (address, name) = job else { return }
         throw Refusal(
             .conflict,

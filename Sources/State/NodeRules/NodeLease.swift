@@ -33,18 +33,18 @@ package struct FencingConfiguration: Sendable, Equatable {
         // (1 + d) / (1 - d) = 1 + 2d / (1 - d); nanoseconds of 292 years times two million would not fit, so divide
         // first.
         let million: Int64 = 1_000_000
-        let twice = 2 * clockDriftPPM
-        let rest = million - clockDriftPPM
-        let whole = timeout / rest * twice
-        let part = timeout % rest * twice / rest + 1
-        return .nanoseconds(timeout + whole + part) + stopTime * 2
+        let doubleDrift = 2 * clockDriftPPM
+        let divisor = million - clockDriftPPM
+        let quotientPart = timeout / divisor * doubleDrift
+        let remainderPart = timeout % divisor * doubleDrift / divisor + 1
+        return .nanoseconds(timeout + quotientPart + remainderPart) + stopTime * 2
     }
 
     /// The interval at which a node renews its lease.
     package var period: Duration { min(.seconds(1), partitionTimeout / 10) }
 
     /// The time by which a renewal `interval` exceeds ``period``; zero if the interval is over a sixth of the lease.
-    package func pause(askingEvery interval: Duration) -> Duration {
+    package func pause(renewingEvery interval: Duration) -> Duration {
         interval * 6 <= partitionTimeout ? interval - period : .zero
     }
 
@@ -57,20 +57,20 @@ package struct FencingConfiguration: Sendable, Equatable {
 
     /// Messages about invalid values; empty if the configuration is valid.
     package var problems: [String] {
-        var found: [String] = []
+        var messages: [String] = []
         if !(.seconds(1) ... .seconds(86_400)).contains(partitionTimeout) {
-            found.append("partitionTimeout must be 1 s to 1 day")
+            messages.append("partitionTimeout must be 1 s to 1 day")
         }
-        if stopTime < .zero || stopTime > .seconds(600) { found.append("stopTime must be 0 s to 10 min") }
-        if !(0...100_000).contains(clockDriftPPM) { found.append("clockDriftPPM must be 0 to 100000") }
-        return found
+        if stopTime < .zero || stopTime > .seconds(600) { messages.append("stopTime must be 0 s to 10 min") }
+        if !(0...100_000).contains(clockDriftPPM) { messages.append("clockDriftPPM must be 0 to 100000") }
+        return messages
     }
 }
 
 /// A node's own view of its lease: the time until which it may start and run containers.
 ///
 /// The node renews the lease about once a second, and remembers when it sent each request. The leader confirms that it
-/// still leads, as for a linearizable read, calls ``NodeLiveness/heard(from:keeping:at:)``, and then replies with the
+/// still leads, as for a linearizable read, calls `NodeLiveness.recordContact`, and then replies with the
 /// last index of its log. From then until ``deadline``, no leader declares the node lost.
 ///
 /// The index matters because the node may already have been declared lost. A reply counts only once the node has
@@ -118,14 +118,14 @@ package struct NodeLease: Sendable, Equatable {
     ///
     /// A shorter timeout cuts the current lease. A longer one applies only to later requests, because only the leader
     /// that answers those is sure to know it.
-    package mutating func keep(to timeout: Duration, at now: Instant) {
+    package mutating func applySiteTimeout(_ timeout: Duration, at now: Instant) {
         let timeout = max(timeout, partitionTimeout)
         defer { siteTimeout = timeout }
         if timeout > siteTimeout { raisedAt = now }
         guard timeout < siteTimeout else { return }
         if let end = deadline, let newestSent { deadline = min(end, newestSent + timeout) }
-        for place in pending.indices {
-            pending[place].deadline = min(pending[place].deadline, pending[place].sent + timeout)
+        for position in pending.indices {
+            pending[position].deadline = min(pending[position].deadline, pending[position].sent + timeout)
         }
     }
 
@@ -143,24 +143,24 @@ package struct NodeLease: Sendable, Equatable {
     /// Records a leader's reply to a renewal request.
     ///
     /// - Parameters:
-    ///   - index: the last index of the leader's log, as the answer says.
+    ///   - index: the last index of the leader's log, from the reply.
     ///   - sent: when this node sent the request, read before it was sent.
-    ///   - now: read after the answer arrived; without it the answer counts only when its entry is applied.
+    ///   - now: a time after the reply arrived; if nil, the reply counts only once `index` is applied.
     package mutating func granted(index: UInt64, toRequestSentAt sent: Instant, at now: Instant? = nil) {
         let timeout = sent >= raisedAt ?? sent ? siteTimeout : partitionTimeout
         let grant = Grant(index: index, sent: sent, deadline: sent + timeout)
-        if index <= appliedIndex || now.map(mayRun(at:)) == true { return take(grant) }
+        if index <= appliedIndex || now.map(mayRun(at:)) == true { return extend(grant) }
         pending.removeAll { $0.deadline <= sent }
         guard pending.count < Self.pendingLimit else { return }
-        let place = pending.firstIndex { $0.index > index } ?? pending.endIndex
-        pending.insert(grant, at: place)
+        let position = pending.firstIndex { $0.index > index } ?? pending.endIndex
+        pending.insert(grant, at: position)
     }
 
     /// Records that this node's state machine has applied the entries up to here.
     package mutating func applied(through index: UInt64) {
         appliedIndex = max(appliedIndex, index)
         while let first = pending.first, first.index <= appliedIndex {
-            take(first)
+            extend(first)
             pending.removeFirst()
         }
     }
@@ -173,7 +173,7 @@ package struct NodeLease: Sendable, Equatable {
         pending = []
     }
 
-    private mutating func take(_ grant: Grant) {
+    private mutating func extend(_ grant: Grant) {
         deadline = max(deadline ?? grant.deadline, grant.deadline)
         newestSent = max(newestSent ?? grant.sent, grant.sent)
     }

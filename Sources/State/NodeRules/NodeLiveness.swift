@@ -20,9 +20,9 @@ package struct NodeLiveness: Sendable, Equatable {
     /// Starts tracking for a new term, as if every node had last been heard from when the term began.
     ///
     /// - Parameters:
-    ///   - configuration: the same as the nodes'.
+    ///   - configuration: the fencing timeouts, which must equal those of the nodes.
     ///   - term: the term that this member leads.
-    ///   - leadingSince: read after this member had been elected.
+    ///   - leadingSince: a time after this member was elected.
     package init(configuration: FencingConfiguration, term: Term, leadingSince: Instant) {
         self.term = term
         self.configuration = configuration
@@ -32,13 +32,13 @@ package struct NodeLiveness: Sendable, Equatable {
     /// Records a node's request, before it is answered.
     ///
     /// - Parameters:
-    ///   - node: who asked.
-    ///   - revision: of the sites' times, which the node says that it keeps to.
-    ///   - pause: by how much its next request is to come later than usual.
-    ///   - now: read after the request had come.
-    package mutating func heard(
+    ///   - node: the node that requests a lease.
+    ///   - revision: the revision of the sites' timeouts that the node has applied.
+    ///   - pause: the extra delay that the node announces before its next request.
+    ///   - now: a time after the request arrived.
+    package mutating func recordContact(
         from node: NodeID,
-        keeping revision: UInt64 = 0,
+        confirmedRevision revision: UInt64 = 0,
         pause: Duration = .zero,
         at now: Instant
     ) {
@@ -48,7 +48,7 @@ package struct NodeLiveness: Sendable, Equatable {
     }
 
     /// Whether a node has requested a lease in this term.
-    package func hasHeard(_ node: NodeID) -> Bool { contacts[node] != nil }
+    package func hasRequestedLease(_ node: NodeID) -> Bool { contacts[node] != nil }
 
     /// The newest revision of the sites' timeouts that a node has confirmed in this term.
     package func revision(of node: NodeID) -> UInt64 { revisions[node] ?? 0 }

@@ -7,9 +7,9 @@ extension NodeRecord {
         let failedBefore = Set((old?.gpuDevices ?? []).filter { $0.fault != nil }.map(\.id))
         let changed = (gpuDevices ?? []).filter { ($0.fault != nil) != failedBefore.contains($0.id) }
         for device in changed.prefix(64) {
-            let news = device.fault.map { "takes no jobs: \($0.error)" } ?? "is healthy again"
+            let statusText = device.fault.map { "takes no jobs: \($0.error)" } ?? "is healthy again"
             let reason = Reason(.gpuHealthChanged, node: node, names: ["gpu": device.id])
-            audit.add("GPU \(device.index) of node \(node) \(news).", reason: reason, by: "node:\(node)", at: time)
+            audit.add("GPU \(device.index) of node \(node) \(statusText).", reason: reason, by: "node:\(node)", at: time)
         }
     }
 }

@@ -18,10 +18,10 @@ extension NodeRegistration {
         owned.address = NodeRecord.uplinkPrefix + uplink.rawValue
         owned.role = .worker
         owned.network = nil
-        let refused = [NodeRecord.issuerLabel.key, NodeRecord.ingressLabel.key, NodeFeature.labelKey]
+        let forbiddenKeys = [NodeRecord.issuerLabel.key, NodeRecord.ingressLabel.key, NodeFeature.labelKey]
         // Non-portable checkpoints are restored as root, so an owned node must not create them.
         let missing = NodeFeature.labels(missing: Set(NodeFeature.missing(by: labels) + [.checkpoints]))
-        owned.labels = (labels.filter { !refused.contains($0.key) } + missing).sorted { $0.key < $1.key }
+        owned.labels = (labels.filter { !forbiddenKeys.contains($0.key) } + missing).sorted { $0.key < $1.key }
         return owned
     }
 

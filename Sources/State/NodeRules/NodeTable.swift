@@ -17,16 +17,16 @@ package struct NodeTable: Sendable, Equatable {
     /// The record of a node.
     package private(set) subscript(node: NodeID) -> NodeRecord? {
         get {
-            let place = place(of: node)
-            return place < all.count && all[place].node == node ? all[place] : nil
+            let position = position(of: node)
+            return position < all.count && all[position].node == node ? all[position] : nil
         }
         set {
-            let place = place(of: node)
-            let isKnown = place < all.count && all[place].node == node
+            let position = position(of: node)
+            let isKnown = position < all.count && all[position].node == node
             switch (newValue, isKnown) {
-            case (let record?, true): all[place] = record
-            case (let record?, false): all.insert(record, at: place)
-            case (nil, true): all.remove(at: place)
+            case (let record?, true): all[position] = record
+            case (let record?, false): all.insert(record, at: position)
+            case (nil, true): all.remove(at: position)
             case (nil, false): break
             }
         }
@@ -36,7 +36,7 @@ package struct NodeTable: Sendable, Equatable {
     package var members: [NodeRecord] { all.contains { $0.owner != nil } ? all.filter { $0.owner == nil } : all }
 
     /// The index at which a node's record is stored, or would be inserted.
-    private func place(of node: NodeID) -> Int { all.firstSortedIndex { $0.node >= node } }
+    private func position(of node: NodeID) -> Int { all.firstSortedIndex { $0.node >= node } }
 
     /// Whether a node is being drained.
     package func isDraining(_ node: NodeID?) -> Bool { node.flatMap { self[$0]?.isDraining } ?? false }
@@ -61,15 +61,15 @@ extension NodeTable {
         let node = registration.node
         var registration = registration
         registration.labels.sort { $0.key < $1.key }
-        let known = self[node]
-        if let known, known.state != .left, known.owner?.user != registration.owner?.user {
+        let existing = self[node]
+        if let existing, existing.state != .left, existing.owner?.user != registration.owner?.user {
             throw Refusal(.conflict, "The name \(node) belongs to another node. Choose another name.")
         }
-        if let known, known.state.isLive, known.member != registration.member {
+        if let existing, existing.state.isLive, existing.member != registration.member {
             throw Refusal(
                 .conflict,
-                "Node \(node) is \(known.state.rawValue) as member \(known.member), so member \(registration.member) "
-                    + "cannot be it too. If its disk was replaced, wait until it is lost, or remove it with `godwit "
+                "Node \(node) is \(existing.state.rawValue) as member \(existing.member), so member \(registration.member) "
+                    + "cannot use that name. If its disk was replaced, wait until it is lost, or remove it with `godwit "
                     + "node remove \(node)`."
             )
         }
@@ -87,23 +87,23 @@ extension NodeTable {
                     + "state, and the cluster is at version \(version). Install a newer godwitd there."
             )
         }
-        let others = all.count { $0.state != .left && $0.node != node }
-        guard others < Self.limit else {
-            throw Refusal(.exhausted, "The cluster has \(others) nodes, which is the most that it can have.")
+        let otherNodeCount = all.count { $0.state != .left && $0.node != node }
+        guard otherNodeCount < Self.limit else {
+            throw Refusal(.exhausted, "The cluster has \(otherNodeCount) nodes, which is the maximum.")
         }
-        var record = known ?? NodeRecord(registration)
+        var record = existing ?? NodeRecord(registration)
         record.update(registration)
         lastMember = max(lastMember, registration.member)
-        guard record != known else { return false }
+        guard record != existing else { return false }
         self[node] = record
-        auditRegistration(record, after: known, at: registration.time, audit: &audit)
-        record.auditGPUHealth(since: known, at: registration.time, in: &audit)
+        auditRegistration(record, after: existing, at: registration.time, audit: &audit)
+        record.auditGPUHealth(since: existing, at: registration.time, in: &audit)
         return true
     }
 
     private func check(_ registration: NodeRegistration) throws(Refusal) {
-        func require(_ holds: Bool, _ what: String) throws(Refusal) {
-            guard holds else { throw Refusal(.invalid, "Node \(registration.node) cannot register: \(what).") }
+        func require(_ condition: Bool, _ what: String) throws(Refusal) {
+            guard condition else { throw Refusal(.invalid, "Node \(registration.node) cannot register: \(what).") }
         }
         try require(isLabel(registration.node.rawValue), "its name is not a DNS label")
         try require(isLabel(registration.site.rawValue), "its site is not a DNS label")
@@ -134,31 +134,31 @@ extension NodeTable {
         if let platform = registration.platform {
             try require(
                 (1...32).contains(platform.architecture.utf8.count),
-                "its architecture has no name of 1 to 32 bytes"
+                "its architecture name must have 1 to 32 bytes"
             )
             try require(platform.stateSize >= 0, "the size of its processor state is negative")
         }
         let keys = Set(registration.labels.map(\.key))
         let isCountRight = keys.count == registration.labels.count && keys.count <= 64
-        try require(isCountRight, "it has more than 64 labels, or one twice")
+        try require(isCountRight, "it has more than 64 labels, or a duplicate key")
         let longest = registration.labels.map { max($0.key.utf8.count, $0.value.utf8.count) }.max() ?? 0
-        try require(longest <= 1024 && registration.version.utf8.count <= 64, "a text of it is too long")
+        try require(longest <= 1024 && registration.version.utf8.count <= 64, "a label or its version is too long")
     }
 
     private func auditRegistration(
         _ record: NodeRecord,
-        after known: NodeRecord?,
+        after existing: NodeRecord?,
         at time: Timestamp,
         audit: inout AuditLog
     ) {
-        let place = "member \(record.member), site \(record.site), \(record.role.rawValue), \(record.address)"
+        let details = "member \(record.member), site \(record.site), \(record.role.rawValue), \(record.address)"
         let what: String? =
-            switch (known?.state, record.state) {
-            case (nil, _), (.left, _): "Node \(record.node) joined the cluster (\(place))."
-            case (.lost, _): "Node \(record.node) came back (\(place))."
+            switch (existing?.state, record.state) {
+            case (nil, _), (.left, _): "Node \(record.node) joined the cluster (\(details))."
+            case (.lost, _): "Node \(record.node) came back (\(details))."
             case (.joining, .active): "Node \(record.node) is ready."
             default:
-                known?.address == record.address || record.owner != nil
+                existing?.address == record.address || record.owner != nil
                     ? nil : "Node \(record.node) moved to \(record.address)."
             }
         if let what {
@@ -181,13 +181,13 @@ extension NodeTable {
     }
 
     /// Declares a node lost, and returns a message about the loss.
-    package mutating func lose(
+    package mutating func declareLost(
         _ node: NodeID,
         reason: String,
         at time: Timestamp,
         audit: inout AuditLog
     ) throws(Refusal) -> String {
-        var record = try known(node)
+        var record = try requireNode(node)
         guard record.state.isLive else { throw Refusal(.stale, "Node \(node) is \(record.state.rawValue).") }
         record.state = .lost
         record.since = time
@@ -222,7 +222,7 @@ extension NodeTable {
     }
 
     private mutating func change(_ node: NodeID, _ body: (inout NodeRecord) -> Void) throws(Refusal) -> Bool {
-        var record = try present(node)
+        var record = try requireCurrentNode(node)
         body(&record)
         guard self[node] != record else { return false }
         self[node] = record
@@ -260,7 +260,7 @@ extension NodeTable {
     }
 
     /// The record of a node; throws a refusal that suggests a similar name if there is none.
-    package func known(_ node: NodeID) throws(Refusal) -> NodeRecord {
+    package func requireNode(_ node: NodeID) throws(Refusal) -> NodeRecord {
         if let record = self[node] { return record }
         var message = "There is no node \(node)."
         if let closest = closestText(to: node.rawValue, among: all.map(\.node.rawValue)) {
@@ -269,8 +269,8 @@ extension NodeTable {
         throw Refusal(.notFound, message + " `godwit node list` shows every node.")
     }
 
-    private func present(_ node: NodeID) throws(Refusal) -> NodeRecord {
-        let record = try known(node)
+    private func requireCurrentNode(_ node: NodeID) throws(Refusal) -> NodeRecord {
+        let record = try requireNode(node)
         guard record.state != .left else {
             throw Refusal(
                 .conflict,

@@ -35,7 +35,7 @@ package struct Amounts: Sendable, Codable, Hashable, AdditiveArithmetic {
     }
 
     /// The total for a gang with this many members, which counts as one job.
-    package func ofMembers(_ count: Int) -> Amounts {
+    package func totalForGang(_ count: Int) -> Amounts {
         var total = self * Double(count)
         total.jobs = jobs
         return total

@@ -16,48 +16,48 @@ extension ShareTable {
         var options = specification.scheduling
         try check(priority: options.priority, timeLimit: options.timeLimit)
         let isNewAccount = before == nil || before?.account != options.account
-        if isNewAccount { options.account = try choose(options.account, for: user, isAdministrator: isAdministrator) }
-        let rules = rules(of: options.account ?? AccountID(rawValue: user.rawValue))
-        if isNewAccount { try requireCapacity(for: specification, in: rules) }
-        if !isAdministrator, options.priority > max(rules.highestPriority, isNewAccount ? 0 : before?.priority ?? 0) {
+        if isNewAccount { options.account = try chooseAccount(options.account, for: user, isAdministrator: isAdministrator) }
+        let settings = effectiveSettings(of: options.account ?? AccountID(rawValue: user.rawValue))
+        if isNewAccount { try requireCapacity(for: specification, in: settings) }
+        if !isAdministrator, options.priority > max(settings.highestPriority, isNewAccount ? 0 : before?.priority ?? 0) {
             throw Refusal(
                 .invalid,
-                "Account '\(rules.name)' allows priorities up to \(rules.highestPriority). Ask for less, or have an "
-                    + "administrator run `godwit account set \(rules.name) --highest-priority \(options.priority)`."
+                "Account '\(settings.name)' allows priorities up to \(settings.highestPriority). Ask for less, or have an "
+                    + "administrator run `godwit account set \(settings.name) --highest-priority \(options.priority)`."
             )
         }
         // If the account's highest priority is negative, the default priority is lowered instead of refused.
-        if !isAdministrator, isNewAccount { options.priority = min(options.priority, rules.highestPriority) }
+        if !isAdministrator, isNewAccount { options.priority = min(options.priority, settings.highestPriority) }
         let isNewQueue = isNewAccount || before?.queue != options.queue
         if isNewQueue {
             options.queue = options.queue ?? queues.first(where: \.isDefault)?.name
-            if let name = options.queue { try requireQueue(name, openTo: isAdministrator ? nil : rules.name) }
+            if let name = options.queue { try requireQueue(name, openTo: isAdministrator ? nil : settings.name) }
         }
         // An administrator may give one job a longer time limit than its account allows.
-        let isNewRun = before?.timeLimit != options.timeLimit
+        let isNewTimeLimit = before?.timeLimit != options.timeLimit
         if specification.type.servesRequests {
             // A service never ends. Enforcing a time limit would kill its instances, and ignoring the limit would let
             // anybody evade it, so the service is refused.
-            if isNewQueue, !isAdministrator, let (_, whose) = timeLimit(of: options, by: rules) {
+            if isNewQueue, !isAdministrator, let (_, source) = timeLimit(of: options, by: settings) {
                 throw Refusal(
                     .invalid,
-                    "A service cannot run in \(whose), which has a time limit. Choose another, or have an administrator "
+                    "A service cannot run in \(source), which has a time limit. Choose another, or have an administrator "
                         + "remove the limit with `--time-limit none`."
                 )
             }
-        } else if before != nil && isNewRun ? !isAdministrator : isNewQueue {
-            try applyTimeLimit(&options, by: rules)
+        } else if before != nil && isNewTimeLimit ? !isAdministrator : isNewQueue {
+            try applyTimeLimit(&options, by: settings)
         }
         if let name = options.reservation, isNewAccount || before?.reservation != name {
-            try requireReservation(name, for: specification, openTo: isAdministrator ? nil : rules.name, at: time)
+            try requireReservation(name, for: specification, openTo: isAdministrator ? nil : settings.name, at: time)
         }
-        if before == nil, let run = options.timeLimit, case .cpuTime(let work, _) = specification.objective {
-            let least = specification.declaredRunTime ?? work / specification.resources.cpus.rawValue
+        if before == nil, let runTimeLimit = options.timeLimit, case .cpuTime(let work, _) = specification.objective {
+            let minimumRunTime = specification.declaredRunTime ?? work / specification.resources.cpus.rawValue
             try require(
-                least <= run,
+                minimumRunTime <= runTimeLimit,
                 specification.declaredRunTime == nil
-                    ? "Its CPU time takes at least \(least.text), and its time limit is \(run.text). Give it more time or vCPUs."
-                    : "It runs for \(least.text), and its time limit is \(run.text). Give it more time."
+                    ? "Its CPU time takes at least \(minimumRunTime.text), and its time limit is \(runTimeLimit.text). Give it more time or vCPUs."
+                    : "It runs for \(minimumRunTime.text), and its time limit is \(runTimeLimit.text). Give it more time."
             )
         }
         var admitted = specification
@@ -65,38 +65,38 @@ extension ShareTable {
         return admitted
     }
 
-    private func choose(_ wanted: AccountID?, for user: UserID, isAdministrator: Bool) throws(Refusal) -> AccountID? {
-        let own = AccountID(rawValue: user.rawValue)
-        let usable = accounts.lazy.filter { $0.hasMember(user) }.map(\.name)
-        guard let wanted else {
-            if usable.contains(own) { return own }
+    private func chooseAccount(_ requested: AccountID?, for user: UserID, isAdministrator: Bool) throws(Refusal) -> AccountID? {
+        let personalAccount = AccountID(rawValue: user.rawValue)
+        let usableAccounts = accounts.lazy.filter { $0.hasMember(user) }.map(\.name)
+        guard let requested else {
+            if usableAccounts.contains(personalAccount) { return personalAccount }
             // If a group account has the user's name, a job without an account would be charged to that group. Check it
             // like an explicit choice.
-            guard usable.isEmpty, account(own) != nil else { return usable.first }
-            return try choose(own, for: user, isAdministrator: false)
+            guard usableAccounts.isEmpty, account(personalAccount) != nil else { return usableAccounts.first }
+            return try chooseAccount(personalAccount, for: user, isAdministrator: false)
         }
         // A member of an account gets no personal account, which would evade the quota.
-        if usable.contains(wanted) || (wanted == own && usable.isEmpty && account(own) == nil) { return wanted }
-        guard account(wanted) != nil else { throw .unknown("account", wanted, among: accounts.map(\.name)) }
-        try require(wanted != ShareAccount.standard, "No job can be charged to 'default'. Leave `account` out.")
+        if usableAccounts.contains(requested) || (requested == personalAccount && usableAccounts.isEmpty && account(personalAccount) == nil) { return requested }
+        guard account(requested) != nil else { throw .unknown("account", requested, among: accounts.map(\.name)) }
+        try require(requested != ShareAccount.standard, "No job can be charged to 'default'. Leave `account` out.")
         try require(
-            isAdministrator && account(wanted)?.excludes(user) != true,
-            "\(user) is not a member of account '\(wanted)'. Have an administrator run `godwit account set \(wanted) "
+            isAdministrator && account(requested)?.excludes(user) != true,
+            "\(user) is not a member of account '\(requested)'. Have an administrator run `godwit account set \(requested) "
                 + "--add-member \(user)`."
         )
-        return wanted
+        return requested
     }
 
-    private func requireCapacity(for job: JobSpecification, in rules: ShareAccount) throws(Refusal) {
+    private func requireCapacity(for job: JobSpecification, in settings: ShareAccount) throws(Refusal) {
         try require(
-            rules.quota.memory == nil || job.resources.memory != nil,
-            "Account '\(rules.name)' has a quota of memory. Say what the job needs with `resources.memory`."
+            settings.quota.memory == nil || job.resources.memory != nil,
+            "Account '\(settings.name)' has a quota of memory. Say what the job needs with `resources.memory`."
         )
-        guard let limit = rules.quota.exceeded(by: Amounts(job.resources).ofMembers(job.memberCount)) else { return }
+        guard let limit = settings.quota.exceeded(by: Amounts(job.resources).totalForGang(job.memberCount)) else { return }
         throw Refusal(
             .invalid,
-            "The job could never start: account '\(rules.name)' may have \(limit) at once. Ask for less, or have an "
-                + "administrator raise that with `godwit account set \(rules.name)`."
+            "The job could never start: account '\(settings.name)' may have \(limit) at once. Ask for less, or have an "
+                + "administrator raise that with `godwit account set \(settings.name)`."
         )
     }
 
@@ -107,19 +107,19 @@ extension ShareTable {
     }
 
     /// The shorter of the account's and the queue's time limit.
-    private func timeLimit(of options: SchedulingOptions, by rules: ShareAccount) -> (most: Duration, whose: String)? {
-        var bounds = rules.quota.timeLimit.map { [($0, "account '\(rules.name)'")] } ?? []
-        if let queue = options.queue.flatMap(queue), let most = queue.timeLimit {
-            bounds.append((most, "queue '\(queue.name)'"))
+    private func timeLimit(of options: SchedulingOptions, by settings: ShareAccount) -> (maximum: Duration, source: String)? {
+        var bounds = settings.quota.timeLimit.map { [($0, "account '\(settings.name)'")] } ?? []
+        if let queue = options.queue.flatMap(queue), let maximum = queue.timeLimit {
+            bounds.append((maximum, "queue '\(queue.name)'"))
         }
         return bounds.min { $0.0 < $1.0 }
     }
 
-    private func applyTimeLimit(_ options: inout SchedulingOptions, by rules: ShareAccount) throws(Refusal) {
-        guard let (most, whose) = timeLimit(of: options, by: rules) else { return }
-        let wanted = options.timeLimit ?? most
-        try require(wanted <= most, "The time limit of \(whose) is \(most.documentText). Ask for that or less.")
-        options.timeLimit = wanted
+    private func applyTimeLimit(_ options: inout SchedulingOptions, by settings: ShareAccount) throws(Refusal) {
+        guard let (maximum, source) = timeLimit(of: options, by: settings) else { return }
+        let requested = options.timeLimit ?? maximum
+        try require(requested <= maximum, "The time limit of \(source) is \(maximum.documentText). Ask for that or less.")
+        options.timeLimit = requested
     }
 
     private func requireReservation(
@@ -136,7 +136,7 @@ extension ShareTable {
         }
         try require(
             reserved.each.map(Amounts(job.resources).fits) ?? true,
-            "The job asks for more than reservation '\(name)' has of a node. `godwit queue list` shows how much that is."
+            "The job asks for more than reservation '\(name)' reserves per node. `godwit queue list` shows how much that is."
         )
     }
 }

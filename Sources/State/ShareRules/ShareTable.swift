@@ -18,8 +18,8 @@ package struct ShareTable: Sendable, Codable, Equatable {
 
     /// An account that administrators have set.
     package func account(_ name: AccountID) -> ShareAccount? {
-        let place = accounts.firstSortedIndex { $0.name >= name }
-        return place < accounts.count && accounts[place].name == name ? accounts[place] : nil
+        let position = accounts.firstSortedIndex { $0.name >= name }
+        return position < accounts.count && accounts[position].name == name ? accounts[position] : nil
     }
 
     /// The part of the table that a user's own nodes may see: that user's accounts, and all queues.
@@ -33,10 +33,10 @@ package struct ShareTable: Sendable, Codable, Equatable {
     }
 
     /// The effective settings of an account: its own, or else those of `default`.
-    package func rules(of name: AccountID) -> ShareAccount {
-        var rules = account(name) ?? account(ShareAccount.standard) ?? ShareAccount(name: name)
-        rules.name = name
-        return rules
+    package func effectiveSettings(of name: AccountID) -> ShareAccount {
+        var settings = account(name) ?? account(ShareAccount.standard) ?? ShareAccount(name: name)
+        settings.name = name
+        return settings
     }
 
     /// The queue with this name.
@@ -65,8 +65,8 @@ package struct ShareTable: Sendable, Codable, Equatable {
         for other in others {
             // The reserved total peaks when a reservation starts.
             let moment = max(other.start, new.start)
-            let together = others.filter { $0.start <= moment && moment < $0.end } + [new]
-            if together.reduce(Amounts.zero, { $0 + ($1.each ?? capacity) }).fits(into: capacity) { continue }
+            let concurrent = others.filter { $0.start <= moment && moment < $0.end } + [new]
+            if concurrent.reduce(Amounts.zero, { $0 + ($1.each ?? capacity) }).fits(into: capacity) { continue }
             throw Refusal(
                 .conflict,
                 "Reservation '\(other.name)' has node \(node) then. Choose another time, or end it with `godwit queue "
@@ -104,12 +104,12 @@ package struct ShareTable: Sendable, Codable, Equatable {
             try require(SchedulingOptions.timeLimits.contains(halfLife), "The half-life is 1 s to 10 years.")
             usage.setHalfLife(halfLife, at: time)
             sentence = "The half-life of usage is \(halfLife.text)."
-        case .labelNode(let node, let given, _, _):
-            try check(given)
-            let isOwn = given.contains { $0.key.hasPrefix("godwit-") }
-            try require(!isOwn, "Labels that begin with godwit- are the agent's own. Choose another key.")
-            labels[node.rawValue] = given.isEmpty ? nil : given
-            sentence = "Node \(node) has the labels: \(list(given.map { "\($0.key)=\($0.value)" }) ?? "none")."
+        case .labelNode(let node, let newLabels, _, _):
+            try check(newLabels)
+            let hasReservedKey = newLabels.contains { $0.key.hasPrefix("godwit-") }
+            try require(!hasReservedKey, "Labels that begin with godwit- are the agent's own. Choose another key.")
+            labels[node.rawValue] = newLabels.isEmpty ? nil : newLabels
+            sentence = "Node \(node) has the labels: \(list(newLabels.map { "\($0.key)=\($0.value)" }) ?? "none")."
         }
         audit.add(sentence, by: command.origin.by.rawValue, at: command.origin.time)
     }
@@ -132,7 +132,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
             account.name != ShareAccount.standard || account.sharesWork == nil,
             "The account 'default' has no members to share work with. Choose another name."
         )
-        try accounts.put(account, at: \.name, "account", limit: 4096)
+        try accounts.upsert(account, at: \.name, "account", limit: 4096)
         return sentence(
             "Account '\(account.name)'",
             [
@@ -149,7 +149,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
         try check(priority: queue.priority, timeLimit: queue.timeLimit)
         try check(queue.labels)
         try check(names: queue.accounts)
-        try queues.put(queue, at: \.name, "queue", limit: 64)
+        try queues.upsert(queue, at: \.name, "queue", limit: 64)
         for index in queues.indices where queue.isDefault { queues[index].isDefault = queues[index].name == queue.name }
         return sentence(
             "\(queue.isDefault ? "The default queue" : "Queue") '\(queue.name)'",
@@ -169,9 +169,9 @@ package struct ShareTable: Sendable, Codable, Equatable {
         if let each = new.each {
             try require(each != .zero && Amounts.zero.fits(into: each), "Reserve at least some vCPUs, memory or GPUs.")
         }
-        var kept = reservations.filter { $0.end > time }
-        try kept.put(new, at: \.name, "reservation", limit: 256)
-        reservations = kept
+        var activeReservations = reservations.filter { $0.end > time }
+        try activeReservations.upsert(new, at: \.name, "reservation", limit: 256)
+        reservations = activeReservations
         return sentence(
             "Reservation '\(new.name)'",
             [
@@ -193,12 +193,12 @@ package struct ShareTable: Sendable, Codable, Equatable {
 
     private func check(_ labels: [Label]) throws(Refusal) {
         let fits = labels.allSatisfy { (1...63).contains($0.key.utf8.count) && $0.value.utf8.count <= 255 }
-        try require(fits && labels.count <= 64, "Give at most 64 labels, with keys of 1 to 63 bytes and texts of 255.")
+        try require(fits && labels.count <= 64, "Give at most 64 labels, with keys of 1 to 63 bytes and values up to 255.")
     }
 
     private func list(_ names: [some CustomStringConvertible]) -> String? {
-        let some = names.prefix(20).map(\.description).joined(separator: ", ")
-        return names.isEmpty ? nil : names.count > 20 ? "\(some) and \(names.count - 20) more" : some
+        let firstNames = names.prefix(20).map(\.description).joined(separator: ", ")
+        return names.isEmpty ? nil : names.count > 20 ? "\(firstNames) and \(names.count - 20) more" : firstNames
     }
 
     private func sentence(_ subject: String, _ settings: KeyValuePairs<String, Any?>) -> String {
@@ -206,8 +206,8 @@ package struct ShareTable: Sendable, Codable, Equatable {
     }
 }
 
-func require(_ holds: Bool, _ message: @autoclosure () -> String) throws(Refusal) {
-    guard holds else { throw Refusal(.invalid, message()) }
+func require(_ condition: Bool, _ message: @autoclosure () -> String) throws(Refusal) {
+    guard condition else { throw Refusal(.invalid, message()) }
 }
 
 private func requireLabel(_ name: some Identifier) throws(Refusal) {
@@ -229,17 +229,17 @@ extension Refusal {
 
 // Records that are sorted by their names.
 extension Array {
-    fileprivate mutating func put(
+    fileprivate mutating func upsert(
         _ record: Element,
         at name: (Element) -> some Identifier,
         _ noun: String,
         limit: Int
     ) throws(Refusal) {
         try requireLabel(name(record))
-        let place = firstSortedIndex { name($0) >= name(record) }
-        if place < count, name(self[place]) == name(record) { remove(at: place) }
+        let position = firstSortedIndex { name($0) >= name(record) }
+        if position < count, name(self[position]) == name(record) { remove(at: position) }
         guard count < limit else { throw Refusal(.exhausted, "There are \(limit) \(noun)s. Remove one first.") }
-        insert(record, at: place)
+        insert(record, at: position)
     }
 
     fileprivate mutating func remove<Name: Identifier>(
@@ -247,10 +247,10 @@ extension Array {
         at name: (Element) -> Name,
         _ noun: String
     ) throws(Refusal) -> String {
-        guard let place = firstIndex(where: { name($0) == wanted }) else {
+        guard let position = firstIndex(where: { name($0) == wanted }) else {
             throw .unknown(noun, wanted, among: map(name))
         }
-        remove(at: place)
+        remove(at: position)
         return "The \(noun) '\(wanted)' is removed."
     }
 }

@@ -39,6 +39,7 @@ package struct UsageLedger: Sendable, Codable, Equatable {
         // A rounding remainder would otherwise accrue usage for ever.
         if entry.held.jobs < 0.5 { entry.held = .zero }
         let units = Double(GPURequest.unitsPerDevice)
+        // Adding 0 turns -0.0 into 0.0.
         entry.held.gpus = (entry.held.gpus * units).rounded() / units + 0
         entries[account.rawValue] = entry
     }
@@ -65,9 +66,9 @@ package struct UsageLedger: Sendable, Codable, Equatable {
     /// It uses a Taylor series, because the C library's `exp` may differ in the last bit between replicas.
     private func decay(over seconds: Double) -> (factor: Double, seconds: Double) {
         let halvings = min(seconds / halfLife.inSeconds, 200)
-        let rest = (halvings.rounded(.down) - halvings) * Self.logOfTwo
+        let remainder = (halvings.rounded(.down) - halvings) * Self.logOfTwo
         var sum = 1.0
-        for term in (1...16).reversed() { sum = 1 + sum * rest / Double(term) }
+        for term in (1...16).reversed() { sum = 1 + sum * remainder / Double(term) }
         let factor = Double(sign: .plus, exponent: -Int(halvings), significand: sum)
         return (factor, (1 - factor) * halfLife.inSeconds / Self.logOfTwo)
     }

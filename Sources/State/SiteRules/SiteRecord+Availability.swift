@@ -12,26 +12,26 @@ extension SiteRecord {
 
     /// The fraction of the last seven days in which the site was reachable, from 0 to 1.
     package func availability(at now: Timestamp) -> Double {
-        var all = outages ?? []
-        if let cutOffSince { all.append(SiteOutage(end: now, duration: now - cutOffSince)) }
-        var lost = Duration.zero
-        for outage in all {
+        var recentOutages = outages ?? []
+        if let cutOffSince { recentOutages.append(SiteOutage(end: now, duration: now - cutOffSince)) }
+        var downtime = Duration.zero
+        for outage in recentOutages {
             let inWindow: Duration = Self.availabilityWindow - (now - outage.end)
-            lost += max(.zero, min(outage.duration, inWindow))
+            downtime += max(.zero, min(outage.duration, inWindow))
         }
-        return max(0, 1 - lost / Self.availabilityWindow)
+        return max(0, 1 - downtime / Self.availabilityWindow)
     }
 
     mutating func addOutage(from start: Timestamp, to end: Timestamp) {
-        var all = (outages ?? []).filter { end - $0.end < Self.availabilityWindow }
-        all.append(SiteOutage(end: end, duration: max(.zero, end - start)))
+        var recentOutages = (outages ?? []).filter { end - $0.end < Self.availabilityWindow }
+        recentOutages.append(SiteOutage(end: end, duration: max(.zero, end - start)))
         // If the list is too long, merge two consecutive outages that are close in time, so that old outages still
         // expire.
-        func span(_ index: Int) -> Duration { all[index].end - all[max(0, index - 2)].end }
-        if all.count > Self.outageLimit, let index = all.indices.dropFirst(2).min(by: { span($0) < span($1) }) {
-            let earlier = all.remove(at: index - 1)
-            all[index - 1].duration += earlier.duration
+        func span(_ index: Int) -> Duration { recentOutages[index].end - recentOutages[max(0, index - 2)].end }
+        if recentOutages.count > Self.outageLimit, let index = recentOutages.indices.dropFirst(2).min(by: { span($0) < span($1) }) {
+            let earlier = recentOutages.remove(at: index - 1)
+            recentOutages[index - 1].duration += earlier.duration
         }
-        outages = all
+        outages = recentOutages
     }
 }

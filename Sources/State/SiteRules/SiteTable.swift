@@ -30,8 +30,8 @@ package struct SiteTable: Sendable, Codable, Equatable {
     /// The record of a site; an empty one when nothing is known.
     package private(set) subscript(site: SiteID) -> SiteRecord {
         get {
-            let place = records.firstSortedIndex { $0.site >= site }
-            return place < records.count && records[place].site == site ? records[place] : SiteRecord(site: site)
+            let position = records.firstSortedIndex { $0.site >= site }
+            return position < records.count && records[position].site == site ? records[position] : SiteRecord(site: site)
         }
         set {
             records.removeAll { $0.site == site }
@@ -40,9 +40,9 @@ package struct SiteTable: Sendable, Codable, Equatable {
         }
     }
 
-    /// How long the jobs of a site keep running when it is cut off now; `least` is `cluster.partitionTimeout`.
-    package func partitionTimeout(of site: SiteID, atLeast least: Duration) -> Duration {
-        max(least, self[site].partitionTimeout.shorter)
+    /// How long the jobs of a site keep running when it is cut off now; `minimum` is `cluster.partitionTimeout`.
+    package func partitionTimeout(of site: SiteID, atLeast minimum: Duration) -> Duration {
+        max(minimum, self[site].partitionTimeout.shorter)
     }
 
     /// The longest wanted or settled partition timeout of any site.
@@ -50,9 +50,9 @@ package struct SiteTable: Sendable, Codable, Equatable {
 
     /// The limit of a link in Mbit/s; nil when it has none.
     package func linkLimit(between one: SiteID, and other: SiteID) -> Int? {
-        let ends = (min(one, other), max(one, other))
-        let place = links.firstSortedIndex { ($0.first, $0.second) >= ends }
-        return place < links.count && (links[place].first, links[place].second) == ends ? links[place].megabits : nil
+        let sitePair = (min(one, other), max(one, other))
+        let position = links.firstSortedIndex { ($0.first, $0.second) >= sitePair }
+        return position < links.count && (links[position].first, links[position].second) == sitePair ? links[position].megabits : nil
     }
 
     /// Applies a command, or refuses it and changes nothing; `known` are the sites that have nodes.
@@ -91,10 +91,10 @@ package struct SiteTable: Sendable, Codable, Equatable {
     }
 
     /// Records that the first node of an additional site has joined.
-    package mutating func noteFurtherSite(at time: Timestamp) { firstJoined = firstJoined ?? time }
+    package mutating func recordAdditionalSite(at time: Timestamp) { firstJoined = firstJoined ?? time }
 
     /// Forgets the sites whose last node has left, except for their policies: autoscaled machines may come back.
-    package mutating func keep(_ known: Set<SiteID>) {
+    package mutating func removeAll(except known: Set<SiteID>) {
         for record in records where !known.contains(record.site) {
             self[record.site] = SiteRecord(site: record.site, policy: record.policy)
         }
@@ -120,22 +120,22 @@ package struct SiteTable: Sendable, Codable, Equatable {
     }
 
     private mutating func set(_ change: SiteChange, audit: inout AuditLog) {
-        func tell(_ sentence: String) { audit.add(sentence, by: change.by.rawValue, at: change.time) }
+        func addAuditEntry(_ sentence: String) { audit.add(sentence, by: change.by.rawValue, at: change.time) }
         if let timeout = change.partitionTimeout, timeout != self[change.site].partitionTimeout.wanted {
             revision += 1
             self[change.site].partitionTimeout.want(timeout, revision: revision)
             let time = timeout == .zero ? "`cluster.partitionTimeout`" : timeout.text
-            tell("The partition timeout of site \(change.site) is set to \(time).")
+            addAuditEntry("The partition timeout of site \(change.site) is set to \(time).")
         }
         if let policy = change.policy {
             self[change.site].policy = (self[change.site].policy ?? SitePolicy()).applying(policy)
-            tell("Site \(change.site) is set to \(policy.summary).")
+            addAuditEntry("Site \(change.site) is set to \(policy.summary).")
         }
         guard let link = change.link else { return }
-        let ends = (link.first, link.second)
-        links.removeAll { ($0.first, $0.second) == ends }
-        if link.megabits > 0 { links.insert(link, at: links.firstSortedIndex { ($0.first, $0.second) >= ends }) }
+        let sitePair = (link.first, link.second)
+        links.removeAll { ($0.first, $0.second) == sitePair }
+        if link.megabits > 0 { links.insert(link, at: links.firstSortedIndex { ($0.first, $0.second) >= sitePair }) }
         let limit = link.megabits > 0 ? "a limit of \(link.megabits) Mbit/s" : "no limit"
-        tell("The link between sites \(link.first) and \(link.second) has \(limit).")
+        addAuditEntry("The link between sites \(link.first) and \(link.second) has \(limit).")
     }
 }

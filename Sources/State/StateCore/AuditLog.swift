@@ -34,7 +34,9 @@ package struct AuditLog: Sendable, Codable, Equatable {
 
     /// The events of the cluster and its nodes, and all entries from before state format 8.
     private var entries: [AuditEntry] = []
+    /// Users' requests about nodes or the whole cluster.
     private var clusterActs: Pages?
+    /// The entries that any user can cause, such as requests about jobs.
     private var jobActs: Pages?
     /// The number of the newest entry.
     package private(set) var last: UInt64 = 0
@@ -72,7 +74,7 @@ package struct AuditLog: Sendable, Codable, Equatable {
             what: what,
             reason: reason
         )
-        keep(entry, of: request, on: subject)
+        appendRequest(entry, of: request, on: subject)
     }
 
     /// Appends an action of a user's job.
@@ -90,7 +92,7 @@ package struct AuditLog: Sendable, Codable, Equatable {
     /// These entries cannot evict administrators' entries.
     package mutating func add(_ notes: [RequestNote], from node: NodeID) throws(Refusal) {
         guard notes.count <= RequestNote.batchLimit, notes.allSatisfy(\.isWithinLimits) else {
-            throw Refusal(.invalid, "The notes of requests are too many or too long.")
+            throw Refusal(.invalid, "The batch has too many audit notes, or one is too long.")
         }
         for note in notes {
             last += 1
@@ -125,10 +127,10 @@ package struct AuditLog: Sendable, Codable, Equatable {
     package mutating func attribute(after sequence: UInt64, to request: UserRequest, on subject: AuditSubject?) {
         let added = Array(entries[entries.firstSortedIndex { $0.sequence > sequence }...])
         entries.removeLast(added.count)
-        for entry in added { keep(entry, of: request, on: subject) }
+        for entry in added { appendRequest(entry, of: request, on: subject) }
     }
 
-    private mutating func keep(_ entry: AuditEntry, of request: UserRequest, on subject: AuditSubject?) {
+    private mutating func appendRequest(_ entry: AuditEntry, of request: UserRequest, on subject: AuditSubject?) {
         var entry = entry
         entry.origin = request.origin
         entry.subject = subject

@@ -16,14 +16,14 @@ package struct ReplayCache: Sendable, Codable, Equatable {
 
     /// Whether a signed request was already applied.
     package func contains(_ request: UserRequest) -> Bool {
-        guard let stamp = request.stamp, let known = stamps[request.user.rawValue] else { return false }
-        return known[known.firstSortedIndex { $0.time >= stamp.time }...].contains(stamp)
+        guard let stamp = request.stamp, let userStamps = stamps[request.user.rawValue] else { return false }
+        return userStamps[userStamps.firstSortedIndex { $0.time >= stamp.time }...].contains(stamp)
     }
 
     /// Refuses a request that is so old that its stamp may have been evicted.
     package func requireRecent(_ request: UserRequest) throws(Refusal) {
-        guard let stamp = request.stamp, let known = stamps[request.user.rawValue], known.count >= Self.limit,
-            stamp.time <= known[0].time
+        guard let stamp = request.stamp, let userStamps = stamps[request.user.rawValue], userStamps.count >= Self.limit,
+            stamp.time <= userStamps[0].time
         else { return }
         throw Refusal(
             .conflict,
@@ -33,12 +33,12 @@ package struct ReplayCache: Sendable, Codable, Equatable {
     }
 
     /// Records the signature of an applied request.
-    package mutating func spend(_ request: UserRequest) {
+    package mutating func markUsed(_ request: UserRequest) {
         guard let stamp = request.stamp else { return }
-        var known = stamps.removeValue(forKey: request.user.rawValue) ?? []
-        known.insert(stamp, at: known.firstSortedIndex { $0.time > stamp.time })
-        if known.count > Self.limit { known.removeFirst() }
-        stamps[request.user.rawValue] = known
+        var userStamps = stamps.removeValue(forKey: request.user.rawValue) ?? []
+        userStamps.insert(stamp, at: userStamps.firstSortedIndex { $0.time > stamp.time })
+        if userStamps.count > Self.limit { userStamps.removeFirst() }
+        stamps[request.user.rawValue] = userStamps
     }
 
     /// Forgets users whose signatures are all too old, even for a leader whose clock is an hour behind.

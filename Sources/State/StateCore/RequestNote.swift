@@ -15,7 +15,7 @@ package struct RequestNote: Sendable, Codable, Equatable {
     /// The maximum number of notes in one command.
     package static let batchLimit = 100
     /// The maximum size of a message in bytes.
-    package static let sentenceLimit = 400
+    package static let messageByteLimit = 400
 
     package var kind: Kind
     package var user: UserID
@@ -34,7 +34,7 @@ package struct RequestNote: Sendable, Codable, Equatable {
     }
 
     var isWithinLimits: Bool {
-        isLabel(user.rawValue) && address.utf8.count <= 64 && what.utf8.count <= Self.sentenceLimit
+        isLabel(user.rawValue) && address.utf8.count <= 64 && what.utf8.count <= Self.messageByteLimit
     }
 }
 

@@ -78,6 +78,7 @@ package struct UsageAmounts: Sendable, Codable, Equatable {
     /// Multiplies the hours and the cost by one factor, and the counts of jobs by another.
     package func scaled(resources: Double, outcomes: Double) -> Self {
         let all = figures
+        // The first five figures are resources, and the others are job counts.
         return Self { all[Int($0)] * ($0 < 5 ? resources : outcomes) }
     }
 

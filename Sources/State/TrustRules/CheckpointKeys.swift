@@ -78,7 +78,7 @@ package struct CheckpointKeys: Sendable, Equatable {
     ) throws(Refusal) -> Acceptance {
         let surplus = surplus(needed: needed, at: time)
         for number in numbers where !surplus.contains(number) {
-            throw Refusal(.conflict, "Checkpoint key \(number) is needed, or is not there.")
+            throw Refusal(.conflict, "Checkpoint key \(number) is still needed, or does not exist.")
         }
         all.removeAll { numbers.contains($0.number) }
         var acceptance = Acceptance()

@@ -125,21 +125,21 @@ package struct InvitationTable: Sendable, Codable, Equatable {
     package init() {}
 
     /// The invitation with an ID; nil when there is none.
-    package subscript(id: InvitationID) -> Invitation? { place(of: id).map { all[$0] } }
+    package subscript(id: InvitationID) -> Invitation? { position(of: id).map { all[$0] } }
 
-    private func place(of id: InvitationID) -> Int? { all.firstIndex { $0.id == id } }
+    private func position(of id: InvitationID) -> Int? { all.firstIndex { $0.id == id } }
 
     /// Stores a new invitation.
     package mutating func add(_ invitation: Invitation, audit: inout AuditLog) throws(Refusal) {
-        let whom = try Self.check(invitation)
-        if let known = self[invitation.id] {
-            guard known.keyHash != invitation.keyHash else { return }
-            throw Refusal(.conflict, "Another invitation has the ID \(known.id). Run the command again.")
+        let recipients = try Self.check(invitation)
+        if let existing = self[invitation.id] {
+            guard existing.keyHash != invitation.keyHash else { return }
+            throw Refusal(.conflict, "Another invitation has the ID \(existing.id). Run the command again.")
         }
-        var kept = self
-        kept.prune(at: invitation.created)
+        var prunedTable = self
+        prunedTable.prune(at: invitation.created)
         if case .ownedNodes = invitation.grant,
-            kept.all.count >= Self.limit / 2 || kept.all.count(where: { $0.by == invitation.by }) >= Self.ownedLimit
+            prunedTable.all.count >= Self.limit / 2 || prunedTable.all.count(where: { $0.by == invitation.by }) >= Self.ownedLimit
         {
             throw Refusal(
                 .exhausted,
@@ -147,16 +147,16 @@ package struct InvitationTable: Sendable, Codable, Equatable {
                     + "after it expires. Use one of those, or wait."
             )
         }
-        guard kept.all.count < Self.limit else {
+        guard prunedTable.all.count < Self.limit else {
             throw Refusal(
                 .exhausted,
                 "The cluster stores at most \(Self.limit) invitations, each until a day after it expires. Wait, or "
                     + "issue the certificate with `godwit ca issue`."
             )
         }
-        all = kept.all + [invitation]
+        all = prunedTable.all + [invitation]
         audit.add(
-            "Created invitation \(invitation.id) for \(whom), valid until \(invitation.expires).",
+            "Created invitation \(invitation.id) for \(recipients), valid until \(invitation.expires).",
             by: invitation.by.rawValue,
             at: invitation.created
         )
@@ -164,8 +164,8 @@ package struct InvitationTable: Sendable, Codable, Equatable {
 
     /// Validates an invitation, and returns a description of its recipients for the audit log.
     private static func check(_ invitation: Invitation) throws(Refusal) -> String {
-        func require(_ holds: Bool, _ message: String) throws(Refusal) {
-            guard holds else { throw Refusal(.invalid, message) }
+        func require(_ condition: Bool, _ message: String) throws(Refusal) {
+            guard condition else { throw Refusal(.invalid, message) }
         }
         let hash = invitation.keyHash
         let lifetime = invitation.expires - invitation.created
@@ -174,18 +174,18 @@ package struct InvitationTable: Sendable, Codable, Equatable {
             "The hash of an invitation's key has 64 hexadecimal digits."
         )
         try require(lifetime >= .seconds(1) && lifetime <= lifetimeLimit, "An invitation is valid for 1s to 30d.")
-        let form = "1 to 63 of a-z, 0-9 and -, and does not begin or end with -."
+        let nameFormat = "1 to 63 of a-z, 0-9 and -, and does not begin or end with -."
         switch invitation.grant {
         case .nodes(let site, let role):
-            try require(isLabel(site.rawValue), "The name of a site has \(form)")
+            try require(isLabel(site.rawValue), "The name of a site has \(nameFormat)")
             try require((1...limit).contains(invitation.useLimit), "An invitation has 1 to \(limit) uses.")
             return "\(invitation.useLimit) \(role.rawValue)\(invitation.useLimit == 1 ? "" : "s") at site \(site)"
         case .ownedNodes(let site):
-            try require(isLabel(site.rawValue), "The name of a site has \(form)")
+            try require(isLabel(site.rawValue), "The name of a site has \(nameFormat)")
             try require((1...ownedLimit).contains(invitation.useLimit), "An invitation has 1 to \(ownedLimit) uses.")
             return "\(invitation.useLimit) owned node\(invitation.useLimit == 1 ? "" : "s") at site \(site)"
         case .user(let name, let role):
-            try require(isLabel(name.rawValue), "The name of a user has \(form)")
+            try require(isLabel(name.rawValue), "The name of a user has \(nameFormat)")
             try require(invitation.useLimit == 1, "The invitation of a user has one use.")
             return "user \(name) with the role \(role)"
         }
@@ -193,9 +193,9 @@ package struct InvitationTable: Sendable, Codable, Equatable {
 
     /// Records a use that the caller has checked.
     package mutating func record(_ use: Invitation.Use, of id: InvitationID, audit: inout AuditLog) {
-        guard let place = place(of: id) else { return }
-        all[place].uses.append(use)
-        let isUser = if case .user = all[place].grant { true } else { false }
+        guard let position = position(of: id) else { return }
+        all[position].uses.append(use)
+        let isUser = if case .user = all[position].grant { true } else { false }
         let origin = use.address.isEmpty ? "" : " from \(use.address)"
         audit.add(
             "\(isUser ? "User" : "Node") \(use.name) redeemed invitation \(id)\(origin).",
@@ -211,11 +211,11 @@ package struct InvitationTable: Sendable, Codable, Equatable {
         at time: Timestamp,
         audit: inout AuditLog
     ) throws(Refusal) {
-        guard let place = place(of: id) else {
+        guard let position = position(of: id) else {
             throw Refusal(.notFound, "No invitation has this ID. `godwit invite list` shows them all.")
         }
-        guard !all[place].isRevoked else { return }
-        all[place].isRevoked = true
+        guard !all[position].isRevoked else { return }
+        all[position].isRevoked = true
         audit.add("Revoked invitation \(id).", by: user.rawValue, at: time)
     }
 

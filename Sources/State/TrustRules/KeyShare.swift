@@ -47,7 +47,7 @@ extension CheckpointKeys {
     /// Replaces a key's encrypted shares or its plaintext secret with new shares, and returns the key as it was before.
     package mutating func share(_ number: UInt64, as shares: [KeyShare]) throws(Refusal) -> CheckpointKey {
         guard areSealed, let index = all.firstIndex(where: { $0.number == number }) else {
-            throw Refusal(.stale, "Checkpoint key \(number) is not there, or no encrypted one follows it.")
+            throw Refusal(.stale, "Checkpoint key \(number) does not exist, or the newest key is not encrypted.")
         }
         try Self.require(shares)
         defer {

@@ -62,12 +62,12 @@ package struct SecretTable: Sendable, Codable, Equatable {
     }
 
     /// An error message if a job uses a secret that its owner lacks.
-    package func lack(of job: JobSpecification, owner: UserID) -> String? {
-        job.files.secretNames.first { position($0, owner) == nil }.map { Self.lack(of: $0, owner: owner) }
+    package func missingSecretMessage(for job: JobSpecification, owner: UserID) -> String? {
+        job.files.secretNames.first { position($0, owner) == nil }.map { Self.missingSecretMessage(for: $0, owner: owner) }
     }
 
     /// The error message for a missing secret.
-    package static func lack(of name: String, owner: UserID) -> String {
+    package static func missingSecretMessage(for name: String, owner: UserID) -> String {
         "\(owner) has no secret '\(name)'; store it with `godwit secret set \(name)`"
     }
 
@@ -86,8 +86,8 @@ package struct SecretTable: Sendable, Codable, Equatable {
         case .setSecret(let secret):
             try requireKey(of: secret)
             var others = all.filter { $0.owner != secret.owner || $0.name != secret.name }
-            try Self.require(others.filter { $0.owner == secret.owner } + [secret], Self.limits.ofUser, "A user")
-            try Self.require(others + [secret], Self.limits.all, "A cluster")
+            try Self.requireWithinLimit(others.filter { $0.owner == secret.owner } + [secret], Self.limits.ofUser, "A user")
+            try Self.requireWithinLimit(others + [secret], Self.limits.all, "A cluster")
             others.insert(secret, at: others.count { ($0.owner, $0.name) < (secret.owner, secret.name) })
             all = others
             audit.add("Secret '\(secret.name)' of \(secret.owner) is set.", by: secret.owner.rawValue, at: secret.time)
@@ -111,15 +111,15 @@ package struct SecretTable: Sendable, Codable, Equatable {
         all.firstIndex { $0.name == name && $0.owner == owner }
     }
 
-    private static func require(
+    private static func requireWithinLimit(
         _ secrets: [StoredSecret],
         _ limit: (count: Int, bytes: Int),
-        _ who: String
+        _ subject: String
     ) throws(Refusal) {
         guard secrets.count > limit.count || secrets.reduce(0, { $0 + $1.box.utf8.count }) > limit.bytes else { return }
         throw Refusal(
             .exhausted,
-            "\(who) has at most \(limit.count) secrets, of \(limit.bytes >> 20) MiB in all; make room with `godwit secret remove`."
+            "\(subject) has at most \(limit.count) secrets, of \(limit.bytes >> 20) MiB in total; delete some with `godwit secret remove`."
         )
     }
 }

@@ -131,9 +131,9 @@ extension TrustRecords {
             )
         }
         var acceptance = Acceptance()
-        if let known = clusterID {
-            guard known == id else {
-                throw Refusal(.conflict, "This cluster is named '\(known)', and a name cannot be changed.")
+        if let existing = clusterID {
+            guard existing == id else {
+                throw Refusal(.conflict, "This cluster is named '\(existing)', and a name cannot be changed.")
             }
             return acceptance
         }
@@ -145,20 +145,20 @@ extension TrustRecords {
 
     private mutating func revoke(_ revocation: Revocation, audit: inout AuditLog) throws(Refusal) -> Acceptance {
         var acceptance = Acceptance()
-        let known = revocations[revocation.subject]
-        if let known {
+        let existing = revocations[revocation.subject]
+        if let existing {
             // Revoking a certificate again changes nothing. Revoking an identity again also covers the certificates
             // issued since.
-            guard case .identity = revocation.subject, known.time < revocation.time else { return acceptance }
+            guard case .identity = revocation.subject, existing.time < revocation.time else { return acceptance }
         }
-        guard known != nil || revocations.all.count < Self.revocationLimit else {
+        guard existing != nil || revocations.all.count < Self.revocationLimit else {
             throw Refusal(
                 .exhausted,
-                "\(Self.revocationLimit) certificates are revoked, and no more can be. Replace the CA instead."
+                "\(Self.revocationLimit) certificates are revoked, which is the limit. Replace the CA instead."
             )
         }
-        try checkText(revocation.subject.description, "what is revoked")
-        if let reason = revocation.reason { try checkText(reason, "why it is revoked") }
+        try checkText(revocation.subject.description, "The revoked serial number or identity")
+        if let reason = revocation.reason { try checkText(reason, "The reason for a revocation") }
         revocations.set(revocation)
         acceptance.changedTrust = true
         let why = revocation.reason.map { ": \($0)" } ?? ""
@@ -178,11 +178,11 @@ extension TrustRecords {
     }
 
     private mutating func setKeyring(_ keyring: StoredKeyring, audit: inout AuditLog) throws(Refusal) -> Acceptance {
-        let present = self.keyring?.version ?? 0
-        guard keyring.version == present + 1 else {
+        let currentVersion = self.keyring?.version ?? 0
+        guard keyring.version == currentVersion + 1 else {
             throw Refusal(
                 .conflict,
-                "The keyring is at version \(present), so version \(keyring.version) does not follow it: somebody else "
+                "The keyring is at version \(currentVersion), so version \(keyring.version) does not follow it: somebody else "
                     + "changed it. Read it again and repeat the rotation."
             )
         }
@@ -211,11 +211,11 @@ extension TrustRecords {
             throw Refusal(.invalid, "A CA certificate has at most 64 KiB.")
         }
         var acceptance = Acceptance()
-        if let known = authorities.first(where: { $0.fingerprint == authority.fingerprint }) {
-            guard known.site == authority.site else {
+        if let existing = authorities.first(where: { $0.fingerprint == authority.fingerprint }) {
+            guard existing.site == authority.site else {
                 throw Refusal(
                     .conflict,
-                    "That CA is trusted for \(Self.scope(known.site)). Remove it first, then add it for "
+                    "That CA is trusted for \(Self.scope(existing.site)). Remove it first, then add it for "
                         + "\(Self.scope(authority.site))."
                 )
             }
@@ -224,7 +224,7 @@ extension TrustRecords {
         guard authorities.count < Self.authorityLimit else {
             throw Refusal(
                 .exhausted,
-                "\(Self.authorityLimit) CAs are trusted, and no more can be. Remove one first."
+                "\(Self.authorityLimit) CAs are trusted, which is the limit. Remove one first."
             )
         }
         authorities.append(authority)
@@ -255,7 +255,7 @@ extension TrustRecords {
 
     private func checkText(_ text: String, _ what: String) throws(Refusal) {
         guard (1...512).contains(text.utf8.count) else {
-            throw Refusal(.invalid, "The name of \(what) has 1 to 512 characters.")
+            throw Refusal(.invalid, "\(what) has 1 to 512 characters.")
         }
     }
 

@@ -75,7 +75,7 @@ package struct UserTable: Sendable, Codable, Equatable {
     package func role(of membership: LoginMembership) -> UserRole? { UserRole(mappings: mappings(of: membership)) }
 
     /// When a membership lapses without another login; nil when its provider was removed.
-    package func lapse(of membership: LoginMembership) -> Timestamp? {
+    package func expiry(of membership: LoginMembership) -> Timestamp? {
         provider(issuer: membership.issuer).map { membership.confirmed + $0.membershipLifetime }
     }
 
@@ -88,7 +88,7 @@ package struct UserTable: Sendable, Codable, Equatable {
     package func lapsing(at time: Timestamp) -> [UserID] {
         records.values.filter { record in
             guard let membership = record.membership, !membership.isLapsed else { return false }
-            return lapse(of: membership).map { $0 <= time } ?? false
+            return expiry(of: membership).map { $0 <= time } ?? false
         }.map(\.name).sorted()
     }
 
@@ -96,8 +96,8 @@ package struct UserTable: Sendable, Codable, Equatable {
     package mutating func set(_ provider: LoginProvider) throws(Refusal) {
         try provider.check()
         let others = providers.filter { $0.name != provider.name }
-        if let twin = others.first(where: { $0.issuer == provider.issuer }) {
-            throw Refusal(.conflict, "Provider \(twin.name) has this issuer already. Change that one.")
+        if let duplicate = others.first(where: { $0.issuer == provider.issuer }) {
+            throw Refusal(.conflict, "Provider \(duplicate.name) has this issuer already. Change that one.")
         }
         guard others.count < Self.providerLimit else {
             throw Refusal(.exhausted, "There are \(Self.providerLimit) providers already. Remove one first.")
@@ -114,13 +114,13 @@ package struct UserTable: Sendable, Codable, Equatable {
     }
 
     /// Remembers an ID token, and refuses one that was used before.
-    package mutating func spend(_ login: Login) throws(Refusal) {
+    package mutating func markUsed(_ login: Login) throws(Refusal) {
         guard usedTokens[login.tokenHash] == nil else {
             throw Refusal(.conflict, "This ID token has been used already. Log in again.")
         }
         prune(at: login.time)
         guard usedTokens.count < Self.keyLimit else {
-            throw Refusal(.exhausted, "Too many logins have come at once. Try again in ten minutes.")
+            throw Refusal(.exhausted, "There were too many logins recently. Try again in ten minutes.")
         }
         usedTokens[login.tokenHash] = login.tokenExpires
     }
@@ -136,9 +136,9 @@ package struct UserTable: Sendable, Codable, Equatable {
     package func limited(_ key: UserKey) -> UserKey? {
         var key = key
         guard let membership = self[key.user]?.membership else { return key }
-        guard let role = role(of: membership), let lapse = lapse(of: membership) else { return nil }
+        guard let role = role(of: membership), let expiry = expiry(of: membership) else { return nil }
         if !role.permissions.allowRequests(of: key.role.permissions) { key.role = role }
-        key.expires = min(key.expires, lapse)
+        key.expires = min(key.expires, expiry)
         return key
     }
 
@@ -176,26 +176,26 @@ package struct UserTable: Sendable, Codable, Equatable {
 
     private func makerSeesAll(_ key: UserKey) -> Bool {
         if let recorded = key.makerSeesAll { return recorded }
-        var makers: [UserRole?] = []
-        for case .token(let id) in key.origins { makers.append(keys[id]?.role) }
+        var creatorRoles: [UserRole?] = []
+        for case .token(let id) in key.origins { creatorRoles.append(keys[id]?.role) }
         // Before state format 11 the creating certificate's role was not recorded, so assume that it was only `submit`.
-        return !makers.contains(.submit) && (makers.contains(.admin) || self[key.user]?.membership != nil)
+        return !creatorRoles.contains(.submit) && (creatorRoles.contains(.admin) || self[key.user]?.membership != nil)
     }
 
     /// Registers a key.
     ///
     /// If the user has too many links, sessions or logins, the oldest of that kind is deleted.
     ///
-    /// - Returns: false when it was there already.
+    /// - Returns: false if the key is already registered.
     @discardableResult
     package mutating func add(_ key: UserKey) throws(Refusal) -> Bool {
         try check(key)
-        if let known = keys[key.id] {
-            guard known.hash != key.hash || known.user != key.user else { return false }
+        if let existing = keys[key.id] {
+            guard existing.hash != key.hash || existing.user != key.user else { return false }
             throw Refusal(.conflict, "Another key has the ID \(key.id). Run the command again.")
         }
-        let own = keys.values.filter { $0.user == key.user && $0.kind == key.kind && $0.expires > key.created }
-        let isFull = own.count >= Self.keyLimitPerUser
+        let userKeys = keys.values.filter { $0.user == key.user && $0.kind == key.kind && $0.expires > key.created }
+        let isFull = userKeys.count >= Self.keyLimitPerUser
         guard !isFull || key.kind != .token else {
             throw Refusal(
                 .exhausted,
@@ -209,7 +209,7 @@ package struct UserTable: Sendable, Codable, Equatable {
             )
         }
         prune(at: key.created)
-        if isFull, let oldest = own.min(by: { ($0.created, $0.id) < ($1.created, $1.id) }) { keys[oldest.id] = nil }
+        if isFull, let oldest = userKeys.min(by: { ($0.created, $0.id) < ($1.created, $1.id) }) { keys[oldest.id] = nil }
         keys[key.id] = key
         return true
     }
@@ -229,7 +229,7 @@ package struct UserTable: Sendable, Codable, Equatable {
         )
         try require(
             key.origins.count <= Self.originLimit,
-            "Too many tokens were made one with another. Use a certificate or a login."
+            "The chain of tokens created from other tokens is too long. Use a certificate or a login."
         )
         guard self[key.user].map(hasAccess) ?? true else {
             throw Refusal(.conflict, "User \(key.user) has no access now. `godwit user show` says why.")

@@ -19,10 +19,10 @@ extension AgentProgram {
         }
         var interval = batch.interval
         if let text = try? FileSystem.readLine(file) {
-            guard let least = try? Duration(text: text), least <= .seconds(600) else {
+            guard let minimumInterval = try? Duration(text: text), minimumInterval <= .seconds(600) else {
                 throw Failure("\(file): expected a duration of up to 10m, such as 120s", exitCode: 78)
             }
-            interval = max(interval, least)
+            interval = max(interval, minimumInterval)
         }
         let commands = ReplacedCommands(submit: batch.submit, query: batch.query, cancel: batch.cancel)
         let folder = batch.folder ?? "\(environment["HOME"] ?? configuration.folders.state)/godwit-batch"
@@ -42,7 +42,7 @@ extension AgentProgram {
             let path = "\(folder)/\(file)"
             guard isLabel(name), name.count <= 40, providers[name] == nil, providers.count < 16 else {
                 throw Failure(
-                    "\(path): an agent has up to 16 providers, each with a name of its own of up to 40 of a-z, 0-9 and -; "
+                    "\(path): an agent has up to 16 providers, each with a unique name of up to 40 of a-z, 0-9 and -; "
                         + "rename or remove the file",
                     exitCode: 78
                 )

@@ -21,7 +21,7 @@ extension AgentProgram {
         let folder = configuration.folders.state
         guard FileSystem.exists("\(folder)/state/state.sqlite") else {
             throw Failure(
-                "there is no log in \(folder)/state; is folders.state the one of the node's agent?",
+                "there is no log in \(folder)/state; check that folders.state is the agent's state folder",
                 exitCode: 78
             )
         }
@@ -44,19 +44,19 @@ extension AgentProgram {
     ) async throws {
         let recovery = try ClusterRecovery(stored)
         let now = WallClock.now()
-        write("The log of node \(recovery.node) is to begin a new cluster of one.\n")
+        write("The log of node \(recovery.node) will be used to create a new cluster of one.\n")
         for line in recovery.summary(now: now) { write("  \(line)\n") }
-        if let lack = try OwnKeys(folder: folder).lack(in: recovery.state) {
-            write("This node did not vote: if a voter is left, recover that one instead. \(lack)\n")
+        if let missingKeysMessage = try OwnKeys(folder: folder).lack(in: recovery.state) {
+            write("This node did not vote: if a voter is left, recover that one instead. \(missingKeysMessage)\n")
         }
         try await requireStopped(recovery.others)
         if !isConfirmed { try confirm(recovery.node, loss: "Writes that are missing from this node's log are lost.") }
 
-        let copy = "\(folder)/state.before-recovery-\(stamp(now))"
+        let copy = "\(folder)/state.before-recovery-\(folderTimestamp(now))"
         try await store.copy(to: copy)
         // A damaged file of records must not prevent the recovery.
         do { try await store.records.write(recovery.records) } catch { write("\(error)\n") }
-        try await store.beginAnew(beginning(of: recovery))
+        try await store.beginAnew(initialBatch(of: recovery))
         write(
             "Node \(recovery.node) is now a cluster of one. The old log is kept in \(copy); it holds secrets, so "
                 + "remove it when it is no longer needed.\n" + nextSteps(after: recovery, configuration)
@@ -64,7 +64,7 @@ extension AgentProgram {
     }
 
     /// The first write of the new cluster, with a new lineage, member number and gossip key.
-    static func beginning(of recovery: ClusterRecovery) throws -> StateBatch {
+    static func initialBatch(of recovery: ClusterRecovery) throws -> StateBatch {
         var generator = SystemRandomNumberGenerator()
         return try recovery.beginning(
             lineage: .random(in: 1 ... .max, using: &generator),
@@ -134,7 +134,7 @@ extension AgentProgram {
     }
 
     /// Formats a time for a folder name: `20261121T210414Z`.
-    private static func stamp(_ time: Timestamp) -> String {
+    private static func folderTimestamp(_ time: Timestamp) -> String {
         time.description.prefix { $0 != "." }.filter { $0 != "-" && $0 != ":" } + "Z"
     }
 }

@@ -82,14 +82,14 @@ extension AgentProgram {
                     + "data since then: they lose their restriction to sites.\n"
             )
             // Check this node's old address too, since this machine may be replacing one that is still running.
-            let own = recovery.state.node(node).map { [(node: node, address: $0.address)] } ?? []
-            try await approve(recovery, own + recovery.others)
+            let ownAddress = recovery.state.node(node).map { [(node: node, address: $0.address)] } ?? []
+            try await approve(recovery, ownAddress + recovery.others)
 
             // The key is written before the state, so that the restore can be repeated after a crash in between.
             try OwnKeys.keep(backupKey: [UInt8](backup.privateKey), in: folder)
             for page in content.recordPages { try await store.records.write(RecordPage(packed: [UInt8](page))) }
             _ = try await store.upgrade(to: ClusterState.newestVersion, keepsCopy: false)
-            try await store.commit(beginning(of: recovery))
+            try await store.commit(initialBatch(of: recovery))
         } catch {
             await bestEffort("close the state store") { try await store.close() }
             throw error

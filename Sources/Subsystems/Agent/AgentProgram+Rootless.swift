@@ -8,9 +8,9 @@ import LinuxSystem
 extension AgentProgram {
     /// The configuration file that is used if the command line specifies none.
     package static var defaultConfigurationPath: String {
-        let system = "/etc/godwit/agent.yaml"
-        let own = UserFolders.configuration + "/agent.yaml"
-        return Privileges.current.isRoot || !FileSystem.exists(own) && FileSystem.exists(system) ? system : own
+        let systemPath = "/etc/godwit/agent.yaml"
+        let userPath = UserFolders.configuration + "/agent.yaml"
+        return Privileges.current.isRoot || !FileSystem.exists(userPath) && FileSystem.exists(systemPath) ? systemPath : userPath
     }
 
     /// Moves a rootless agent into the user namespace of its containers.
@@ -44,18 +44,18 @@ extension AgentProgram {
     /// Probes the node's features; for an ordinary user it removes the root-only rows from `result`.
     static func features(_ configuration: AgentConfiguration, _ result: inout NodeProbe.Result) async -> Features {
         var features = Features()
-        var noNamespace = result.capabilities.first { $0.name == UserNamespace.capabilityName && !$0.isPresent }?.detail
+        var namespaceProblem = result.capabilities.first { $0.name == UserNamespace.capabilityName && !$0.isPresent }?.detail
         if !Privileges.current.isRoot {
             features = await rootlessFeatures(configuration, hasRunc: result.facts.runc != nil)
-            noNamespace = features.engine == .runc ? nil : "containers do not run in a user namespace"
-            let kept = ["kernel", "umoci", "skopeo", "tar", "criu", "tmpfs", "stateSpace", "clock", "openFiles"]
-            result.capabilities.removeAll { !kept.contains($0.name) }
+            namespaceProblem = features.engine == .runc ? nil : "containers do not run in a user namespace"
+            let rootlessChecks = ["kernel", "umoci", "skopeo", "tar", "criu", "tmpfs", "stateSpace", "clock", "openFiles"]
+            result.capabilities.removeAll { !rootlessChecks.contains($0.name) }
         }
         let problem =
             !configuration.limits.portableJobs
             ? "limits.portableJobs is false"
-            : noNamespace
-                ?? (PortableContainer.folder(of: result.facts.criu) == nil ? "no working CRIU of Godwit's" : nil)
+            : namespaceProblem
+                ?? (PortableContainer.folder(of: result.facts.criu) == nil ? "Godwit's own CRIU is missing or does not work" : nil)
         features.add(
             .portableCheckpoints,
             problem,
@@ -73,16 +73,16 @@ extension AgentProgram {
         if privileges.namespace == nil {
             problem = privileges.namespaceProblem ?? "programs.runtime is \(programs.runtime.rawValue)"
         } else {
-            problem = hasRunc ? await attempt(["--pid", "--fork", "--mount-proc"]) : "runc was not found"
+            problem = hasRunc ? await unshareError(["--pid", "--fork", "--mount-proc"]) : "runc was not found"
         }
-        if let found = problem {
+        if let runcProblem = problem {
             features.engine = .none
             if privileges.namespace == nil, [.auto, .apptainer].contains(programs.runtime) {
-                problem = found + ", and \(programs.apptainer) was not found"
+                problem = runcProblem + ", and \(programs.apptainer) was not found"
                 if let program = ProcessRunner.find(programs.apptainer) {
                     let containers = SystemContainerHost.containersConfiguration(configuration)
                     problem = await Apptainer.problem(of: program, containers).map {
-                        "\(found), and Apptainer fails: \($0)"
+                        "\(runcProblem), and Apptainer fails: \($0)"
                     }
                     if problem == nil { features.engine = .apptainer(program) }
                 }
@@ -111,7 +111,7 @@ extension AgentProgram {
         )
         features.add(
             .isolation,
-            isRunc ? await attempt(["--net"]) : "containers do not run in a user namespace",
+            isRunc ? await unshareError(["--net"]) : "containers do not run in a user namespace",
             has: "network namespaces",
             remedy: "Ask for user.max_user_namespaces and user.max_net_namespaces above 0."
         )
@@ -125,7 +125,7 @@ extension AgentProgram {
     }
 
     /// Tries `unshare` with these options, and returns the error message; nil if it succeeds.
-    private static func attempt(_ options: [String]) async -> String? {
+    private static func unshareError(_ options: [String]) async -> String? {
         let command = ProgramCommand.tool("unshare", options + [BundledPrograms.shell, "-c", ":"])
         do {
             let result = try await ProcessRunner.run(command, timeout: .seconds(45))

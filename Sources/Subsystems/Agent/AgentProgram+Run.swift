@@ -29,7 +29,7 @@ extension AgentProgram {
         let bundle = try await enrol(first, configuration)
         guard let node = bundle.identity.node, let site = bundle.identity.place?.site else {
             throw Failure(
-                "\(configuration.identity.bundle) is the certificate of \(bundle.identity), and an agent needs one of a node; make it "
+                "\(configuration.identity.bundle) is the certificate of \(bundle.identity), and an agent needs a node certificate; make it "
                     + "with `godwit ca issue --node NAME --site SITE --role worker`",
                 exitCode: 78
             )
@@ -37,8 +37,8 @@ extension AgentProgram {
         guard bundle.identity.owner == nil || !configuration.cluster.join.isEmpty else {
             throw Failure("an owned node needs an agent to dial: set cluster.join, or give --join", exitCode: 78)
         }
-        let mark = DepartureMark(folder: configuration.folders.state)
-        if let objection = mark.objection { throw Failure(objection, exitCode: 78) }
+        let marker = DepartureMarker(folder: configuration.folders.state)
+        if let message = marker.startupError { throw Failure(message, exitCode: 78) }
         if !configuration.identity.issuer.isEmpty {
             do { _ = try CertificateAuthority.load(from: configuration.identity.issuer) } catch {
                 throw Failure("identity.issuer cannot be used: \(error)", exitCode: 78)
@@ -89,7 +89,7 @@ extension AgentProgram {
             recentLines: past.lines,
             now: { WallClock.now() }
         )
-        do { try ClusterTraces(configuration).mark() } catch {
+        do { try StartedMarker(configuration).mark() } catch {
             logger.warning("node.marker.failed", metadata: ["error": "\(error)"])
         }
         let group = MultiThreadedEventLoopGroup(numberOfThreads: min(4, Machine.processorCount))
@@ -107,7 +107,7 @@ extension AgentProgram {
         agent.host.releaseHelpers()
         try await store.close()
         if let departure {
-            try mark.leave(departure, now: base.now())
+            try marker.recordDeparture(departure, now: base.now())
             logger.notice("node.left", metadata: ["reason": "\(departure)"])
         }
         try await group.shutdownGracefully()
@@ -119,9 +119,9 @@ extension AgentProgram {
     /// A single node may write the new format immediately, so its old state is copied first to allow a rollback.
     private static func openStore(_ configuration: AgentConfiguration, logger: Logger) async throws -> StateStore {
         let (store, stored) = try await StateStore.open(folder: configuration.folders.state + "/state")
-        if let objection = ClusterTraces(configuration).objection(toStartingWith: stored) {
+        if let message = StartedMarker(configuration).startupError(for: stored) {
             try await store.close()
-            throw Failure(objection, exitCode: 78)
+            throw Failure(message, exitCode: 78)
         }
         if let copy = try await store.upgrade(to: ClusterState.newestVersion, keepsCopy: stored.isOfAgentAlone()) {
             logger.notice("state.copied", metadata: ["folder": "\(copy)"])
@@ -180,7 +180,7 @@ extension AgentProgram {
         try PrivateFolder.require(
             configuration.checkpoints.tmpfs,
             setting: "checkpoints.tmpfs",
-            because: "the memory of jobs lies in it during a checkpoint"
+            because: "it holds the memory of jobs during a checkpoint"
         )
     }
 }

@@ -64,14 +64,14 @@ extension AgentProgram {
         network: NodeNetwork?
     ) throws -> NodeControllerSettings {
         let own = VCPUCount(Double(Machine.processorCount))
-        let wanted = configuration.qos.capacity > .zero ? configuration.qos.capacity : own - configuration.qos.reserve
-        guard wanted.rawValue >= 0.1 else {
-            throw Failure("qos.reserve leaves \(wanted) of \(own) vCPUs for jobs; reserve less", exitCode: 78)
+        let jobCapacity = configuration.qos.capacity > .zero ? configuration.qos.capacity : own - configuration.qos.reserve
+        guard jobCapacity.rawValue >= 0.1 else {
+            throw Failure("qos.reserve leaves \(jobCapacity) of \(own) vCPUs for jobs; reserve less", exitCode: 78)
         }
         let slice = Privileges.current.isRoot ? try? CgroupSlice(in: .detect(), path: configuration.cgroup.parent) : nil
         let memory = min(try Machine.memory().total, slice?.memoryLimit ?? .bytes(.max))
         var settings = NodeControllerSettings(
-            capacity: wanted,
+            capacity: jobCapacity,
             memory: configuration.limits.memory > .zero ? configuration.limits.memory : memory,
             devices: devices.map(\.index)
         )

@@ -51,26 +51,26 @@ struct GPUSelfTest {
         }
         guard reports.allSatisfy(\.isPresent) else { return }
         await check("gpu.sharing", "Use MPS, or the default compute mode: nvidia-smi -c DEFAULT.") {
-            try await $0.share(device)
+            try await $0.testSharing(device)
         }
-        let watching = "Run the agent as root in the machine's PID namespace."
-        await check("gpu.memory", watching) { try await $0.watchMemory(device) }
-        await check("gpu.utilization", watching) { try await $0.watchUtilization(device) }
+        let monitoringRemedy = "Run the agent as root in the machine's PID namespace."
+        await check("gpu.memory", monitoringRemedy) { try await $0.testMemoryMonitoring(device) }
+        await check("gpu.utilization", monitoringRemedy) { try await $0.testUtilizationMonitoring(device) }
         await check("gpu.limits.driver", "Share this device only among jobs that trust each other.") {
-            try await $0.limitByDriver(device)
+            try await $0.testDriverLimit(device)
         }
         await check("gpu.limits.mps", "Check the MPS daemon's log, or unset gpus.mpsFolder.") {
-            try await $0.limitByMPS(device)
+            try await $0.testMPSLimit(device)
         }
         await check("gpu.health", "") { _ in
             guard device.reportsErrors else { throw Skipped("the driver reports no XID events for this device") }
             let recovery: String = device.recovery?.rawValue ?? "not reported"
             return "registered for XID events (none was provoked); recovery action: \(recovery)"
         }
-        let optOut = "Do not set resources.gpus.checkpoint for jobs on this node."
-        await check("gpu.suspend", optOut) { try await $0.suspendAndResume(device) }
-        await check("gpu.remap", optOut) { try await $0.remap(device, among: all) }
-        await check("gpu.criu", optOut) { try await $0.dumpAndRestore(device) }
+        let checkpointRemedy = "Do not set resources.gpus.checkpoint for jobs on this node."
+        await check("gpu.suspend", checkpointRemedy) { try await $0.suspendAndResume(device) }
+        await check("gpu.remap", checkpointRemedy) { try await $0.remap(device, among: all) }
+        await check("gpu.criu", checkpointRemedy) { try await $0.dumpAndRestore(device) }
     }
 
     private mutating func check(_ name: String, _ remedy: String, _ body: (Self) async throws -> String) async {
@@ -85,36 +85,36 @@ struct GPUSelfTest {
 
     // MARK: Sharing and limits
 
-    private func share(_ device: DeviceSample) async throws -> String {
+    private func testSharing(_ device: DeviceSample) async throws -> String {
         let workers = [try await worker(on: device), try await worker(on: device)]
         for worker in workers { try await compute(worker) }
         return "two processes hold the device at once"
     }
 
-    private func watchMemory(_ device: DeviceSample) async throws -> String {
+    private func testMemoryMonitoring(_ device: DeviceSample) async throws -> String {
         let worker = try await worker(on: device)
         defer { worker.close() }
-        let before: ByteCount = try await use(of: worker, on: device)?.memory ?? .zero
+        let before: ByteCount = try await usage(of: worker, on: device)?.memory ?? .zero
         try await worker.call(.allocate(bytes: 64 << 20), within: timeout)
-        guard let after = try await use(of: worker, on: device)?.memory, after >= before + .mebibytes(64) else {
+        guard let after = try await usage(of: worker, on: device)?.memory, after >= before + .mebibytes(64) else {
             throw CUDAError("the driver does not attribute an allocation to its process")
         }
-        return "a process grew from \(before) to \(after), so watching can enforce a share"
+        return "a process grew from \(before) to \(after), so monitoring can enforce a share"
     }
 
-    private func watchUtilization(_ device: DeviceSample) async throws -> String {
+    private func testUtilizationMonitoring(_ device: DeviceSample) async throws -> String {
         guard device.slice == nil else { throw Skipped("the driver does not measure MIG slices") }
         let worker = try await worker(on: device)
         defer { worker.close() }
         for _ in 1...10 {
             try await compute(worker, for: .milliseconds(500))
-            guard let busy = try await use(of: worker, on: device)?.utilization, busy > 0 else { continue }
-            return "a busy process shows \(Int(busy * 100)) %"
+            guard let utilization = try await usage(of: worker, on: device)?.utilization, utilization > 0 else { continue }
+            return "a busy process shows \(Int(utilization * 100)) %"
         }
         throw CUDAError("the driver shows a busy process as idle")
     }
 
-    private func limitByDriver(_ device: DeviceSample) async throws -> String {
+    private func testDriverLimit(_ device: DeviceSample) async throws -> String {
         guard device.hasMemoryLimits, let cgroups else {
             throw Skipped("needs driver 615, cgroup v2, root and a whole card")
         }
@@ -135,7 +135,7 @@ struct GPUSelfTest {
         return try result.get()
     }
 
-    private func limitByMPS(_ device: DeviceSample) async throws -> String {
+    private func testMPSLimit(_ device: DeviceSample) async throws -> String {
         guard let folder = configuration.gpus.mpsFolder else { throw Skipped("gpus.mpsFolder is not set") }
         let daemon = MPSDaemon(folder: folder, device: device.uuid)
         guard await daemon.answers() else { throw Skipped("no MPS daemon answers in \(daemon.pipeFolder)") }
@@ -144,11 +144,11 @@ struct GPUSelfTest {
         )
         // A client needs the daemon's /dev/shm.
         let script = #"mount --bind "$0" /dev/shm && exec "$@""#
-        let words: [String] = [
+        let unshareArguments: [String] = [
             "--mount", "sh", "-c", script, daemon.sharedMemoryFolder, "/proc/\(ProcessControl.id)/exe",
         ]
         command.program = "unshare"
-        command.arguments = words + command.arguments
+        command.arguments = unshareArguments + command.arguments
         return try await exceedLimit(CUDAHelper(command), on: device)
     }
 
@@ -159,7 +159,7 @@ struct GPUSelfTest {
             as CUDAError where error.isOutOfMemory
         {
             try await compute(worker)
-            return "an allocation beyond \(Self.limit) was refused, and the process ran on"
+            return "an allocation beyond \(Self.limit) was refused, and the process kept running"
         }
         throw CUDAError("a process got more than its limit of \(Self.limit)")
     }
@@ -168,10 +168,10 @@ struct GPUSelfTest {
 
     private func suspendAndResume(_ device: DeviceSample) async throws -> String {
         let (worker, driver) = try await suspendedWorker(on: device)
-        guard try await use(of: worker, on: device)?.memory ?? .zero == .zero else {
+        guard try await usage(of: worker, on: device)?.memory ?? .zero == .zero else {
             throw CUDAError("a suspended process still holds device memory")
         }
-        try await take(worker.process.pid, to: .running(devices: [:]), with: driver)
+        try await runTransition(worker.process.pid, to: .running(devices: [:]), with: driver)
         try await compute(worker)
         return "a process released the device, and got its memory back intact"
     }
@@ -186,9 +186,9 @@ struct GPUSelfTest {
         mapping[other.uuid] = device.uuid
         let (worker, driver) = try await suspendedWorker(on: device)
         defer { worker.close() }
-        try await take(worker.process.pid, to: .running(devices: mapping), with: driver)
+        try await runTransition(worker.process.pid, to: .running(devices: mapping), with: driver)
         try await compute(worker)
-        guard try await use(of: worker, on: other) != nil else {
+        guard try await usage(of: worker, on: other) != nil else {
             throw CUDAError("the process is not on GPU \(other.index)")
         }
         return "a process moved from GPU \(device.index) to GPU \(other.index) with its memory intact"
@@ -219,7 +219,7 @@ struct GPUSelfTest {
         // CRIU remains the parent of the restored process, and passes it the new socket.
         let restored = try CUDAHelper(.tool(criu, ["restore", "--inherit-fd", "fd[0]:\(socket)"] + options))
         do { try await restored.call(.initialize, within: .seconds(60)) } catch { throw failure("restore") }
-        try await take(pid, to: .running(devices: [:]), with: driver)
+        try await runTransition(pid, to: .running(devices: [:]), with: driver)
         try await compute(restored)
         return "CRIU dumped and restored a suspended process, and its device memory is intact"
     }
@@ -230,11 +230,11 @@ struct GPUSelfTest {
         }
         let worker = try await worker(on: device)
         let driver = try CUDAHelper()
-        try await take(worker.process.pid, to: .suspended, with: driver)
+        try await runTransition(worker.process.pid, to: .suspended, with: driver)
         return (worker, driver)
     }
 
-    private func take(_ process: Int32, to goal: GPUTransition.Goal, with driver: CUDAHelper) async throws {
+    private func runTransition(_ process: Int32, to goal: GPUTransition.Goal, with driver: CUDAHelper) async throws {
         let transition = GPUTransition([process], to: goal, timeouts: GPUTimeouts(call: timeout, memory: .zero))
         guard try await driver.carryOut(transition, isMember: { _ in true }) == 1 else {
             throw CUDAError("the driver does not find the process; run the test as root")
@@ -261,7 +261,7 @@ struct GPUSelfTest {
         try await worker.call(.runKernel(duration: duration), within: timeout + duration)
     }
 
-    private func use(of worker: CUDAHelper, on device: DeviceSample) async throws -> DeviceSample.Process? {
+    private func usage(of worker: CUDAHelper, on device: DeviceSample) async throws -> DeviceSample.Process? {
         try await inventory.devices().first { $0.uuid == device.uuid }?.processes.first { $0.id == worker.process.pid }
     }
 }

@@ -34,7 +34,7 @@ struct NodeSetup {
     private let role: NodeRole
     private let startsService: Bool
     /// The existing configuration file, and whether it differs from the defaults.
-    private let old: (bytes: [UInt8], isEdited: Bool)?
+    private let existingFile: (bytes: [UInt8], isEdited: Bool)?
 
     private static var standardFolder: String { Privileges.current.isRoot ? "/etc/godwit" : UserFolders.configuration }
     var configurationFile: String { folder + "/agent.yaml" }
@@ -56,14 +56,14 @@ struct NodeSetup {
         folder = options.folder.map { absolute($0, from: FileManager().currentDirectoryPath) } ?? Self.standardFolder
         startsService = options.startsService && options.folder == nil
         let file = folder + "/agent.yaml"
-        let isThere = FileSystem.exists(file)
+        let fileExists = FileSystem.exists(file)
         // The package ships a worker's defaults, which must not override those of a gateway.
-        let isEdited = try isThere && Self.read(file, .worker, []) != Self.read(nil, .worker, [])
-        old = isThere ? (try FileSystem.read(file), isEdited) : nil
+        let isEdited = try fileExists && Self.read(file, .worker, []) != Self.read(nil, .worker, [])
+        existingFile = fileExists ? (try FileSystem.read(file), isEdited) : nil
         // A rootless agent takes any free metrics port, because other users of the machine may run agents too.
-        let standard = Privileges.current.isRoot || isEdited ? [] : ["metrics.port=0"]
-        let places = options.folder == nil ? standard : Self.places(in: folder, name: "\(cluster)-\(name)")
-        configuration = try Self.read(isEdited ? file : nil, role, places + defaults(folder) + options.settings)
+        let standardSettings = Privileges.current.isRoot || isEdited ? [] : ["metrics.port=0"]
+        let pathSettings = options.folder == nil ? standardSettings : Self.pathSettings(in: folder, name: "\(cluster)-\(name)")
+        configuration = try Self.read(isEdited ? file : nil, role, pathSettings + defaults(folder) + options.settings)
         try requireNewMachine()
         try UserFolders.prepare(configuration)
     }
@@ -73,7 +73,7 @@ struct NodeSetup {
     }
 
     /// The settings, other than the port, that separate a node from others on the same machine.
-    private static func places(in folder: String, name: String) -> [String] {
+    private static func pathSettings(in folder: String, name: String) -> [String] {
         let isLocal = Privileges.current.isRoot || FileSystem.networkType(at: folder) == nil
         let data = isLocal ? folder : "\(UserFolders.local)/\(name)"
         return [
@@ -100,14 +100,14 @@ struct NodeSetup {
 
     /// Runs the steps that write files, and removes the folders that were made for them if one fails.
     func withFolders<Result>(_ body: () async throws -> Result) async throws -> Result {
-        var made: [String] = []
+        var createdFolders: [String] = []
         do {
             for folder in [folder, FileSystem.parent(of: configuration.identity.bundle)] {
                 let isNew = !FileSystem.exists(folder)
                 let probe = folder + "/.setup"
                 do {
                     try FileSystem.createFolder(folder)
-                    if isNew { made.append(folder) }
+                    if isNew { createdFolders.append(folder) }
                     try FileSystem.writeAtomically("", to: probe)
                     try FileSystem.removeAll(probe)
                 } catch {
@@ -118,7 +118,7 @@ struct NodeSetup {
         } catch {
             // Remove only empty folders. A key that the cluster may already have accepted is needed for the next
             // attempt.
-            for folder in made.reversed() where (try? FileSystem.list(folder)) == [] {
+            for folder in createdFolders.reversed() where (try? FileSystem.list(folder)) == [] {
                 bestEffort("remove a new folder") { try FileSystem.removeAll(folder) }
             }
             throw error
@@ -130,23 +130,23 @@ struct NodeSetup {
     /// After a failure, both files are as they were before.
     func write(_ identity: IdentityBundle) throws {
         do {
-            if let old, old.isEdited { try FileSystem.writeAtomically(old.bytes, to: backupFile, mode: 0o600) }
-            let head =
+            if let existingFile, existingFile.isEdited { try FileSystem.writeAtomically(existingFile.bytes, to: backupFile, mode: 0o600) }
+            let header =
                 "# Written for node \(node) when it was set up. Values that differ from their defaults are its own.\n"
             let mode = FileSystem.status(configurationFile)?.mode ?? 0o644
             try FileSystem.writeAtomically(
-                head + configuration.documentText(role: role),
+                header + configuration.documentText(role: role),
                 to: configurationFile,
                 mode: mode
             )
-            let marker = ClusterTraces(configuration).marker
+            let marker = StartedMarker(configuration).marker
             if FileSystem.exists(marker) { try FileSystem.removeAll(marker) }
             try identity.save(to: configuration.identity.bundle)
         } catch {
-            if let old {
+            if let existingFile {
                 let mode = FileSystem.status(configurationFile)?.mode ?? 0o644
                 bestEffort("restore the configuration file") {
-                    try FileSystem.writeAtomically(old.bytes, to: configurationFile, mode: mode)
+                    try FileSystem.writeAtomically(existingFile.bytes, to: configurationFile, mode: mode)
                 }
             } else {
                 bestEffort("remove the new configuration file") { try FileSystem.removeAll(configurationFile) }
@@ -158,7 +158,7 @@ struct NodeSetup {
     /// Prints which files were written, and starts the service or explains how to start the agent.
     func finish() async throws {
         AgentProgram.write("Wrote \(configuration.identity.bundle) and \(configurationFile).\n")
-        if old?.isEdited == true {
+        if existingFile?.isEdited == true {
             AgentProgram.write("Your settings are kept. The earlier file, with its comments, is \(backupFile).\n")
         }
         let hasService = Privileges.current.isRoot && folder == Self.standardFolder ? await Self.hasService() : false

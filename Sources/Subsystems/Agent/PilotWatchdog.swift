@@ -22,9 +22,9 @@ final class PilotWatchdog: Sendable {
                 if hasLease.withLock({ $0 })?() == true { lastContact = .now }
             }
             // Exit immediately: no container runs without a lease, and a graceful shutdown would wait for the cluster.
-            let line = "godwitd: this pilot ends, since it has not reached its cluster for \(timeout.text)\n"
+            let line = "godwitd: this pilot exits, because it has not reached its cluster for \(timeout.text)\n"
             _ = unsafe write(STDERR_FILENO, line, line.utf8.count)
-            _exit(69)
+            _exit(69)  // EX_UNAVAILABLE
         }
     }
 

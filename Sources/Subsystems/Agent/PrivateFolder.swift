@@ -12,7 +12,7 @@ enum PrivateFolder {
         while path.count > 1, path.hasSuffix("/") { path.removeLast() }
         let status = FileSystem.status(String(path))
         let user = geteuid()
-        let complaint: String? =
+        let problem: String? =
             switch status {
             case .none: "is not there"
             case .some(let status) where status.kind == .symbolicLink: "is a link"
@@ -22,9 +22,9 @@ enum PrivateFolder {
                 "can be entered by others (mode \(String(status.mode, radix: 8)))"
             default: nil
             }
-        guard let complaint else { return }
+        guard let problem else { return }
         throw AgentProgram.Failure(
-            "\(path) \(complaint), but \(reason); find out who made it, remove it, and start the agent again, or name another "
+            "\(path) \(problem), but \(reason); find out who made it, remove it, and start the agent again, or name another "
                 + "folder (\(setting))",
             exitCode: 78
         )

@@ -97,9 +97,9 @@ struct MaintenanceService: Service {
     private func releaseImages() async throws {
         let holders = host.jobsWithImages()
         let state = await replica.state
-        let absent = holders.filter { state.job($0) == nil }
+        let unlistedJobs = holders.filter { state.job($0) == nil }
         // Keep the images of a job that is in neither the state nor the archive, since this replica may be lagging.
-        let archived = absent.isEmpty ? [] : Set(absent).subtracting(try await replica.forgotten(among: absent))
+        let archived = unlistedJobs.isEmpty ? [] : Set(unlistedJobs).subtracting(try await replica.forgotten(among: unlistedJobs))
         await host.releaseImages(of: holders.filter { state.job($0)?.state.isFinal ?? archived.contains($0) })
     }
 
@@ -114,14 +114,14 @@ struct MaintenanceService: Service {
         let state = await replica.state
         let oldest = state.lastArchived + 1 - min(state.lastArchived, UInt64(archivedJobs))
         while state.lastArchived > 0, !Task.isCancelled {
-            let over = try await replica.archive().expired(
+            let expiredJobs = try await replica.archive().expired(
                 endedBy: now() - state.limits.endedRetention,
                 orBelow: oldest,
                 limit: 100
             )
-            guard !over.isEmpty else { return }
-            try await store.commit(StateBatch(forgotten: over))
-            for job in over { await forget(job) }
+            guard !expiredJobs.isEmpty else { return }
+            try await store.commit(StateBatch(forgotten: expiredJobs))
+            for job in expiredJobs { await forget(job) }
         }
     }
 
@@ -130,11 +130,11 @@ struct MaintenanceService: Service {
         guard let unknown = await unknownJobs() else { return }
         // List the output before reading the state, so that a job submitted in between is not mistaken for a deleted
         // one.
-        let kept = try await host.archivedJobs().filter { !unknown.contains($0) }
+        let jobsWithOutput = try await host.archivedJobs().filter { !unknown.contains($0) }
         let state = await replica.state
         // Jobs that are still to be fetched into the archive must not be mistaken for deleted ones.
         guard try await replica.archiveGaps().isEmpty else { return }
-        for job in try await replica.forgotten(among: kept.filter { state.job($0) == nil }) { await forget(job) }
+        for job in try await replica.forgotten(among: jobsWithOutput.filter { state.job($0) == nil }) { await forget(job) }
     }
 
     private func forget(_ job: JobID) async {

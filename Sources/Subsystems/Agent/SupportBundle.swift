@@ -109,14 +109,14 @@ struct SupportBundle {
             result += masksNext ? mask : redacted(word: word)
             result += gap
             let name = word.lowercased()
-            masksNext = name == "bearer" || word == "Basic" || name.last == "=" && namesSecret(name.dropLast())
+            masksNext = name == "bearer" || word == "Basic" || name.last == "=" && isSecretName(name.dropLast())
         }
         return result
     }
 
     private static func isSeparator(_ character: Character) -> Bool { character.isWhitespace || character == "\"" }
 
-    private static func namesSecret(_ name: Substring) -> Bool {
+    private static func isSecretName(_ name: Substring) -> Bool {
         ["password", "passphrase", "secret", "token", "key"].contains(where: name.lowercased().hasSuffix)
     }
 
@@ -125,7 +125,7 @@ struct SupportBundle {
             let host = url.authority.split(separator: "@").last ?? ""
             return "\(url.scheme)://\(host)" + (url.afterAuthority.isEmpty ? "" : "/" + mask)
         }
-        for equals in word.indices.dropLast() where word[equals] == "=" && namesSecret(word[..<equals].suffix(16)) {
+        for equals in word.indices.dropLast() where word[equals] == "=" && isSecretName(word[..<equals].suffix(16)) {
             return word[...equals] + mask
         }
         let runs = word.split { !($0.isLetter || $0.isNumber || "+-_".contains($0)) }

@@ -117,7 +117,7 @@ struct SystemAgent: Sendable {
         )
         await host.gpus.refresh()
         self.host = host
-        let lateServer = LateServer()
+        let lateServer = LateBoundServer()
         let images = try AgentProgram.checkpointStore(configuration, base.replica, base.secrets(over: peers))
         var dependencies = AgentDependencies(
             host: host,
@@ -135,7 +135,7 @@ struct SystemAgent: Sendable {
             nameServer: Dnsmasq(addressFile: containers.nameServerFile),
             isolatedNameServer: Dnsmasq(
                 addressFile: configuration.folders.runtime + "/isolated-name-server",
-                port: NetworkSettings.privateNamePort
+                port: NetworkSettings.isolatedDNSPort
             ),
             userDomain: { try host.userDomains.domain(of: $0) },
             hasCheckpointDisk: { images.disk.absence() == nil },
@@ -167,10 +167,10 @@ struct SystemAgent: Sendable {
             httpsPort: configuration.ingress.httpsPort
         )
         assembly = try await Assembly(base, dependencies)
-        var serving = AgentProgram.serverConfiguration(configuration, handler: assembly.handler, logger: base.logger)
-        serving.isStarting = { [gate = assembly.gate] in gate.isStarting }
-        serving.prelude = { [relay] in relay.greetingReader() }
-        server = RPCServer(configuration: serving, tls: tls.server, group: group, handler: assembly.handler)
+        var serverSettings = AgentProgram.serverConfiguration(configuration, handler: assembly.handler, logger: base.logger)
+        serverSettings.isStarting = { [gate = assembly.gate] in gate.isStarting }
+        serverSettings.prelude = { [relay] in relay.greetingReader() }
+        server = RPCServer(configuration: serverSettings, tls: tls.server, group: group, handler: assembly.handler)
         lateServer.connect(server)
     }
 
@@ -179,33 +179,33 @@ struct SystemAgent: Sendable {
     /// Returns the reason if the node has left the cluster permanently.
     func run() async throws -> String? {
         let address = try await server.start(host: configuration.listen.address, port: configuration.listen.port)
-        let reachable = try AgentProgram.advertisedAddress(
+        let ownAddress = try AgentProgram.advertisedAddress(
             configuration,
             port: address.port ?? configuration.listen.port
         )
-        assembly.cluster.isReached(at: reachable, choice: gatewayAddress)
-        let linking = try await startLinks(reachable, port: address.port ?? configuration.listen.port)
-        defer { linking.cancel() }
-        let intake = Task(name: "cluster.intake") { await assembly.cluster.receiveMessages() }
-        defer { intake.cancel() }
-        let following = Task(name: "cluster.address") { await followAddress(from: reachable) }
-        defer { following.cancel() }
+        assembly.cluster.setAdvertisedAddress(ownAddress, choice: gatewayAddress)
+        let linkTask = try await startLinks(ownAddress, port: address.port ?? configuration.listen.port)
+        defer { linkTask.cancel() }
+        let receiveTask = Task(name: "cluster.intake") { await assembly.cluster.receiveMessages() }
+        defer { receiveTask.cancel() }
+        let addressTask = Task(name: "cluster.address") { await followAddress(from: ownAddress) }
+        defer { addressTask.cancel() }
         let node = base.node
         let cluster = base.settings.facts.cluster
         let notifier = NotifierService(ServiceNotifier(), logger: base.logger) {
             let place =
-                "node \(node) of cluster \(cluster) answers on \((assembly.cluster.advertised ?? reachable).text())"
+                "node \(node) of cluster \(cluster) answers on \((assembly.cluster.advertised ?? ownAddress).text())"
             return await base.replica.status.awaited(from: base.settings.seeds).map { "waits for \($0); \(place)" }
                 ?? place
         }
-        if try await enter(telling: notifier) {
+        if try await joinCluster(notifying: notifier) {
             // An unnamed service would be described by reflection, which is slow and unfit for a log.
-            let named = (services + [shutdown, notifier]).map {
+            let namedServices = (services + [shutdown, notifier]).map {
                 ServiceGroupConfiguration.ServiceConfiguration(service: $0, serviceName: "\(type(of: $0))")
             }
-            let running = ServiceGroup(
+            let serviceGroup = ServiceGroup(
                 configuration: .init(
-                    services: named,
+                    services: namedServices,
                     gracefulShutdownSignals: [.sigterm, .sigint],
                     logger: base.logger
                 )
@@ -216,8 +216,8 @@ struct SystemAgent: Sendable {
                     "node": "\(node)", "cluster": "\(cluster)", "address": "\(address)", "version": "\(productVersion)",
                 ]
             )
-            assembly.departure.onEnd { Task(name: "agent.end") { await running.triggerGracefulShutdown() } }
-            try await running.run()
+            assembly.departure.onEnd { Task(name: "agent.end") { await serviceGroup.triggerGracefulShutdown() } }
+            try await serviceGroup.run()
         } else {
             await server.shutdown(grace: .zero)
         }
@@ -227,8 +227,8 @@ struct SystemAgent: Sendable {
         }
         await base.replica.close()
         await peers.shutdown()
-        linking.cancel()
-        await linking.value
+        linkTask.cancel()
+        await linkTask.value
         await relay.close()
         return assembly.departure.reason
     }
@@ -257,13 +257,13 @@ struct SystemAgent: Sendable {
     }
 
     /// Opens `listen.secondPort`, and maintains the links to other sites until the returned task is cancelled.
-    private func startLinks(_ reachable: PeerAddress, port: Int) async throws -> Task<Void, Never> {
+    private func startLinks(_ ownAddress: PeerAddress, port: Int) async throws -> Task<Void, Never> {
         var ports = [port]
         if ![0, port].contains(configuration.listen.secondPort) {
             try await server.start(host: configuration.listen.address, port: configuration.listen.secondPort)
             ports.append(configuration.listen.secondPort)
         }
-        let addresses = AgentProgram.linkAddresses(configuration, advertised: reachable, ports: ports)
+        let addresses = AgentProgram.linkAddresses(configuration, advertised: ownAddress, ports: ports)
         await relay.start(server, at: addresses) { [peers] in peers.routeAppeared(to: $0) }
         return Task(name: "sites.follow") {
             await assembly.sites.follow(remembering: configuration.folders.state + "/gateways")
@@ -273,14 +273,14 @@ struct SystemAgent: Sendable {
     /// Joins the cluster, adopts the node's containers and starts accepting users' requests.
     ///
     /// Returns false if the node was removed from the cluster in the meantime.
-    private func enter(telling notifier: NotifierService) async throws -> Bool {
+    private func joinCluster(notifying notifier: NotifierService) async throws -> Bool {
         if base.isAlone { return true }
-        let waiting = Task(name: "service.notify") { await notifier.reportWaiting() }
+        let notifyTask = Task(name: "service.notify") { await notifier.reportWaiting() }
         // An agent with an expired certificate is admitted as soon as it has a new one.
-        let trusting = Task(name: "cluster.trust") { await assembly.trust?.watch() }
+        let trustTask = Task(name: "cluster.trust") { await assembly.trust?.watch() }
         defer {
-            waiting.cancel()
-            trusting.cancel()
+            notifyTask.cancel()
+            trustTask.cancel()
         }
         let isMember = try await assembly.departure.begin {
             try await assembly.cluster.enter(within: configuration.cluster.partitionTimeout)

@@ -24,7 +24,7 @@ enum UserFolders {
         guard !privileges.isRoot else { return }
         let home = base("XDG_STATE_HOME", ".local/state") + "/godwit"
         let state = FileSystem.networkType(at: home) == nil ? home : local
-        let places: [(WritableKeyPath<AgentConfiguration, String>, String)] = [
+        let userPaths: [(WritableKeyPath<AgentConfiguration, String>, String)] = [
             (\.identity.bundle, Self.configuration + "/node.pem"),
             (\.machines.providers, Self.configuration + "/providers"),
             (\.folders.state, state + "/state"),
@@ -33,8 +33,8 @@ enum UserFolders {
             (\.checkpoints.tmpfs, "/dev/shm/godwit-\(privileges.user)"),
         ]
         let standard = AgentConfiguration(role: .worker)
-        for (key, place) in places where configuration[keyPath: key] == standard[keyPath: key] {
-            if unsafe access(standard[keyPath: key], W_OK) != 0 { configuration[keyPath: key] = place }
+        for (key, userPath) in userPaths where configuration[keyPath: key] == standard[keyPath: key] {
+            if unsafe access(standard[keyPath: key], W_OK) != 0 { configuration[keyPath: key] = userPath }
         }
     }
 
@@ -51,6 +51,6 @@ enum UserFolders {
         }
         guard [folders.state, folders.runtime].contains(where: { $0.hasPrefix(local + "/") }) else { return }
         try? FileSystem.createFolder(local, mode: 0o700)
-        try PrivateFolder.require(local, setting: "folders.state", because: "the agent's state lies in it")
+        try PrivateFolder.require(local, setting: "folders.state", because: "it holds the agent's state")
     }
 }

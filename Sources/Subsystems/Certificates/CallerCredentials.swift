@@ -17,7 +17,7 @@ package struct CallerCredentials: Sendable {
         /// See `UserKey.authenticated`.
         package let authenticated: Timestamp?
         /// Whether it is the token of a job.
-        package var isOfJob = false
+        package var isJobToken = false
     }
 
     let replica: Replica
@@ -45,33 +45,33 @@ package struct CallerCredentials: Sendable {
     package func grant(of call: RPCCall, at time: Timestamp) async throws -> Grant {
         let (own, authority) = try certificate(of: call)
         // Set `authenticated` only if all agents support it, because older agents would store the key without it.
-        let isStored = await replica.state.has(.credentialOrigins)
+        let storesOrigins = await replica.state.has(.credentialOrigins)
         guard own.isSelfIssued else {
             let issuer = authority.map { [UserKey.Origin.authority(fingerprint: $0.fingerprintDigits)] } ?? []
             return Grant(
                 expires: own.notAfter,
                 limit: own.notAfter,
                 origins: [UserKey.Origin(serial: own.serial)] + issuer,
-                authenticated: isStored ? try own.summary.issued : nil
+                authenticated: storesOrigins ? try own.summary.issued : nil
             )
         }
         let hash = own.keyHash
         if let key = await replica.users.key(hash: hash, at: time), key.user.rawValue == call.peer.commonName {
             let origins = key.origins + (key.kind == .token ? [.token(id: key.id)] : [])
-            let since = isStored ? key.authenticated ?? key.created : nil
-            return Grant(expires: key.expires, limit: key.grantLimit, origins: origins, authenticated: since)
+            let authenticationTime = storesOrigins ? key.authenticated ?? key.created : nil
+            return Grant(expires: key.expires, limit: key.grantLimit, origins: origins, authenticated: authenticationTime)
         }
         let tokens = await replica.activeTokens().values
         guard let key = tokens.first(where: { $0.hash == hash && $0.user.rawValue == call.peer.commonName }) else {
             throw RPCServer.keyEnded
         }
-        let since = isStored ? key.authenticated ?? key.created : nil
+        let authenticationTime = storesOrigins ? key.authenticated ?? key.created : nil
         return Grant(
             expires: key.expires,
             limit: key.expires,
             origins: key.origins,
-            authenticated: since,
-            isOfJob: true
+            authenticated: authenticationTime,
+            isJobToken: true
         )
     }
 

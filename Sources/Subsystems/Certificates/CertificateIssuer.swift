@@ -38,34 +38,34 @@ package struct CertificateIssuer: Sendable {
     /// The fraction of a certificate's lifetime before which renewal is refused.
     ///
     /// Nodes request renewal halfway through the lifetime.
-    private static let earliest = 0.4
+    private static let earliestRenewalFraction = 0.4
 
     /// Signs a renewal request, and returns the new certificate with its chain in PEM.
     ///
-    /// - Throws: `RPCFailure`; nothing was signed then that anybody has seen.
+    /// - Throws: `RPCFailure` if the renewal is refused or cannot be audited; no certificate is released then.
     func answer(
         _ request: [UInt8],
         from identity: PeerIdentity,
         _ certificate: CertificateSummary?
     ) async throws -> [UInt8] {
-        guard let certificate, let asking = identity.node else {
+        guard let certificate, let requester = identity.node else {
             throw RPCFailure(
                 .forbidden,
-                "a certificate is renewed over a connection that shows the old one, and for nodes only"
+                "only a node can renew its certificate, and it must connect with the current one"
             )
         }
         let moment = now()
-        let record = await replica.state.node(asking)
-        if let objection = Self.objection(
-            to: identity,
+        let record = await replica.state.node(requester)
+        if let refusalMessage = Self.refusalReason(
+            for: identity,
             certificate,
             record,
-            isSelf: asking == node,
+            isSelf: requester == node,
             isRevoked: revocations.revokes(certificate),
             now: moment
         ) {
-            logger.warning("certificate.renewal.refused", metadata: ["node": "\(asking)", "reason": "\(objection)"])
-            throw RPCFailure(.forbidden, objection)
+            logger.warning("certificate.renewal.refused", metadata: ["node": "\(requester)", "reason": "\(refusalMessage)"])
+            throw RPCFailure(.forbidden, refusalMessage)
         }
         let signed: (pem: [UInt8], certificate: Certificate)
         do {
@@ -77,7 +77,7 @@ package struct CertificateIssuer: Sendable {
             {
                 throw TLSError(
                     .wrongPeer,
-                    "node \(asking) has a certificate from the CA of site \(site), and this issuer belongs to "
+                    "node \(requester) has a certificate from the CA of site \(site), and this issuer belongs to "
                         + "another CA: give an agent an intermediate of that CA (`godwit ca intermediate`), or use "
                         + "`godwit ca renew FILE`"
                 )
@@ -89,21 +89,21 @@ package struct CertificateIssuer: Sendable {
                 lifetime: certificate.lifetime
             )
         } catch let error as TLSError {
-            logger.warning("certificate.renewal.refused", metadata: ["node": "\(asking)", "reason": "\(error)"])
+            logger.warning("certificate.renewal.refused", metadata: ["node": "\(requester)", "reason": "\(error)"])
             throw RPCFailure(
                 error.code == .wrongPeer || error.code == .argument ? .forbidden : .unavailable,
                 error.message
             )
         }
-        try await auditRenewal(asking, signed.certificate)
+        try await auditRenewal(requester, signed.certificate)
         return signed.pem
     }
 
     /// The reason to refuse a node's renewal; nil if it is allowed.
     ///
     /// `record` is the node as the cluster knows it; a single agent that could not register yet has none.
-    static func objection(
-        to identity: PeerIdentity,
+    static func refusalReason(
+        for identity: PeerIdentity,
         _ certificate: CertificateSummary,
         _ record: NodeRecord?,
         isSelf: Bool,
@@ -111,33 +111,33 @@ package struct CertificateIssuer: Sendable {
         now: Timestamp
     ) -> String? {
         guard let node = identity.node, let site = identity.place?.site, certificate.identity == identity else {
-            return "\(identity) is no node that shows its own certificate"
+            return "\(identity) is not a node, or did not present its own certificate"
         }
         if isRevoked { return "the certificate of node \(node) was revoked" }
         if now > certificate.notAfter {
             return "the certificate of node \(node) has expired: renew it with `godwit ca renew FILE`"
         }
-        if certificate.issued + certificate.lifetime * earliest > now {
+        if certificate.issued + certificate.lifetime * earliestRenewalFraction > now {
             return "the certificate of node \(node) is not half-way through its life yet"
         }
-        guard let record else { return isSelf ? nil : "node \(node) is not of this cluster yet" }
+        guard let record else { return isSelf ? nil : "node \(node) has not joined this cluster yet" }
         guard record.state.isLive else { return "node \(node) is \(record.state.rawValue)" }
-        let known = record.owner == nil ? record.role.rawValue : PeerIdentity.ownedUnit
+        let registeredRole = record.owner == nil ? record.role.rawValue : PeerIdentity.ownedUnit
         let role = identity.organizationalUnit
-        guard record.site == site, known == role else {
+        guard record.site == site, registeredRole == role else {
             return
-                "node \(node) is known as \(known) of site \(record.site), and its certificate says \(role) of site \(site)"
+                "node \(node) is known as \(registeredRole) of site \(record.site), and its certificate says \(role) of site \(site)"
         }
         return nil
     }
 
     /// Writes the renewal to the audit log before the certificate is returned.
-    private func auditRenewal(_ asking: NodeID, _ certificate: Certificate) async throws {
+    private func auditRenewal(_ requester: NodeID, _ certificate: Certificate) async throws {
         let sentence =
-            "Renewed the certificate of node \(asking) until \(certificate.notAfter) (serial \(certificate.serial))."
+            "Renewed the certificate of node \(requester) until \(certificate.notAfter) (serial \(certificate.serial))."
         logger.notice(
             "certificate.renewed",
-            metadata: ["node": "\(asking)", "expires": "\(certificate.notAfter)", "serial": "\(certificate.serial)"]
+            metadata: ["node": "\(requester)", "expires": "\(certificate.notAfter)", "serial": "\(certificate.serial)"]
         )
         do {
             let outcome = try await replica.propose(
@@ -146,7 +146,7 @@ package struct CertificateIssuer: Sendable {
                         by: "node:\(node)",
                         what: sentence,
                         time: now(),
-                        reason: Reason(.certificateRenewed, node: asking)
+                        reason: Reason(.certificateRenewed, node: requester)
                     )
                 )
             )
@@ -155,7 +155,7 @@ package struct CertificateIssuer: Sendable {
                 logger.info("certificate.renewal.unaudited", metadata: ["reason": "\(refusal)"])
             }
         } catch let error as ReplicationError {
-            throw RPCFailure(.unavailable, "the renewal cannot be put into the audit now: \(error)")
+            throw RPCFailure(.unavailable, "the renewal cannot be written to the audit log now: \(error)")
         }
     }
 }

@@ -22,42 +22,42 @@ extension Certifier {
         var authority: String?
     }
 
-    func answer(_ order: WireCertifyRequest, _ call: RPCCall) async throws -> WireCertifyReply {
+    func answer(_ request: WireCertifyRequest, _ call: RPCCall) async throws -> WireCertifyReply {
         try await replica.requireVoter(call)
-        return try await sign(order)
+        return try await sign(request)
     }
 
-    func sign(_ order: WireCertifyRequest) async throws -> WireCertifyReply {
+    func sign(_ request: WireCertifyRequest) async throws -> WireCertifyReply {
         guard let issuerFolder else {
             throw RPCFailure(.unimplemented, "it has no issuer (`identity.issuer` of its configuration)")
         }
         do {
             let issuer = try CertificateAuthority.load(from: issuerFolder)
-            if !order.probeIdentity.isEmpty {
+            if !request.probeIdentity.isEmpty {
                 try require(
                     issuer,
-                    vouchesFor: PeerIdentity(uri: order.probeIdentity, organizationalUnit: order.probeUnit)
+                    vouchesFor: PeerIdentity(uri: request.probeIdentity, organizationalUnit: request.probeUnit)
                 )
                 return try .with { $0.certificates = Data(try issuer.root.pem.utf8) }
             }
-            if !order.host.isEmpty {
+            if !request.host.isEmpty {
                 _ = try await replica.state(on: facts.node) {
-                    $0.service(JobID(rawValue: order.service))?.certificate(for: order.host) == .cluster
+                    $0.service(JobID(rawValue: request.service))?.certificate(for: request.host) == .cluster
                 }
-                let pem = try issuer.issue(host: order.host, now: now()).pem
-                logger.notice("certificate.issued", metadata: ["host": "\(order.host)"])
+                let pem = try issuer.issue(host: request.host, now: now()).pem
+                logger.notice("certificate.issued", metadata: ["host": "\(request.host)"])
                 return .with { $0.certificates = Data(pem.utf8) }
             }
-            let pem = [UInt8](order.request)
+            let pem = [UInt8](request.request)
             let key = try publicKey(inRequest: pem)
             let grant =
-                if order.invitation.isEmpty { try await grant(ofMachine: order, key: key) } else {
-                    try await grant(ofInvitee: order, key: RunningDigest.of(text: key))
+                if request.invitation.isEmpty { try await grant(ofMachine: request, key: key) } else {
+                    try await grant(ofInvitee: request, key: RunningDigest.of(text: key))
                 }
             if let authority = grant.authority {
                 try require(issuer, vouchesFor: grant.identity)
                 guard issuer.root.fingerprintDigits == authority else {
-                    throw RPCFailure(.unavailable, "its issuer is of another CA than the invitation")
+                    throw RPCFailure(.unavailable, "its issuer does not belong to the invitation's CA")
                 }
             }
             let signed = try issuer.answer(
@@ -84,34 +84,34 @@ extension Certifier {
         else { throw RPCFailure(.unavailable, "its issuer may not sign this, has expired or is no longer trusted") }
     }
 
-    private func grant(ofMachine order: WireCertifyRequest, key: String) async throws -> Grant {
-        let name = NodeID(rawValue: order.machine)
+    private func grant(ofMachine request: WireCertifyRequest, key: String) async throws -> Grant {
+        let name = NodeID(rawValue: request.machine)
         let state = try await replica.state(on: facts.node) { state in
             guard let record = state.machines[name] else { return false }
-            return record.power == .booting && record.token == order.token && (order.isNewcomer || record.key == key)
+            return record.power == .booting && record.token == request.token && (request.isNewcomer || record.key == key)
         }
         guard let record = state.machines[name], let settings = state.machines.settings(of: name) else {
             throw RPCFailure(.conflict, "no class has machine \(name)")
         }
         if let refusal = settings.owner.flatMap(state.refusal(ofOwner:)) { throw refusal }
-        let identity = identity(record, settings, isNewcomer: order.isNewcomer)
+        let identity = identity(record, settings, isNewcomer: request.isNewcomer)
         return Grant(
             identity: identity,
-            lifetime: order.isNewcomer ? settings.effectiveBootLimit : settings.certificateLife,
+            lifetime: request.isNewcomer ? settings.effectiveBootLimit : settings.certificateLife,
             issued: state.firstValidTime(of: identity, from: now())
         )
     }
 
-    private func grant(ofInvitee order: WireCertifyRequest, key: String) async throws -> Grant {
-        let id = InvitationID(rawValue: order.invitation)
-        let name = order.machine
+    private func grant(ofInvitee request: WireCertifyRequest, key: String) async throws -> Grant {
+        let id = InvitationID(rawValue: request.invitation)
+        let name = request.machine
         let state = try await replica.state(on: facts.node) { $0.invitations[id]?.use(by: name, key: key) != nil }
         guard let invitation = state.invitations[id], let use = invitation.use(by: name, key: key) else {
             throw RPCFailure(.conflict, "invitation \(id) has not been redeemed")
         }
         // Check the redemption again, or a repeated request would still get a certificate after a revocation.
-        var trial = state
-        if let refusal = trial.apply(.invitation(.redeemInvitation(id: id, use: use))).refusal { throw refusal }
+        var dryRunState = state
+        if let refusal = dryRunState.apply(.invitation(.redeemInvitation(id: id, use: use))).refusal { throw refusal }
         let identity = try invitation.grant.identity(named: name, in: facts.cluster)
         return Grant(
             identity: identity,

@@ -49,14 +49,14 @@ package struct Certifier: Sendable {
     package func newcomer(_ record: MachineRecord, of settings: ClassSettings) async throws -> String {
         guard let tls else { return "" }
         let pending = try PendingCertificate(of: tls.bundle, for: identity(record, settings, isNewcomer: true))
-        let order = WireCertifyRequest.with {
+        let signingRequest = WireCertifyRequest.with {
             $0.request = Data(pending.request)
             $0.isNewcomer = true
             $0.machine = record.name.rawValue
             $0.token = record.token
         }
         return try await pending.completed(
-            with: [UInt8](ask(order, near: settings.site).certificates),
+            with: [UInt8](requestSignature(signingRequest, near: settings.site).certificates),
             trusting: tls.additionalAuthorities,
             revocations: tls.revocations,
             now: now()
@@ -73,15 +73,15 @@ package struct Certifier: Sendable {
         do { (key, uri) = try (publicKey(inRequest: pem), uriName(inRequest: pem)) } catch {
             throw RPCFailure(.invalid, "\(error)")
         }
-        var order = WireCertifyRequest.with { $0.request = request.request }
+        var signingRequest = WireCertifyRequest.with { $0.request = request.request }
         switch call.peer {
         case .newcomer(_, let site, let name, let token):
             try await commitIfNew(.machine(.enrol(name, token: token, key: key, time: now()))) {
                 $0.machines[name]?.key == key
             }
-            order.machine = name.rawValue
-            order.token = token
-            return try await ask(order, near: site)
+            signingRequest.machine = name.rawValue
+            signingRequest.token = token
+            return try await requestSignature(signingRequest, near: site)
         case .invitee(_, let id):
             // The ID is not secret, so the forwarding agent's assertion is not enough.
             guard (try? SignedRequest(call.request)?.signer(judgedBy: signer)) == call.peer else {
@@ -101,9 +101,9 @@ package struct Certifier: Sendable {
             try await commitIfNew(.invitation(.redeemInvitation(id: id, use: use))) {
                 $0.invitations[id]?.use(by: use.name, key: use.key) != nil
             }
-            order.invitation = id.rawValue
-            order.machine = use.name
-            return try await ask(order, near: invitation.grant.site)
+            signingRequest.invitation = id.rawValue
+            signingRequest.machine = use.name
+            return try await requestSignature(signingRequest, near: invitation.grant.site)
         case .node, .owned, .user: throw RPCFailure(.forbidden, "\(call.peer) has a certificate already")
         }
     }
@@ -114,24 +114,24 @@ package struct Certifier: Sendable {
             throw RPCFailure(.unavailable, "the leader is not confirmed by a quorum; try again", wasNotBegun: true)
         }
         let state = await replica.state
-        var trial = state
-        if let refusal = trial.apply(command).refusal { throw refusal }
+        var dryRunState = state
+        if let refusal = dryRunState.apply(command).refusal { throw refusal }
         if !isDone(state), let refusal = try await replica.propose(command).refusal { throw refusal }
     }
 
     /// Asks the issuers in turn to sign a request, starting with those at the given site.
-    func ask(_ order: WireCertifyRequest, near site: SiteID?) async throws -> WireCertifyReply {
+    func requestSignature(_ signingRequest: WireCertifyRequest, near site: SiteID?) async throws -> WireCertifyReply {
         var failure = "no agent has an issuer"
         for issuer in await replica.state.issuers(near: site ?? facts.site).prefix(16) {
             do {
-                if issuer == facts.node { return try await sign(order) }
-                return try await link.call(.certify, order, on: issuer, timeout: .seconds(5))
+                if issuer == facts.node { return try await sign(signingRequest) }
+                return try await link.call(.certify, signingRequest, on: issuer, timeout: .seconds(5))
             } catch {
                 failure = "node \(issuer): \((error as? RPCFailure)?.message ?? "\(error)")"
             }
         }
-        let whom = order.machine.isEmpty ? "can be issued" : "was issued for \(order.machine)"
-        throw RPCFailure(.unavailable, "no certificate \(whom) (\(failure))")
+        let outcome = signingRequest.machine.isEmpty ? "can be issued" : "was issued for \(signingRequest.machine)"
+        throw RPCFailure(.unavailable, "no certificate \(outcome) (\(failure))")
     }
 
     func identity(_ record: MachineRecord, _ settings: ClassSettings, isNewcomer: Bool) -> PeerIdentity {

@@ -17,7 +17,7 @@ package struct IngressCertificates: Sendable {
     package typealias SecretSource = @Sendable (_ name: String, _ owner: UserID) async throws -> [UInt8]
 
     /// The label by which an administrator trusts an ingress node with the private keys of routes.
-    private static let approval = Label(key: "ingress-keys", value: "yes")
+    private static let approvalLabel = Label(key: "ingress-keys", value: "yes")
 
     private let certifier: Certifier
     private let secret: SecretSource
@@ -33,13 +33,13 @@ package struct IngressCertificates: Sendable {
     package func fetch(service: JobID, host: String) async throws -> (pem: String, notAfter: Timestamp) {
         let request = WireRouteCertificateRequest.with { ($0.service, $0.host) = (service.rawValue, host) }
         let replica = certifier.replica
-        let own = certifier.facts.node
+        let ownNode = certifier.facts.node
         let reply: WireRouteCertificateReply
         if await replica.isUpToDate() {
-            reply = try await answer(request, of: own)
+            reply = try await answer(request, of: ownNode)
         } else {
             guard let member = await replica.status.leader,
-                let leader = await replica.state.node(withMember: member.rawValue)?.node, leader != own
+                let leader = await replica.state.node(withMember: member.rawValue)?.node, leader != ownNode
             else { throw RPCFailure(.unavailable, "the cluster has no leader", wasNotBegun: true) }
             reply = try await certifier.link.call(.routeCertificate, request, on: leader, timeout: .seconds(15))
         }
@@ -50,8 +50,8 @@ package struct IngressCertificates: Sendable {
     /// Refuses a node that neither votes nor is approved, since any node can call itself an ingress node.
     static func requireTrust(in node: NodeID, isVoter: Bool, shares: ShareTable) throws(RPCFailure) {
         // Check only the labels that administrators assigned, because a node can put any label into its own record.
-        guard !isVoter, !shares.labels(of: node).contains(approval) else { return }
-        let command = "godwit node label \(node) \(approval.key)=\(approval.value)"
+        guard !isVoter, !shares.labels(of: node).contains(approvalLabel) else { return }
+        let command = "godwit node label \(node) \(approvalLabel.key)=\(approvalLabel.value)"
         throw RPCFailure(.forbidden, "node \(node) is not approved for TLS keys; an administrator can run `\(command)`")
     }
 
@@ -73,8 +73,8 @@ package struct IngressCertificates: Sendable {
         else { throw RPCFailure(.notFound, "that service has no HTTPS route for \(quoted(request.host))") }
         switch source {
         case .cluster:
-            let order = WireCertifyRequest.with { ($0.service, $0.host) = (request.service, request.host) }
-            let pem = try await certifier.ask(order, near: node.site).certificates
+            let signingRequest = WireCertifyRequest.with { ($0.service, $0.host) = (request.service, request.host) }
+            let pem = try await certifier.requestSignature(signingRequest, near: node.site).certificates
             return .with { $0.pem = pem }
         case .secret(let name):
             // Re-encode the certificate and key, so that no other content of the secret leaves the leader.

@@ -23,19 +23,19 @@ struct InvitationHandler: Sendable {
         // number.
         let isExempt =
             call.peer.right == .admin && SignedRequest(call.request) == nil && call.request.certificate?.serial != ""
-        let maker = certifier.tls == nil || isExempt ? nil : try await callers.grant(of: call, at: certifier.now())
+        let credential = certifier.tls == nil || isExempt ? nil : try await callers.grant(of: call, at: certifier.now())
         // The node's certificate would outlive the job.
-        if maker?.isOfJob == true {
+        if credential?.isJobToken == true {
             throw RPCFailure(.forbidden, "a job cannot invite nodes; use your own login")
         }
         // A repeated request finds its invitation, also on another leader.
         if await replica.state.invitations[id]?.keyHash != request.keyHash {
-            var invitation = try await checked(request, by: UserID(rawValue: call.peer.commonName))
-            invitation.origins = await storedNames(of: maker?.origins ?? [])
+            var invitation = try await validatedInvitation(request, by: UserID(rawValue: call.peer.commonName))
+            invitation.origins = await storedNames(of: credential?.origins ?? [])
             try await certifier.commitIfNew(.invitation(.createInvitation(invitation))) { $0.invitations[id] != nil }
         }
         let state = await replica.state
-        guard let invitation = state.invitations[id], invitation.isShown(to: call.peer) else {
+        guard let invitation = state.invitations[id], invitation.isVisible(to: call.peer) else {
             throw RPCFailure(.unavailable, "the invitation was not stored; try again")
         }
         return .with { reply in
@@ -49,7 +49,7 @@ struct InvitationHandler: Sendable {
                     "Whoever joins as \(name) is a member of account '\($0.name)', with its grants and shared work."
                 }
             }
-            if invitation.origins == nil, maker?.origins.contains(where: \.isToken) == true {
+            if invitation.origins == nil, credential?.origins.contains(where: \.isToken) == true {
                 reply.warnings.append(
                     "Not all nodes are upgraded, so revoking your token will not end this invitation."
                 )
@@ -63,8 +63,8 @@ struct InvitationHandler: Sendable {
     /// still be invited.
     private func storedNames(of origins: [UserKey.Origin]) async -> [String]? {
         let state = await replica.state
-        let mayRaise = origins.contains(where: \.isToken) && state.mayUse(.credentialOrigins)
-        return state.has(.credentialOrigins) || mayRaise ? origins.map(\.name) : nil
+        let mayRaiseVersion = origins.contains(where: \.isToken) && state.mayUse(.credentialOrigins)
+        return state.has(.credentialOrigins) || mayRaiseVersion ? origins.map(\.name) : nil
     }
 
     private func requireNew(_ name: UserID, invitedBy user: UserID, in state: ClusterState) throws {
@@ -93,7 +93,7 @@ struct InvitationHandler: Sendable {
         }
     }
 
-    private func checked(_ request: WireInviteRequest, by user: UserID) async throws -> Invitation {
+    private func validatedInvitation(_ request: WireInviteRequest, by user: UserID) async throws -> Invitation {
         let grant = try grant(of: request)
         let now = certifier.now()
         let lifetime = request.lifetimeSeconds.isFinite ? min(max(request.lifetimeSeconds, 0), 1e9) : 0
@@ -107,12 +107,12 @@ struct InvitationHandler: Sendable {
             created: now,
             expires: now + .seconds(lifetime)
         )
-        var trial = await replica.state
+        var dryRunState = await replica.state
         if case .user(let name, _) = grant, !request.isExistingUser {
-            try requireNew(name, invitedBy: user, in: trial)
+            try requireNew(name, invitedBy: user, in: dryRunState)
         }
-        if let refusal = trial.apply(.invitation(.createInvitation(invitation))).refusal { throw refusal }
-        if let refusal = trial.refusal(ofMakerOf: invitation) { throw refusal }
+        if let refusal = dryRunState.apply(.invitation(.createInvitation(invitation))).refusal { throw refusal }
+        if let refusal = dryRunState.refusal(ofMakerOf: invitation) { throw refusal }
         invitation.authority = try await authority(for: invitation)
         return invitation
     }
@@ -138,7 +138,7 @@ struct InvitationHandler: Sendable {
             $0.probeUnit = identity.organizationalUnit
         }
         do {
-            let root = try await certifier.ask(probe, near: invitation.grant.site).certificates
+            let root = try await certifier.requestSignature(probe, near: invitation.grant.site).certificates
             return try readAuthorities(pem: [UInt8](root), place: "the issuer's answer")[0].fingerprintDigits
         } catch let failure as RPCFailure {
             let remedy =
@@ -154,14 +154,14 @@ struct InvitationHandler: Sendable {
     func list(_ request: WireInvitationListRequest, _ call: RPCCall) async throws -> WireInvitationListReply {
         let state = await replica.state
         return .with {
-            $0.invitations = state.invitations.all.filter { $0.isShown(to: call.peer) }.map { wire($0, state) }
+            $0.invitations = state.invitations.all.filter { $0.isVisible(to: call.peer) }.map { wire($0, state) }
         }
     }
 
     func revoke(_ request: WireInvitationRevokeRequest, _ call: RPCCall) async throws -> WireInvitationListReply {
         let id = InvitationID(rawValue: request.id)
         let user = UserID(rawValue: call.peer.commonName)
-        if await replica.state.invitations[id]?.isShown(to: call.peer) == false {
+        if await replica.state.invitations[id]?.isVisible(to: call.peer) == false {
             throw RPCFailure(.notFound, "you have no invitation with this ID; `godwit invite list` shows yours")
         }
         try await certifier.commitIfNew(.invitation(.revokeInvitation(id: id, by: user, time: certifier.now()))) {
@@ -196,7 +196,7 @@ struct InvitationHandler: Sendable {
 }
 
 extension Invitation {
-    fileprivate func isShown(to caller: PeerIdentity) -> Bool {
+    fileprivate func isVisible(to caller: PeerIdentity) -> Bool {
         guard case .ownedNodes = grant, by.rawValue == caller.commonName else { return caller.right == .admin }
         return true
     }

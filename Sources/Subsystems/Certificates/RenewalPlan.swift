@@ -11,51 +11,51 @@ struct RenewalPlan: Sendable, Equatable {
         case wait(until: Timestamp)
         case ask(NodeID)
         /// Renewal is due, but no agent has an issuer.
-        case nobody
+        case noIssuer
     }
 
     /// The range of the jitter, as a fraction of the certificate's lifetime.
-    static let spread = 0.05
+    static let jitterRange = 0.05
     static let backoff = Backoff(first: .seconds(60), maximum: .seconds(3600))
 
     /// This node's jitter in 0..<1, which is chosen randomly once.
-    let share: Double
+    let jitter: Double
     /// Consecutive failed attempts.
     private(set) var failureCount = 0
-    private var pausedUntil: Timestamp?
+    private var retryTime: Timestamp?
 
-    init(share: Double) { self.share = share }
+    init(jitter: Double) { self.jitter = jitter }
 
     /// When the certificate is to be replaced.
     func due(_ certificate: CertificateSummary) -> Timestamp {
-        certificate.issued + certificate.lifetime * (0.5 + Self.spread * share)
+        certificate.issued + certificate.lifetime * (0.5 + Self.jitterRange * jitter)
     }
 
     /// The next action for this certificate.
     ///
     /// `issuers` are the nodes that have said that they renew certificates; their order does not matter.
     func next(_ certificate: CertificateSummary, issuers: [NodeID], now: Timestamp) -> Step {
-        let time = max(due(certificate), pausedUntil ?? .distantPast)
+        let time = max(due(certificate), retryTime ?? .distantPast)
         guard now >= time else { return .wait(until: time) }
-        guard !issuers.isEmpty else { return .nobody }
-        let first = Int(share * Double(issuers.count))
+        guard !issuers.isEmpty else { return .noIssuer }
+        let first = Int(jitter * Double(issuers.count))
         return .ask(issuers.sorted()[(first + failureCount) % issuers.count])
     }
 
-    /// Records a failed attempt; `chance` is a random number in 0..<1.
+    /// Records a failed attempt; `random` is a random number in 0..<1.
     ///
     /// Half of the delay is jitter, and it never exceeds an eighth of the certificate's remaining lifetime.
-    mutating func failed(_ certificate: CertificateSummary, now: Timestamp, chance: Double) {
-        let left = max(.seconds(8), certificate.notAfter - now)
+    mutating func failed(_ certificate: CertificateSummary, now: Timestamp, random: Double) {
+        let remainingLifetime = max(.seconds(8), certificate.notAfter - now)
         failureCount += 1
-        let pause = min(Self.backoff.delay(attempt: failureCount), left / 8)
-        pausedUntil = now + pause * (0.5 + chance / 2)
+        let retryDelay = min(Self.backoff.delay(attempt: failureCount), remainingLifetime / 8)
+        retryTime = now + retryDelay * (0.5 + random / 2)
     }
 
     /// Records that the certificate was replaced.
     mutating func succeeded() {
         failureCount = 0
-        pausedUntil = nil
+        retryTime = nil
     }
 
     /// A warning that the certificate needs renewal, with the remedy; nil if no action is needed.

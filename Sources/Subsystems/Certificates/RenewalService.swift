@@ -22,7 +22,7 @@ package final class RenewalService: Service {
     private let metrics: AgentMetrics
     private let logger: Logger
     private let now: @Sendable () -> Timestamp
-    private let chance: @Sendable () -> Double
+    private let random: @Sendable () -> Double
     private let period: Duration = .seconds(1)
 
     private struct State {
@@ -33,7 +33,7 @@ package final class RenewalService: Service {
     }
     private let state: Mutex<State>
 
-    /// Creates the service; `chance` returns random numbers in 0..<1.
+    /// Creates the service; `random` returns random numbers in 0..<1.
     package init(
         node: NodeID,
         replica: Replica,
@@ -43,7 +43,7 @@ package final class RenewalService: Service {
         metrics: AgentMetrics,
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp,
-        chance: @escaping @Sendable () -> Double = { .random(in: 0..<1) }
+        random: @escaping @Sendable () -> Double = { .random(in: 0..<1) }
     ) {
         self.node = node
         self.replica = replica
@@ -53,8 +53,8 @@ package final class RenewalService: Service {
         self.metrics = metrics
         self.logger = logger
         self.now = now
-        self.chance = chance
-        state = Mutex(State(plan: RenewalPlan(share: chance())))
+        self.random = random
+        state = Mutex(State(plan: RenewalPlan(jitter: random())))
     }
 
     /// A message about a problem with this agent's certificate, with the remedy; nil if there is none.
@@ -99,14 +99,14 @@ package final class RenewalService: Service {
         return nodes.sorted()
     }
 
-    private func renew(_ certificate: CertificateSummary, from other: NodeID) async {
+    private func renew(_ certificate: CertificateSummary, from issuerNode: NodeID) async {
         do {
             let pending = try PendingCertificate(of: tls.bundle)
             let answer =
-                if let issuer, other == node {
+                if let issuer, issuerNode == node {
                     try await issuer.answer(pending.request, from: tls.identity, certificate)
                 } else {
-                    try await peers.renew(pending.request, from: other, timeout: .seconds(15))
+                    try await peers.renew(pending.request, from: issuerNode, timeout: .seconds(15))
                 }
             let bundle = try pending.completed(
                 with: answer,
@@ -123,19 +123,19 @@ package final class RenewalService: Service {
             metrics.certificateExpiry.set(tls.certificate.notAfter.seconds)
             logger.notice(
                 "identity.renewed",
-                metadata: ["issuer": "\(other)", "expires": "\(tls.certificate.notAfter)", "file": "\(tls.path)"]
+                metadata: ["issuer": "\(issuerNode)", "expires": "\(tls.certificate.notAfter)", "file": "\(tls.path)"]
             )
         } catch {
             let reason = (error as? RPCFailure)?.message ?? "\(error)"
             let count = state.withLock { state in
-                state.plan.failed(certificate, now: now(), chance: chance())
-                state.lastFailure = "node \(other): \(reason)"
+                state.plan.failed(certificate, now: now(), random: random())
+                state.lastFailure = "node \(issuerNode): \(reason)"
                 return state.plan.failureCount
             }
             metrics.certificateRenewalsFailed.increment()
             logger.warning(
                 "identity.renewal.failed",
-                metadata: ["issuer": "\(other)", "attempts": "\(count)", "error": "\(reason)"]
+                metadata: ["issuer": "\(issuerNode)", "attempts": "\(count)", "error": "\(reason)"]
             )
         }
     }

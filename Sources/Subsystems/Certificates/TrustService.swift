@@ -15,7 +15,7 @@ package import Transport
 package actor TrustService: Service {
     nonisolated let replica: Replica
     package nonisolated let tls: ReloadableTLSContext
-    package let server: LateServer
+    package let server: LateBoundServer
     /// The connections that this agent has made.
     package let peers: PeerConnections?
     private let sources: TrustSources?
@@ -25,12 +25,12 @@ package actor TrustService: Service {
     /// The time within which a revocation takes effect, also on open connections.
     let period: Duration = .seconds(1)
 
-    private var inForce = Trust()
+    private var activeTrust = Trust()
     private var sites: [NodeID: SiteID] = [:]
     /// The records from which `sites` was made.
     private var records: [NodeRecord] = []
     /// The users whose keys TLS currently accepts, and when the first of those keys expires.
-    private var bound: (users: UserTable, until: Timestamp?) = (UserTable(), nil)
+    private var boundUsers: (users: UserTable, until: Timestamp?) = (UserTable(), nil)
     /// The tokens of jobs that have containers, and whether TLS has yet to learn of a change.
     private var jobTokens: (all: [JobID: UserKey], hasChanged: Bool) = ([:], false)
     /// The invitations whose keys TLS accepts.
@@ -38,14 +38,14 @@ package actor TrustService: Service {
     /// The last entry that was applied at the last pass.
     private var applied: LogIndex = 0
     /// The trust settings from another agent, which apply until the local log reaches their index.
-    private var fetchedTrust: (trust: Trust, index: LogIndex, isOfSeed: Bool)?
+    private var fetchedTrust: (trust: Trust, index: LogIndex, isFromSeed: Bool)?
     /// The fingerprints of all CAs that were trusted at the last pass, including those in the identity file.
     private let trusted = Mutex<Set<String>>([])
 
     package init(
         replica: Replica,
         tls: ReloadableTLSContext,
-        server: LateServer,
+        server: LateBoundServer,
         peers: PeerConnections?,
         sources: TrustSources? = nil,
         hub: ChangeHub? = nil,
@@ -69,13 +69,13 @@ package actor TrustService: Service {
         await withDiscardingTaskGroup { group in
             // A separate task, so that an unresponsive agent cannot delay a revocation.
             group.addTask(name: "trust.ask") {
-                for turn in 0... {
-                    await self.ask(turn: turn)
+                for attempt in 0... {
+                    await self.ask(attempt: attempt)
                     do { try await self.replica.idleBackoff.wait(self.period, minding: .cluster) } catch { return }
                 }
             }
             // Changed files and expiry send no event, so they are polled.
-            group.addTask(name: "trust.glance") {
+            group.addTask(name: "trust.poll") {
                 while (try? await Ticker.wait(self.period)) != nil { await self.checkFileAndExpiry() }
             }
             // Follow changes immediately, because a new token must work at once and a revoked token must stop working.
@@ -94,10 +94,10 @@ package actor TrustService: Service {
     }
 
     private func checkFileAndExpiry() async {
-        if takeOverIdentity() || hasKeyExpired { await reconcile() } else { server.disconnect(expiredAt: now()) }
+        if reloadIdentity() || hasKeyExpired { await reconcile() } else { server.disconnect(expiredAt: now()) }
     }
 
-    private var hasKeyExpired: Bool { bound.until.map { $0 <= now() } ?? false }
+    private var hasKeyExpired: Bool { boundUsers.until.map { $0 <= now() } ?? false }
 
     /// Updates TLS after a change to users, invitations or these jobs' tokens; nil checks all jobs.
     private func followUsers(andJobs jobs: [JobID]?) async {
@@ -106,13 +106,13 @@ package actor TrustService: Service {
             jobTokens.all[id] = tokens[id]
             jobTokens.hasChanged = true
         }
-        let hasOtherInvitations = await replica.invitations != invitations
-        if await replica.users != bound.users || jobTokens.hasChanged || hasOtherInvitations { await reconcile() }
+        let invitationsChanged = await replica.invitations != invitations
+        if await replica.users != boundUsers.users || jobTokens.hasChanged || invitationsChanged { await reconcile() }
     }
 
     /// Gives TLS the registered keys; returns whether they have changed.
     private func bind(_ users: UserTable) -> Bool {
-        guard users != bound.users || hasKeyExpired || jobTokens.hasChanged else { return false }
+        guard users != boundUsers.users || hasKeyExpired || jobTokens.hasChanged else { return false }
         jobTokens.hasChanged = false
         let moment = now()
         let cluster = tls.identity.cluster
@@ -129,7 +129,7 @@ package actor TrustService: Service {
         registered.disabled = Set(users.records.values.filter(\.isDisabled).map(\.name))
         registered.admitsVisitors = !users.providers.isEmpty
         tls.revocations.bind(users: registered)
-        bound = (users, keys.map(\.key.expires).min())
+        boundUsers = (users, keys.map(\.key.expires).min())
         return true
     }
 
@@ -139,24 +139,24 @@ package actor TrustService: Service {
         // Of two concurrent passes, the older must not overwrite the newer.
         guard applied >= self.applied else { return }
         self.applied = applied
-        takeOverIdentity()
+        reloadIdentity()
         if let fetched = fetchedTrust {
             // A seed might not be a voter, so its answer is trusted only until this node appears in the local log,
             // whatever index the seed claimed.
             let isKnown = tls.identity.node.flatMap(state.node)?.member == replica.member.rawValue
-            if fetched.index <= applied || fetched.isOfSeed && isKnown { fetchedTrust = nil }
+            if fetched.index <= applied || fetched.isFromSeed && isKnown { fetchedTrust = nil }
         }
-        var wanted = Trust(state)
+        var desiredTrust = Trust(state)
         if let fetchedTrust {
-            wanted.authorities = fetchedTrust.trust.authorities
-            wanted.revocations += fetchedTrust.trust.revocations
+            desiredTrust.authorities = fetchedTrust.trust.authorities
+            desiredTrust.revocations += fetchedTrust.trust.revocations
         }
         invitations = state.invitations
         tls.revocations.bind(invitations: Set(invitations.all.map(\.keyHash)))
-        let hasChanged = [bind(state.users), bind(state.nodes), wanted != inForce].contains(true)
-        if wanted != inForce { putInForce(wanted) }
-        let present = tls.trusted
-        if trusted.withLock({ exchange(&$0, with: present) }) != present || hasChanged {
+        let hasChanged = [bind(state.users), bind(state.nodes), desiredTrust != activeTrust].contains(true)
+        if desiredTrust != activeTrust { activate(desiredTrust) }
+        let fingerprints = tls.trusted
+        if trusted.withLock({ exchange(&$0, with: fingerprints) }) != fingerprints || hasChanged {
             await closeUntrustedConnections()
         }
         // TLS checks expiry only during the handshake, so open connections are checked here.
@@ -174,12 +174,12 @@ package actor TrustService: Service {
     }
 
     /// Fetches the trusted CAs and revocations from another agent, if this agent has no contact with a leader.
-    func ask(turn: Int) async {
+    func ask(attempt: Int) async {
         let status = await replica.status
         guard !status.hearsLeader(at: replica.clock()),
-            let reply = await sources?.ask(turn: turn, after: max(status.applied, fetchedTrust?.index ?? 0), status)
+            let reply = await sources?.ask(attempt: attempt, after: max(status.applied, fetchedTrust?.index ?? 0), status)
         else { return }
-        fetchedTrust = (Trust(reply), reply.index, isOfSeed: !status.membership.contains(status.member))
+        fetchedTrust = (Trust(reply), reply.index, isFromSeed: !status.membership.contains(status.member))
         await reconcile()
     }
 
@@ -191,7 +191,7 @@ package actor TrustService: Service {
             || !tls.revocations.allows(certificate.identity, of: certificate.authority, through: certificate.delegation)
     }
 
-    private func putInForce(_ trust: Trust) {
+    private func activate(_ trust: Trust) {
         tls.revocations.replace(with: trust.revocations)
         do {
             let added = try trust.authorities.flatMap { authority in
@@ -199,17 +199,17 @@ package actor TrustService: Service {
                     (certificate: $0, fingerprint: $0.fingerprintDigits, site: authority.site)
                 }
             }
-            let bounds = added.compactMap { authority in authority.site.map { (authority.fingerprint, $0) } }
+            let siteRestrictions = added.compactMap { authority in authority.site.map { (authority.fingerprint, $0) } }
             // The restrictions are set first, so that no peer is admitted without them.
             tls.revocations.bind(
-                authorities: Dictionary(bounds) { first, _ in first },
+                authorities: Dictionary(siteRestrictions) { first, _ in first },
                 removed: trust.removed.subtracting(added.map(\.fingerprint))
             )
             try tls.trust(added.map(\.certificate))
-            if trust.authorities != inForce.authorities {
+            if trust.authorities != activeTrust.authorities {
                 logger.notice("trust.changed", metadata: ["authorities": "\(added.count)"])
             }
-            inForce = trust
+            activeTrust = trust
         } catch {
             logger.error("trust.failed", metadata: ["error": "\(error)"])
         }
@@ -217,16 +217,16 @@ package actor TrustService: Service {
 
     /// Ends every connection whose peer would be refused now.
     private func closeUntrustedConnections() async {
-        var ended = server.disconnect(because: RPCServer.keyEnded) { $0.keyHash != nil && self.refuses($0) }
-        ended += server.disconnect { $0.keyHash == nil && self.refuses($0) }
-        ended += await peers?.disconnect(where: refuses) ?? 0
-        guard ended > 0 else { return }
-        logger.notice("trust.connections.ended", metadata: ["count": "\(ended)"])
+        var closedCount = server.disconnect(because: RPCServer.keyEnded) { $0.keyHash != nil && self.refuses($0) }
+        closedCount += server.disconnect { $0.keyHash == nil && self.refuses($0) }
+        closedCount += await peers?.disconnect(where: refuses) ?? 0
+        guard closedCount > 0 else { return }
+        logger.notice("trust.connections.ended", metadata: ["count": "\(closedCount)"])
     }
 
     /// Reloads the identity file, and returns whether it has changed.
     @discardableResult
-    private func takeOverIdentity() -> Bool {
+    private func reloadIdentity() -> Bool {
         do {
             guard try tls.reloadIfChanged() else { return false }
             logger.notice("identity.reloaded", metadata: ["expires": "\(tls.certificate.notAfter)"])
@@ -251,8 +251,8 @@ package struct TrustView: Sendable {
 
     /// The connected node whose certificate has this serial number, in any notation; nil if there is none.
     package func node(ofSerial serial: String) -> NodeID? {
-        let wanted = TLS::Revocation(serial: serial)
-        return connected().first { TLS::Revocation(serial: $0.serial) == wanted }?.identity.node
+        let target = TLS::Revocation(serial: serial)
+        return connected().first { TLS::Revocation(serial: $0.serial) == target }?.identity.node
     }
 
     /// Nodes that are connected with certificates of a CA, by name.
@@ -269,8 +269,8 @@ package struct TrustView: Sendable {
     /// Why a CA cannot be removed; nil if it can.
     ///
     /// `own` is the fingerprint of this agent's CA, and `nodes` are the nodes that depend on the CA in question.
-    package static func objection(
-        toRemoving fingerprint: String,
+    package static func refusalReason(
+        forRemoving fingerprint: String,
         own: String?,
         nodes: [NodeID],
         isForced: Bool
@@ -287,7 +287,7 @@ package struct TrustView: Sendable {
 }
 
 /// A reference to the RPC server, for parts that are created before it.
-package final class LateServer: Sendable {
+package final class LateBoundServer: Sendable {
     private let server = Mutex<RPCServer?>(nil)
 
     package init() {}

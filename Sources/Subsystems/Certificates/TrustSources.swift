@@ -10,7 +10,7 @@ import Replication
 import SwiftProtobuf
 import Transport
 
-/// Fetches the trusted CAs from other agents while no leader is heard.
+/// Fetches the trusted CAs from other agents while this agent has no contact with a leader.
 ///
 /// The log lists the trusted CAs, but is accepted only from a trusted leader. To break that cycle an agent trusts a
 /// voter, which could write the log anyway. A new node trusts the seed that its administrator configured.
@@ -28,7 +28,7 @@ package struct TrustSources: Sendable {
     }
 
     /// Asks the next source in rotation for changes after an index; nil if it has none or does not answer.
-    func ask(turn: Int, after index: LogIndex, _ status: ReplicaStatus) async -> WireTrustFetchReply? {
+    func ask(attempt: Int, after index: LogIndex, _ status: ReplicaStatus) async -> WireTrustFetchReply? {
         let voters = status.membership.voters.filter { $0 != status.member }.compactMap(directory.node(of:)).sorted()
         let request = WireTrustFetchRequest.with { $0.index = index }
         var reply: WireTrustFetchReply?
@@ -36,12 +36,12 @@ package struct TrustSources: Sendable {
             let bytes = try? await link.call(
                 Method.trustFetch.facts,
                 payload: ByteBuffer(message: request),
-                at: seeds[turn % seeds.count],
+                at: seeds[attempt % seeds.count],
                 until: .now + Self.timeout
             )
             reply = try? bytes.map { try WireTrustFetchReply(serializedBytes: Array($0.readableBytesView)) }
         } else if !voters.isEmpty {
-            reply = try? await link.call(.trustFetch, request, on: voters[turn % voters.count], timeout: Self.timeout)
+            reply = try? await link.call(.trustFetch, request, on: voters[attempt % voters.count], timeout: Self.timeout)
         }
         guard let reply, reply.index > index, reply.lineage == directory.lineage ?? reply.lineage else { return nil }
         return reply

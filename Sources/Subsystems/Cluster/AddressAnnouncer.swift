@@ -6,7 +6,7 @@ import Raft
 import Replication
 import SubsystemCore
 
-/// Tells the voters this agent's address while it hears no leader, since the address in the log may be out of date.
+/// Tells the voters this agent's address while it has no leader, since the address in the log may be out of date.
 ///
 /// Each recipient replies with the voters' addresses that it knows. So even if all addresses have changed, the agents
 /// find each other as long as they share one voter as a seed.
@@ -17,46 +17,46 @@ struct AddressAnnouncer: Sendable {
     let peers: any PeerLink
 
     private static let timeout = Duration.seconds(3)
-    private static let longestPause = Duration.seconds(5)
+    private static let maximumDelay = Duration.seconds(5)
     /// The maximum number of addresses from replies that are tried in one round.
     private static let hintLimit = 16
 
     /// Runs until it is cancelled.
     func run() async {
-        var pause = Duration.zero
+        var delay = Duration.zero
         while (try? await replica.idleBackoff.wait(.seconds(1), minding: .cluster)) != nil {
             if await replica.status.hearsLeader(at: replica.clock()) {
-                pause = .zero
+                delay = .zero
                 continue
             }
             await announce()
-            try? await Task.sleep(for: pause)
-            pause = min(pause + .milliseconds(500), Self.longestPause)
+            try? await Task.sleep(for: delay)
+            delay = min(delay + .milliseconds(500), Self.maximumDelay)
         }
     }
 
     /// Announces this agent's address to the voters and seeds, and then to the addresses in their replies.
     func announce() async {
         let membership = await replica.status.membership
-        guard let own = directory.ownAddress, !membership.isEmpty else { return }
+        guard let ownAddress = directory.ownAddress, !membership.isEmpty else { return }
         let voters = membership.voters.filter { $0 != replica.member }.compactMap(directory.node(of:))
         // Contact the seeds only if the address has changed. Each contact costs a TLS handshake, and the leader may be
         // silent because it is overloaded.
-        let hasMoved = await replica.state.node(withMember: replica.member.rawValue)?.address != own.text()
-        let seeds = hasMoved ? seeds : []
-        let hints = await announce(own, to: voters, at: seeds)
+        let addressChanged = await replica.state.node(withMember: replica.member.rawValue)?.address != ownAddress.text()
+        let seeds = addressChanged ? seeds : []
+        let hints = await announce(ownAddress, to: voters, at: seeds)
         let tried = seeds + voters.flatMap(directory.addresses(of:))
-        _ = await announce(own, to: [], at: Array(hints.subtracting(tried).prefix(Self.hintLimit)))
+        _ = await announce(ownAddress, to: [], at: Array(hints.subtracting(tried).prefix(Self.hintLimit)))
     }
 
-    private func announce(_ own: PeerAddress, to nodes: [NodeID], at addresses: [PeerAddress]) async -> Set<PeerAddress>
+    private func announce(_ ownAddress: PeerAddress, to nodes: [NodeID], at addresses: [PeerAddress]) async -> Set<PeerAddress>
     {
         await withTaskGroup(of: [PeerAddress]?.self) { group in
             for node in nodes {
-                group.addTask { try? await peers.announce(own, to: node, timeout: Self.timeout) }
+                group.addTask { try? await peers.announce(ownAddress, to: node, timeout: Self.timeout) }
             }
-            for address in addresses where address != own {
-                group.addTask { try? await peers.announce(own, at: address, timeout: Self.timeout) }
+            for address in addresses where address != ownAddress {
+                group.addTask { try? await peers.announce(ownAddress, at: address, timeout: Self.timeout) }
             }
             return await group.reduce(into: []) { $0.formUnion($1 ?? []) }
         }

@@ -16,7 +16,7 @@ extension ClusterNode: PeerDelegate {
             guard let message = try? Raft.Message.decode(bytes.span), message.from == member else { return nil }
             return message
         }
-        inboxEntry.yield(decoded)
+        inboxContinuation.yield(decoded)
     }
 
     package func renewLease(of node: NodeID, keeping revision: UInt64, pause: Duration) async -> LogIndex? {
@@ -28,8 +28,8 @@ extension ClusterNode: PeerDelegate {
             throw RPCFailure(.forbidden, "only a member of the cluster can propose commands")
         }
         do throws(Refusal) {
-            if let place = try await replica.take(commands, of: node, site: site, role: role) {
-                return .appended(term: place.term, index: place.lastIndex)
+            if let position = try await replica.take(commands, of: node, site: site, role: role) {
+                return .appended(term: position.term, index: position.lastIndex)
             }
         } catch {
             throw RPCFailure(.forbidden, error.message, wasNotBegun: true)
@@ -72,7 +72,7 @@ extension ClusterNode: PeerDelegate {
         guard await replica.state.node(facts.node) != nil else {
             throw RPCFailure(.unavailable, "this agent has not registered yet; try again")
         }
-        try await accepted(
+        try await commit(
             .node(
                 .registerNode(
                     NodeRegistration(
@@ -98,11 +98,11 @@ extension ClusterNode: PeerDelegate {
         // also change its address for the joining node, which can learn that only from the reply.
         await register()
         directory.learn(node, member: request.member, address: request.address, from: .joined)
-        view.withLock { $0.isAdmittingSecondMember = true }
-        defer { view.withLock { $0.isAdmittingSecondMember = false } }
+        cache.withLock { $0.isAdmittingSecondMember = true }
+        defer { cache.withLock { $0.isAdmittingSecondMember = false } }
         fence.note(isAlone: false, applied: await replica.status.applied)
-        try await makeMember(request.member)
-        await learn()
+        try await addLearner(request.member)
+        await updateDirectory()
         let status = await replica.status
         let records = await replica.state.members.filter { $0.state != .left }
         return JoinAnswer(
@@ -123,22 +123,22 @@ extension ClusterNode: PeerDelegate {
         )
     }
 
-    private func accepted(_ command: Command) async throws {
+    private func commit(_ command: Command) async throws {
         if let refusal = try await replica.propose(command).refusal { throw RPCFailure(refusal) }
     }
 
     /// Adds a Raft learner, batched with all other nodes that are joining.
     ///
     /// Retries while another membership change is in progress.
-    private func makeMember(_ member: RaftMemberID) async throws {
-        view.withLock { _ = $0.entering.insert(member) }
-        defer { view.withLock { _ = $0.entering.remove(member) } }
+    private func addLearner(_ member: RaftMemberID) async throws {
+        cache.withLock { _ = $0.joiningMembers.insert(member) }
+        defer { cache.withLock { _ = $0.joiningMembers.remove(member) } }
         let deadline = replica.clock() + .seconds(10)
         while true {
             let status = await replica.status
             if status.membership.contains(member) { return }
             do throws(MembershipError) {
-                let others = view.withLock { $0.entering.filter { $0 != member && !status.membership.contains($0) } }
+                let others = cache.withLock { $0.joiningMembers.filter { $0 != member && !status.membership.contains($0) } }
                 let steps = ([member] + others.sorted()).map { MembershipChange.Step.learner($0) }
                 _ = try await replica.changeMembership(MembershipChange(steps))
                 return
@@ -151,10 +151,10 @@ extension ClusterNode: PeerDelegate {
         }
     }
 
-    package func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool { view.withLock { $0.departed[node] == member } }
+    package func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool { cache.withLock { $0.departed[node] == member } }
 
     package func runtimeStatus() -> PeerRuntimeStatus {
-        view.withLock(\.cachedStatus)
+        cache.withLock(\.cachedStatus)
             ?? PeerRuntimeStatus(
                 member: nil,
                 term: 0,

@@ -28,16 +28,16 @@ package final class ClusterNode: CallRouting, Service {
     private let offer: NodeOffer
     /// The source of the state on a user-owned node, which has no Raft log; nil on other nodes.
     private let follower: ViewFollower?
-    private let witnesses: VoterWitnesses
+    private let voterVerifier: VoterVerifier
     private let logger: Logger
     let now: @Sendable () -> Timestamp
 
     private let inbox: AsyncStream<[Raft.Message]>
-    let inboxEntry: AsyncStream<[Raft.Message]>.Continuation
-    let view = Mutex(View())
+    let inboxContinuation: AsyncStream<[Raft.Message]>.Continuation
+    let cache = Mutex(Cache())
 
     /// Cached status, so that other agents can be answered without waiting for the replica.
-    struct View {
+    struct Cache {
         var cachedStatus: PeerRuntimeStatus?
         var isAlone = true
         var obstacle: String?
@@ -45,11 +45,11 @@ package final class ClusterNode: CallRouting, Service {
         var isAdmittingSecondMember = false
         var isRegistering = false
         /// Members that are to become learners.
-        var entering: Set<RaftMemberID> = []
+        var joiningMembers: Set<RaftMemberID> = []
         /// Set on a gateway that chooses its own address.
         var gatewayAddress: GatewayAddress?
         /// The values last written to the directory.
-        var learned: (nodes: [NodeRecord], membership: Raft.Membership)?
+        var directoryInputs: (nodes: [NodeRecord], membership: Raft.Membership)?
         var left = Memoized<NodeRecord, [(NodeID, RaftMemberID)]>()
         /// The nodes that have left the cluster and have been removed from the Raft group.
         var departed: [NodeID: RaftMemberID] = [:]
@@ -86,17 +86,17 @@ package final class ClusterNode: CallRouting, Service {
         self.follower = follower
         self.logger = logger
         self.now = now
-        witnesses = VoterWitnesses(replica: replica, directory: directory, peers: peers, logger: logger)
-        (inbox, inboxEntry) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(Self.inboxLimit))
+        voterVerifier = VoterVerifier(replica: replica, directory: directory, peers: peers, logger: logger)
+        (inbox, inboxContinuation) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(Self.inboxLimit))
     }
 
-    // MARK: A life among others
+    // MARK: Joining and leases
 
     /// Sets the address at which other agents reach this one.
     ///
     /// With `choice`, a gateway later switches to whichever address faces its site's workers.
-    package func isReached(at address: PeerAddress, choice: GatewayAddress? = nil) {
-        view.withLock { $0.gatewayAddress = choice }
+    package func setAdvertisedAddress(_ address: PeerAddress, choice: GatewayAddress? = nil) {
+        cache.withLock { $0.gatewayAddress = choice }
         directory.ownAddress = address
         gossip.isReached(at: address)
     }
@@ -113,8 +113,8 @@ package final class ClusterNode: CallRouting, Service {
     private func reviewAddress() async {
         let records = await replica.state.members
         guard let current = advertised else { return }
-        let better = view.withLock { $0.gatewayAddress?.replacement(for: current, at: facts.site, among: records) }
-        if let better { changeAddress(to: better) }
+        let newAddress = cache.withLock { $0.gatewayAddress?.replacement(for: current, at: facts.site, among: records) }
+        if let newAddress { changeAddress(to: newAddress) }
     }
 
     /// The advertised address; nil until the agent listens.
@@ -128,14 +128,14 @@ package final class ClusterNode: CallRouting, Service {
     package func enter(within limit: Duration) async throws {
         let isNewcomer = await replica.state.node(facts.node)?.member != replica.member.rawValue
         try await join()
-        let reason = await addressProblem()?.message ?? Self.notCaughtUp
-        view.withLock { $0.obstacle = reason }
-        defer { view.withLock { $0.obstacle = nil } }
+        let reason = await addressProblem()?.message ?? Self.notCaughtUpMessage
+        cache.withLock { $0.obstacle = reason }
+        defer { cache.withLock { $0.obstacle = nil } }
         var deadline = replica.clock() + limit
         var end: LogIndex?
         while isNewcomer || replica.clock() < deadline {
             if await replica.waitUntilReady(for: .milliseconds(500)) {
-                await learn()
+                await updateDirectory()
                 // Keeps the lowest index, since a busy log keeps growing and a new leader may truncate it.
                 end = [end, await leaderLastIndex()].compactMap(\.self).min()
                 if let end, await replica.waitUntilReady(for: .milliseconds(500), through: end) {
@@ -144,10 +144,10 @@ package final class ClusterNode: CallRouting, Service {
                     return
                 }
             }
-            await learn()
+            await updateDirectory()
             await cacheStatus(replica.status)
             if isNewcomer, replica.clock() >= deadline {
-                logger.warning("cluster.catchup.waiting", metadata: ["reason": "\(obstacle ?? Self.notCaughtUp)"])
+                logger.warning("cluster.catchup.waiting", metadata: ["reason": "\(obstacle ?? Self.notCaughtUpMessage)"])
                 deadline += .seconds(60)
             }
             try await Task.sleep(for: .milliseconds(20))
@@ -161,9 +161,9 @@ package final class ClusterNode: CallRouting, Service {
     }
 
     /// Why this agent cannot join its cluster; nil if nothing prevents it.
-    package var obstacle: String? { follower?.problem ?? view.withLock(\.obstacle) }
+    package var obstacle: String? { follower?.problem ?? cache.withLock(\.obstacle) }
 
-    private static let notCaughtUp =
+    private static let notCaughtUpMessage =
         "It has not caught up with a leader: a quorum of the voters must answer, and the leader must reach it "
         + "(`cluster.advertise`); if its log says that the leader's certificate is refused, append the ca.crt of "
         + "the leader's CA to its identity file"
@@ -196,14 +196,14 @@ package final class ClusterNode: CallRouting, Service {
                         memory: offer.memory,
                         deviceCount: offer.deviceCount,
                         version: productVersion,
-                        labels: Dictionary(offer.labels(isFull: !offer.hasRoom()).map { ($0.key, $0.value) }) {
+                        labels: Dictionary(offer.labels(isFull: !offer.hasDiskSpace()).map { ($0.key, $0.value) }) {
                             first,
                             _ in first
                         }
                     )
                     let answer = try await peers.join(request, at: seed, timeout: .seconds(15))
                     directory.replace(with: answer.members, from: .joined)
-                    witnesses.joined(answer)
+                    voterVerifier.joined(answer)
                     directory.lineage = answer.lineage
                     logger.notice(
                         "cluster.joined",
@@ -211,7 +211,7 @@ package final class ClusterNode: CallRouting, Service {
                     )
                     return
                 } catch {
-                    view.withLock { $0.obstacle = "It could not join through \(seed.text()): \(error)" }
+                    cache.withLock { $0.obstacle = "It could not join through \(seed.text()): \(error)" }
                     logger.warning("cluster.join.failed", metadata: ["seed": "\(seed.text())", "error": "\(error)"])
                 }
                 try Task.checkCancellation()
@@ -222,14 +222,14 @@ package final class ClusterNode: CallRouting, Service {
 
     /// Feeds incoming Raft messages to the replica; it starts before the join.
     package func receiveMessages() async {
-        if let follower { return await follower.follow(into: replica) { await self.learn() } }
+        if let follower { return await follower.follow(into: replica) { await self.updateDirectory() } }
         let announcer = AddressAnnouncer(seeds: seeds, replica: replica, directory: directory, peers: peers)
         let announcing = Task(name: "cluster.announce") { await announcer.run() }
         defer { announcing.cancel() }
         for await messages in inbox {
             guard let sender = messages.first?.from else { continue }
-            if await !replica.receive(messages, isVouchedFor: witnesses.vouch(for: sender)) {
-                witnesses.ask(about: sender)
+            if await !replica.receive(messages, isVouchedFor: voterVerifier.isConfirmed(sender)) {
+                voterVerifier.verify(sender)
             }
         }
     }
@@ -242,7 +242,7 @@ package final class ClusterNode: CallRouting, Service {
         Task(name: "cluster.changes") {
             for await _ in subscription.changes {
                 _ = subscription.take()
-                await learn()
+                await updateDirectory()
             }
         }
         await repeatUntilShutdown(every: fence.configuration.period, unless: replica.idleBackoff) {
@@ -250,7 +250,7 @@ package final class ClusterNode: CallRouting, Service {
             await self.registerInBackground()
             return await self.replica.state.isStandalone ? .cluster : isPausing ? .jobs : nil
         }
-        inboxEntry.finish()
+        inboxContinuation.finish()
     }
 
     /// One reconcile pass: updates the directory and the cached status, and renews the lease.
@@ -259,14 +259,14 @@ package final class ClusterNode: CallRouting, Service {
     @discardableResult
     func reconcile() async -> Bool {
         let status = await replica.status
-        await learn()
+        await updateDirectory()
         await cacheStatus(status)
         guard await !replica.state.isSettling else {
             // A node from before a recovery may still run our jobs, so no lease is valid until its lease has expired.
             fence.note(isAlone: false, applied: status.applied)
             return false
         }
-        guard !status.isAlone || view.withLock(\.isAdmittingSecondMember) else {
+        guard !status.isAlone || cache.withLock(\.isAdmittingSecondMember) else {
             fence.note(isAlone: true, applied: status.applied)
             return false
         }
@@ -296,7 +296,7 @@ package final class ClusterNode: CallRouting, Service {
     ///
     /// A registration can block for longer than a lease lasts, if this node or the leader cannot write its log.
     package func registerInBackground() async {
-        guard await dueRegistration() != nil, !view.withLock({ exchange(&$0.isRegistering, with: true) }) else {
+        guard await pendingRegistration() != nil, !cache.withLock({ exchange(&$0.isRegistering, with: true) }) else {
             return
         }
         Task(name: "node.register") {
@@ -304,7 +304,7 @@ package final class ClusterNode: CallRouting, Service {
             // Back off: a node that cannot write its log never sees its registration applied, and would flood the other
             // nodes' logs with retries.
             if await replica.lastFailure != nil { try? await Task.sleep(for: .seconds(30)) }
-            view.withLock { $0.isRegistering = false }
+            cache.withLock { $0.isRegistering = false }
         }
     }
 
@@ -315,35 +315,35 @@ package final class ClusterNode: CallRouting, Service {
         guard let leader, idleBackoff.isIdle(minding: .jobs), state.mayPause(facts.node, under: leader) else {
             return .zero
         }
-        return fence.configuration.pause(askingEvery: idleBackoff.period)
+        return fence.configuration.pause(renewingEvery: idleBackoff.period)
     }
 
     /// Gives the fence this site's partition timeout; returns the revision to confirm to the leader, or 0.
     private func applySiteTimeout() async -> UInt64 {
         let state = await replica.state
         let timeout = state.timeout(keptBy: facts.node, member: replica.member.rawValue, at: facts.site)
-        return fence.keep(to: timeout) ? state.sites.revision : 0
+        return fence.applySiteTimeout(timeout) ? state.sites.revision : 0
     }
 
     /// Updates the directory from the state; it must run before the port opens, or any node could claim any member ID.
-    package func learn() async {
+    package func updateDirectory() async {
         let voters = await replica.status.membership
         // Only a user-owned node updates its lineage here. A Raft member keeps the lineage from its start or join,
         // because its state has none until the first snapshot is applied.
         if follower != nil, let lineage = await replica.lineage { directory.lineage = lineage }
         // Nodes that have left are included, because their votes are needed until they are removed from the Raft group.
-        let known = await replica.state.nodes
+        let nodeRecords = await replica.state.nodes
         // This runs after every change, but comparing an unchanged list is cheap.
-        view.withLock { view in
-            guard view.learned.map({ $0.nodes != known || $0.membership != voters }) ?? true else { return }
-            view.learned = (known, voters)
+        cache.withLock { cache in
+            guard cache.directoryInputs.map({ $0.nodes != nodeRecords || $0.membership != voters }) ?? true else { return }
+            cache.directoryInputs = (nodeRecords, voters)
             // This must happen under the lock, or a caller with older data could write last and go unnoticed.
-            fillDirectory(with: known, voters)
+            fillDirectory(with: nodeRecords, voters)
         }
     }
 
-    private func fillDirectory(with known: [NodeRecord], _ voters: Raft.Membership) {
-        let records = known.filter { $0.state != .left || voters.contains(RaftMemberID(rawValue: $0.member)) }
+    private func fillDirectory(with nodeRecords: [NodeRecord], _ voters: Raft.Membership) {
+        let records = nodeRecords.filter { $0.state != .left || voters.contains(RaftMemberID(rawValue: $0.member)) }
         directory.uplinks = Dictionary(records.compactMap { record in record.uplink.map { (record.node, $0) } }) { $1 }
         directory.replace(
             with: records.compactMap { record in
@@ -367,14 +367,14 @@ package final class ClusterNode: CallRouting, Service {
         )
         cachedStatus.voters = status.membership.voters + status.membership.outgoingVoters
         let records = await replica.state.nodes
-        view.withLock { view in
-            let left = view.left.value(of: records) { records in
+        cache.withLock { cache in
+            let left = cache.left.value(of: records) { records in
                 records.filter { $0.state == .left }.map { ($0.node, RaftMemberID(rawValue: $0.member)) }
             }
             let departed = Dictionary(left.filter { !status.membership.contains($0.1) }) { first, _ in first }
-            view.cachedStatus = cachedStatus
-            view.isAlone = status.isAlone
-            view.departed = departed
+            cache.cachedStatus = cachedStatus
+            cache.isAlone = status.isAlone
+            cache.departed = departed
         }
     }
 
@@ -382,7 +382,7 @@ package final class ClusterNode: CallRouting, Service {
     ///
     /// If the write fails, ``run()`` retries it.
     ///
-    /// - Parameter expected: where it is going to listen; a port that the kernel chooses is registered later.
+    /// - Parameter expected: the address that it will listen on; a port that the kernel chooses is registered later.
     package func registerAlone(at expected: PeerAddress) async {
         directory.ownAddress = expected
         await register()
@@ -390,34 +390,34 @@ package final class ClusterNode: CallRouting, Service {
     }
 
     /// The registration to propose if the node's record is out of date, as after a join, a new address or a loss.
-    private func dueRegistration() async -> NodeRegistration? {
+    private func pendingRegistration() async -> NodeRegistration? {
         await reviewAddress()
         guard fence.mayRun, follower == nil || follower?.uplink() != nil else { return nil }
         let state = await replica.state
-        let wanted = registration(in: state)
-        if let record = state.node(facts.node), record.state == .active, record.member == wanted.member,
-            record.address == wanted.address, record.site == wanted.site, record.role == wanted.role,
-            record.vcpus == wanted.vcpus, record.memory == wanted.memory,
-            record.deviceCount == wanted.deviceCount, record.version == wanted.version, record.speaks == wanted.speaks,
-            record.takesJobs == wanted.takesJobs, record.labels == wanted.labels, record.gpus == wanted.gpus,
-            record.gpuDevices == wanted.gpuDevices,
-            record.network == wanted.network ?? state.network.offer(of: facts.node), record.platform == wanted.platform
+        let desired = registration(in: state)
+        if let record = state.node(facts.node), record.state == .active, record.member == desired.member,
+            record.address == desired.address, record.site == desired.site, record.role == desired.role,
+            record.vcpus == desired.vcpus, record.memory == desired.memory,
+            record.deviceCount == desired.deviceCount, record.version == desired.version, record.speaks == desired.speaks,
+            record.takesJobs == desired.takesJobs, record.labels == desired.labels, record.gpus == desired.gpus,
+            record.gpuDevices == desired.gpuDevices,
+            record.network == desired.network ?? state.network.offer(of: facts.node), record.platform == desired.platform
         {
             return nil
         }
         // A node that has left must not register again with the same member ID. Its agent exits instead.
-        if let record = state.node(facts.node), record.state == .left, record.member == wanted.member { return nil }
-        return wanted
+        if let record = state.node(facts.node), record.state == .left, record.member == desired.member { return nil }
+        return desired
     }
 
     /// Brings this node's record up to date.
     func register() async {
-        guard let wanted = await dueRegistration() else { return }
+        guard let desired = await pendingRegistration() else { return }
         do {
             let state = await replica.state
-            let isRenamed = state.nodes.allSatisfy { $0.member == wanted.member } && state.needsRename(to: facts.node)
+            let isRenamed = state.nodes.allSatisfy { $0.member == desired.member } && state.needsRename(to: facts.node)
             let rename: [Command] = isRenamed ? [.node(.renameNode(to: facts.node, time: now()))] : []
-            if let refusal = try await replica.propose(rename + [.node(.registerNode(wanted))]).last?.refusal {
+            if let refusal = try await replica.propose(rename + [.node(.registerNode(desired))]).last?.refusal {
                 logger.error("node.registration.refused", metadata: ["reason": "\(refusal)"])
             }
         } catch {
@@ -429,7 +429,7 @@ package final class ClusterNode: CallRouting, Service {
     func registration(in state: ClusterState) -> NodeRegistration {
         // A standalone node never reports itself full. Its jobs have no other node to go to, and it reports the lack of
         // disk space on each job instead.
-        let isFull = !state.isStandalone && !offer.hasRoom()
+        let isFull = !state.isStandalone && !offer.hasDiskSpace()
         var registration = NodeRegistration(
             node: facts.node,
             member: replica.member.rawValue,
@@ -459,20 +459,20 @@ package final class ClusterNode: CallRouting, Service {
         return registration.reduced(to: state.usableStateVersion)
     }
 
-    // MARK: Where a call belongs
+    // MARK: Call routing
 
     package func leader() async -> KnownLeader {
         let leader = await replica.leader
         if leader == replica.member { return .here }
         if let node = leader.flatMap(directory.node(of:)) { return .at(node) }
         let voters = await replica.status.membership.voters
-        let heard = await gossip.heard()
+        let reachableNodes = await gossip.heard()
         let state = await replica.state
-        let silent = voters.count { voter in
+        let unreachableCount = voters.count { voter in
             let node = state.node(withMember: voter.rawValue)?.node
-            return voter != replica.member && !heard.isEmpty && node.map(heard.contains) != true
+            return voter != replica.member && !reachableNodes.isEmpty && node.map(reachableNodes.contains) != true
         }
-        return .unknown(votersAnswering: voters.count - silent, voterCount: voters.count)
+        return .unknown(votersAnswering: voters.count - unreachableCount, voterCount: voters.count)
     }
 
     package func leaderlessTime() async -> Duration? {

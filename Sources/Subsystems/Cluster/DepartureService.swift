@@ -28,7 +28,7 @@ package final class DepartureService: Service {
     private let now: @Sendable () -> Timestamp
     private let period: Duration = .seconds(1)
     /// After this long without a leader, the agent asks others whether it was removed.
-    private let silenceLimit: Duration = .seconds(10)
+    private let leaderlessTimeout: Duration = .seconds(10)
     /// Passes before the connections to a departed node are closed, so that its last replies still arrive.
     private let passesUntilForgotten = 30
     /// How long a leaving agent waits for the leadership transfer, and for the removal of its vote.
@@ -39,7 +39,7 @@ package final class DepartureService: Service {
         var stop: (@Sendable () -> Void)?
         /// For each departed member, the number of reconcile passes since its departure was first seen.
         var departed: [RaftMemberID: Int] = [:]
-        var lastQuestion: ContinuousClock.Instant?
+        var lastRemovalCheck: ContinuousClock.Instant?
         var left = Memoized<NodeRecord, [NodeRecord]>()
     }
     private let state = Mutex(State())
@@ -71,11 +71,11 @@ package final class DepartureService: Service {
 
     /// Sets the function that stops the agent.
     package func onEnd(_ stop: @escaping @Sendable () -> Void) {
-        let isOver = state.withLock { state in
+        let hasLeft = state.withLock { state in
             state.stop = stop
             return state.reason != nil
         }
-        if isOver { stop() }
+        if hasLeft { stop() }
     }
 
     // MARK: Leaving
@@ -84,21 +84,21 @@ package final class DepartureService: Service {
     ///
     /// The caller then stops the agent with ``end(because:)``.
     ///
-    /// - Throws: `RPCFailure` or `Refusal`; the node is a member as before then.
+    /// - Throws: `RPCFailure` or `Refusal` if the node cannot leave, or its departure is not confirmed in time.
     package func leave(by user: UserID, abandonsCheckpoints: Bool) async throws -> NodeRecord {
-        let known = await replica.state
-        let others = known.members.filter { $0.state == .active && $0.node != node }
-        guard let record = known.node(node), record.state.isLive, !others.isEmpty else {
+        let clusterState = await replica.state
+        let others = clusterState.members.filter { $0.state == .active && $0.node != node }
+        guard let record = clusterState.node(node), record.state.isLive, !others.isEmpty else {
             throw RPCFailure(
                 .conflict,
                 "node \(node) is the cluster's only node: stop its agent instead"
             )
         }
-        let successors = others.filter { known.access.mayVote($0.node) }
+        let successors = others.filter { clusterState.access.mayVote($0.node) }
         guard !successors.isEmpty else {
             throw RPCFailure(.conflict, "no node but \(node) may vote: name another with `godwit access voters` first")
         }
-        let jobs = known.jobsLeft(on: node)
+        let jobs = clusterState.jobsLeft(on: node)
         guard jobs.isEmpty else {
             throw RPCFailure(
                 .conflict,
@@ -108,20 +108,20 @@ package final class DepartureService: Service {
         }
         // A leader cordons itself so that it gets no job during the leadership transfer. Any other node leaves in one
         // step, and is not authorized to cordon.
-        let cordons = await replica.status.isLeader && !record.isCordoned
-        if cordons { try await accepted(.node(.cordon(node: node, by: user, time: now()))) }
+        let needsCordon = await replica.status.isLeader && !record.isCordoned
+        if needsCordon { try await commit(.node(.cordon(node: node, by: user, time: now()))) }
         do {
             try await handOver(to: successors)
-            try await accepted(
+            try await commit(
                 .node(.nodeLeft(NodeDeparture(node: node, abandonsCheckpoints: abandonsCheckpoints, time: now())))
             )
         } catch let error as ReplicationError where error.isUnknown {
             // The other nodes may have removed this member before it learned that its departure was committed.
-            guard await isOut(of: others) else {
-                throw RPCFailure(.unavailable, "whether node \(node) has left is not known: \(error)")
+            guard await waitForRemoval(confirmedBy: others) else {
+                throw RPCFailure(.unavailable, "it is not known whether node \(node) has left: \(error)")
             }
         } catch {
-            if cordons {
+            if needsCordon {
                 await bestEffort("uncordon the node") {
                     try await replica.propose(.node(.undrain(node: node, by: user, time: now())))
                 }
@@ -129,7 +129,7 @@ package final class DepartureService: Service {
             throw error
         }
         logger.notice("node.leaving", metadata: ["by": "\(user)"])
-        guard await isOut(of: others) else {
+        guard await waitForRemoval(confirmedBy: others) else {
             // Exiting now could cost the others their quorum; a later pass stops the agent once its vote is not needed.
             logger.warning("node.leaving.unconfirmed", metadata: ["waited": "\(timeout.text)"])
             throw RPCFailure(
@@ -140,7 +140,7 @@ package final class DepartureService: Service {
         return await replica.state.node(node) ?? record
     }
 
-    private func accepted(_ command: Command) async throws {
+    private func commit(_ command: Command) async throws {
         if let refusal = try await replica.propose(command).refusal { throw refusal }
     }
 
@@ -189,16 +189,16 @@ package final class DepartureService: Service {
     /// Waits until another node confirms that this member was removed from the Raft group; false after the timeout.
     ///
     /// Until then, this member's vote may be needed.
-    private func isOut(of others: [NodeRecord]) async -> Bool {
+    private func waitForRemoval(confirmedBy others: [NodeRecord]) async -> Bool {
         let deadline = replica.clock() + timeout
         while replica.clock() < deadline, !Task.isCancelled {
-            if await isToldThatItLeft(by: others.map(\.node)) { return true }
+            if await isRemovalConfirmed(by: others.map(\.node)) { return true }
             try? await Task.sleep(for: .milliseconds(200))
         }
         return false
     }
 
-    private func isToldThatItLeft(by others: [NodeID]) async -> Bool {
+    private func isRemovalConfirmed(by others: [NodeID]) async -> Bool {
         for other in others.prefix(5) {
             if (try? await peers.ping(other, timeout: .seconds(2)))?.callerLeft == true { return true }
         }
@@ -217,11 +217,11 @@ package final class DepartureService: Service {
         stop?()
     }
 
-    // MARK: Being removed, and others that leave
+    // MARK: Detecting removed nodes
 
     /// Runs the agent's startup, unless its node was removed, in which case waiting for a leader would never end.
     ///
-    /// - Returns: whether it was done; else ``reason`` says why not, and the replica is closed.
+    /// - Returns: true if the startup finished. Otherwise the replica is closed, and ``reason`` has the cause.
     package func begin(_ body: @escaping @Sendable () async throws -> Void) async throws -> Bool {
         try await withThrowingTaskGroup(of: Bool.self) { group in
             group.addTask {
@@ -251,9 +251,9 @@ package final class DepartureService: Service {
 
     /// Forgets nodes that have left, and ends this agent when it was removed.
     func reconcile() async {
-        let known = await replica.state
+        let clusterState = await replica.state
         let status = await replica.status
-        let left = state.withLock { $0.left.value(of: known.nodes) { $0.filter { $0.state == .left } } }
+        let left = state.withLock { $0.left.value(of: clusterState.nodes) { $0.filter { $0.state == .left } } }
         for record in left where record.node != node {
             let member = RaftMemberID(rawValue: record.member)
             // Stay connected until the node is removed from the Raft group, because its vote may be needed.
@@ -266,29 +266,29 @@ package final class DepartureService: Service {
             directory.forget(record.node)
             await forget(record.node)
         }
-        let own = known.node(node)
-        let isRemoved = own?.state == .left && own?.member == replica.member.rawValue
+        let ownRecord = clusterState.node(node)
+        let isRemoved = ownRecord?.state == .left && ownRecord?.member == replica.member.rawValue
         let isLeaderless =
             !status.isAlone && status.leader == nil
-            && (status.lastLeaderContact.map { $0.duration(to: replica.clock()) > silenceLimit } ?? true)
-        guard isRemoved || isLeaderless, mayAsk() else { return }
-        if await isToldThatItLeft(by: directory.nodes.filter { $0 != node }) {
-            let why = isRemoved ? own?.reason ?? "" : "It was removed while it was away."
+            && (status.lastLeaderContact.map { $0.duration(to: replica.clock()) > leaderlessTimeout } ?? true)
+        guard isRemoved || isLeaderless, isRemovalCheckDue() else { return }
+        if await isRemovalConfirmed(by: directory.nodes.filter { $0 != node }) {
+            let why = isRemoved ? ownRecord?.reason ?? "" : "It was removed while it was away."
             end(because: "Node \(node) has left the cluster. \(why)")
         }
     }
 
-    private func mayAsk() -> Bool {
+    private func isRemovalCheckDue() -> Bool {
         state.withLock { state in
-            if let last = state.lastQuestion, last.duration(to: .now) < .seconds(3) { return false }
-            state.lastQuestion = .now
+            if let last = state.lastRemovalCheck, last.duration(to: .now) < .seconds(3) { return false }
+            state.lastRemovalCheck = .now
             return true
         }
     }
 }
 
 /// A marker file that tells the next start that this node has left its cluster.
-package struct DepartureMark {
+package struct DepartureMarker {
     /// The folder of the agent's state.
     package let folder: String
 
@@ -301,20 +301,20 @@ package struct DepartureMark {
     var sentence: String? { try? FileSystem.readText(path) }
 
     /// An error message if the marker forbids the agent to start; otherwise nil.
-    package var objection: String? {
+    package var startupError: String? {
         sentence.map {
-            "\($0.split(separator: "\n").joined(separator: " ")) To use this machine again, remove \(path): the agent begins with a new state then "
+            "\($0.split(separator: "\n").joined(separator: " ")) To use this machine again, remove \(path): the agent then starts with an empty state "
                 + "and joins through cluster.join or --join"
         }
     }
 
     /// Moves the old member's state aside, replacing that of an earlier departure, and writes the marker.
-    package func leave(_ sentence: String, now: Timestamp) throws {
+    package func recordDeparture(_ sentence: String, now: Timestamp) throws {
         try FileSystem.writeAtomically("\(sentence) That was at \(now).\n", to: path, mode: 0o600)
         let state = "\(folder)/state"
-        let aside = "\(folder)/state.left"
+        let backupPath = "\(folder)/state.left"
         guard FileSystem.exists(state) else { return }
-        if FileSystem.exists(aside) { try FileSystem.removeAll(aside) }
-        try FileSystem.move(state, to: aside)
+        if FileSystem.exists(backupPath) { try FileSystem.removeAll(backupPath) }
+        try FileSystem.move(state, to: backupPath)
     }
 }

@@ -18,13 +18,13 @@ package struct GatewayAddress: Sendable {
 
     /// The address to use instead; nil if the current one faces a worker, or no route to a worker is known.
     mutating func replacement(for current: PeerAddress, at site: SiteID, among records: [NodeRecord]) -> PeerAddress? {
-        let facing = hosts.value(of: records) { [source] records in
+        let workerFacingHosts = hosts.value(of: records) { [source] records in
             let workers = records.filter { $0.site == site && $0.role == .worker && $0.state != .left }
             // The oldest first, so that neither a restart nor a new worker changes the choice.
             return workers.sorted { ($0.joined, $0.node) < ($1.joined, $1.node) }.prefix(Self.workerLimit)
                 .compactMap { (try? PeerAddress($0.address).host).flatMap(source) }
         }
-        guard let host = facing.first, !facing.contains(current.host) else { return nil }
+        guard let host = workerFacingHosts.first, !workerFacingHosts.contains(current.host) else { return nil }
         return try? PeerAddress(host).with(port: current.port ?? PeerAddress.standardPort)
     }
 }

@@ -10,7 +10,7 @@ import Synchronization
 /// A single node has an unlimited lease, because no other node could start its jobs a second time.
 package final class LeaderFence: Fence {
     private struct State {
-        var authority: NodeLease
+        var nodeLease: NodeLease
         /// Whether this was the only member at the last pass.
         var isAlone: Bool
         /// The expiry that the shims know, written by this process or the previous one.
@@ -37,31 +37,31 @@ package final class LeaderFence: Fence {
         self.logger = logger
         self.clock = clock
         // The previous process's lease stays valid, so containers keep running while this one rejoins.
-        let found = try? lease.read()
+        let storedLease = try? lease.read()
         var writtenExpiry = clock()
-        if case .until(let nanoseconds)? = found {
+        if case .until(let nanoseconds)? = storedLease {
             writtenExpiry += .nanoseconds(max(0, nanoseconds - BootClock.nanoseconds()))
         }
         state = Mutex(
-            State(authority: NodeLease(configuration: configuration), isAlone: isAlone, writtenExpiry: writtenExpiry)
+            State(nodeLease: NodeLease(configuration: configuration), isAlone: isAlone, writtenExpiry: writtenExpiry)
         )
-        if isAlone || found == .unlimited { write(newlyJoined: !isAlone) }
+        if isAlone || storedLease == .unlimited { write(newlyJoined: !isAlone) }
     }
 
-    package var mayRun: Bool { state.withLock { $0.isAlone || $0.authority.mayRun(at: clock()) } }
+    package var mayRun: Bool { state.withLock { $0.isAlone || $0.nodeLease.mayRun(at: clock()) } }
 
     package var hasExpired: Bool {
-        state.withLock { !$0.isAlone && !$0.authority.mayRun(at: clock()) && $0.writtenExpiry <= clock() }
+        state.withLock { !$0.isAlone && !$0.nodeLease.mayRun(at: clock()) && $0.writtenExpiry <= clock() }
     }
 
     package var isUnlimited: Bool { state.withLock { $0.isAlone } }
 
     /// Applies this site's partition timeout; false while the written lease is still longer than that.
     @discardableResult
-    func keep(to timeout: Duration) -> Bool {
+    func applySiteTimeout(_ timeout: Duration) -> Bool {
         state.withLock { state in
-            state.authority.keep(to: timeout, at: clock())
-            return !state.isAlone && state.problem == nil && state.authority.allows(state.writtenExpiry, at: clock())
+            state.nodeLease.applySiteTimeout(timeout, at: clock())
+            return !state.isAlone && state.problem == nil && state.nodeLease.allows(state.writtenExpiry, at: clock())
         }
     }
 
@@ -69,8 +69,8 @@ package final class LeaderFence: Fence {
     func note(isAlone: Bool, applied: LogIndex, answer: (index: LogIndex, sent: ContinuousClock.Instant)? = nil) {
         let wasAlone = state.withLock { state in
             defer { state.isAlone = isAlone }
-            if let answer { state.authority.granted(index: answer.index, toRequestSentAt: answer.sent, at: clock()) }
-            state.authority.applied(through: applied)
+            if let answer { state.nodeLease.granted(index: answer.index, toRequestSentAt: answer.sent, at: clock()) }
+            state.nodeLease.applied(through: applied)
             return state.isAlone
         }
         write(newlyJoined: wasAlone && !isAlone)
@@ -85,11 +85,11 @@ package final class LeaderFence: Fence {
                 } else if newlyJoined {
                     state.writtenExpiry = clock() + configuration.partitionTimeout
                     try lease.extend(until: state.writtenExpiry, by: clock)
-                } else if let deadline = state.authority.deadline, deadline > state.writtenExpiry {
+                } else if let deadline = state.nodeLease.deadline, deadline > state.writtenExpiry {
                     state.writtenExpiry = deadline
                     try lease.extend(until: deadline, by: clock)
-                } else if let deadline = state.authority.deadline,
-                    !state.authority.allows(state.writtenExpiry, at: clock())
+                } else if let deadline = state.nodeLease.deadline,
+                    !state.nodeLease.allows(state.writtenExpiry, at: clock())
                 {
                     try lease.shorten(to: deadline, by: clock)
                     state.writtenExpiry = deadline

@@ -20,7 +20,7 @@ package final class LeaseFile: Sendable {
 
     let path: String
     /// The latest expiry that this object has written; nil if it has written none since the lease was unlimited.
-    private let written = Mutex<Int64?>(nil)
+    private let lastExpiry = Mutex<Int64?>(nil)
 
     /// `path` is the file that the node's shims read.
     package init(path: String) { self.path = path }
@@ -40,25 +40,25 @@ package final class LeaseFile: Sendable {
 
     /// Like ``extend(until:by:)``, with a `BootClock` time.
     func extend(untilNanoseconds end: Int64) throws(SystemError) {
-        try written.withLock { written throws(SystemError) in
-            if let written, end <= written { return }
-            try FileSystem.replace(path, with: "boot \(Self.boot) until \(end)\n")
-            written = end
+        try lastExpiry.withLock { lastExpiry throws(SystemError) in
+            if let lastExpiry, end <= lastExpiry { return }
+            try FileSystem.replace(path, with: "boot \(Self.bootID) until \(end)\n")
+            lastExpiry = end
         }
     }
 
     /// Shortens the lease; the shims notice within five seconds.
     func shorten(to moment: ContinuousClock.Instant, by clock: () -> ContinuousClock.Instant) throws(SystemError) {
-        written.withLock { $0 = nil }
+        lastExpiry.withLock { $0 = nil }
         try extend(until: moment, by: clock)
     }
 
     /// Makes the lease unlimited, which is safe only in a single-node cluster.
     func setUnlimited() throws(SystemError) {
-        try written.withLock { written throws(SystemError) in
+        try lastExpiry.withLock { lastExpiry throws(SystemError) in
             // This runs at every pass, and reading is far cheaper than writing.
             if (try? read()) != .unlimited { try FileSystem.replace(path, with: "none\n") }
-            written = nil
+            lastExpiry = nil
         }
     }
 
@@ -69,12 +69,12 @@ package final class LeaseFile: Sendable {
             if error.isAbsent { return nil }
             throw error
         }
-        let words = text.split(separator: " ")
-        if words == ["none"] { return .unlimited }
-        guard words.count == 4, words[0] == "boot", words[2] == "until", let end = Int64(words[3]) else { return nil }
-        return words[1] == Self.boot ? .until(nanoseconds: end) : .otherBoot
+        let fields = text.split(separator: " ")
+        if fields == ["none"] { return .unlimited }
+        guard fields.count == 4, fields[0] == "boot", fields[2] == "until", let end = Int64(fields[3]) else { return nil }
+        return fields[1] == Self.bootID ? .until(nanoseconds: end) : .otherBoot
     }
 
     /// The boot ID, with the same placeholder as the shims use where /proc does not show it.
-    private static var boot: String { Machine.bootID.isEmpty ? "-" : Machine.bootID }
+    private static var bootID: String { Machine.bootID.isEmpty ? "-" : Machine.bootID }
 }

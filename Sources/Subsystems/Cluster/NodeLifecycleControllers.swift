@@ -5,11 +5,11 @@ import ClusterState
 /// Records each new leader in the audit log, once per term, unless the cluster has only one node.
 struct AnnouncementController: LeaderController {
     let name = "leader.announcement"
-    private var isTold = false
+    private var hasAnnounced = false
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
-        guard !isTold, !view.state.isSingleNode else { return [] }
-        isTold = true
+        guard !hasAnnounced, !view.state.isSingleNode else { return [] }
+        hasAnnounced = true
         let sentence = "Node \(view.node) leads the cluster."
         let reason = Reason(.leaderElected, node: view.node)
         return [.propose(.trust(.auditEntry(by: "node:\(view.node)", what: sentence, time: view.now, reason: reason)))]

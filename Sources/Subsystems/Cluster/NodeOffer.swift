@@ -17,7 +17,7 @@ package struct NodeOffer: Sendable {
     /// The platform properties that checkpoints from this node depend on.
     package var platform: NodePlatform?
     /// Whether the disk has space for another container.
-    package var hasRoom: @Sendable () -> Bool = { true }
+    package var hasDiskSpace: @Sendable () -> Bool = { true }
     /// Whether the leader may give the node a vote.
     package var mayVote: Bool
     /// Whether the node renews the certificates of others.
@@ -32,7 +32,7 @@ package struct NodeOffer: Sendable {
         takesJobs: Bool,
         network: NodeNetwork? = nil,
         platform: NodePlatform? = nil,
-        hasRoom: @escaping @Sendable () -> Bool = { true },
+        hasDiskSpace: @escaping @Sendable () -> Bool = { true },
         mayVote: Bool,
         isIssuer: Bool = false,
         transientLabels: @escaping @Sendable () -> [Label] = { [] }
@@ -43,7 +43,7 @@ package struct NodeOffer: Sendable {
         self.takesJobs = takesJobs
         self.network = network
         self.platform = platform
-        self.hasRoom = hasRoom
+        self.hasDiskSpace = hasDiskSpace
         self.mayVote = mayVote
         self.isIssuer = isIssuer
         self.transientLabels = transientLabels
@@ -57,9 +57,9 @@ package struct NodeOffer: Sendable {
 
     /// The permanent labels.
     package static func labels(isIssuer: Bool, mayVote: Bool) -> [Label] {
-        (isIssuer ? [NodeRecord.issuerLabel] : []) + (mayVote ? [] : [noVote])
+        (isIssuer ? [NodeRecord.issuerLabel] : []) + (mayVote ? [] : [nonVoterLabel])
     }
 
     /// The label of a node that must never become a voter.
-    package static let noVote = Label(key: "godwit-voter", value: "never")
+    package static let nonVoterLabel = Label(key: "godwit-voter", value: "never")
 }

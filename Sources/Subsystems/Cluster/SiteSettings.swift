@@ -35,11 +35,11 @@ extension ClusterNode {
         var change = SiteChange(site: site, by: UserID(rawValue: call.peer.commonName), time: now())
         if request.hasPartitionTimeoutSeconds {
             let timeout = Duration.seconds(request.partitionTimeoutSeconds)
-            let least = fence.configuration.partitionTimeout
-            guard timeout == .zero || timeout >= least else {
+            let minimum = fence.configuration.partitionTimeout
+            guard timeout == .zero || timeout >= minimum else {
                 throw RPCFailure(
                     .invalid,
-                    "no site has less than `cluster.partitionTimeout`, which is \(least.text); lower that on every node"
+                    "a site's timeout cannot be less than `cluster.partitionTimeout`, which is \(minimum.text); lower that on every node"
                 )
             }
             change.partitionTimeout = timeout
@@ -61,12 +61,12 @@ extension ClusterNode {
         }
         let state = await replica.state
         let fencing = fence.configuration.raised(to: state.sites[site].partitionTimeout.wanted)
-        let awaited = await leadership.liveness.map { SitePlan.unconfirmedNodes(for: site, state, $0) } ?? []
+        let unconfirmedNodes = await leadership.liveness.map { SitePlan.unconfirmedNodes(for: site, state, $0) } ?? []
         var reply = WireSiteSetReply()
         reply.partitionTimeoutSeconds = fencing.partitionTimeout.inSeconds
         reply.lossDelaySeconds = fencing.lossDelay.inSeconds
         reply.inForce = state.sites[site].partitionTimeout.isSettled
-        reply.waitsFor = awaited.prefix(10).map(\.rawValue)
+        reply.waitsFor = unconfirmedNodes.prefix(10).map(\.rawValue)
         reply.policySet = change.policy != nil
         return reply
     }

@@ -41,9 +41,9 @@ package final class ViewFollower: ViewSource {
     /// The reason why no updates are arriving; nil while they arrive.
     var problem: String? { state.withLock(\.problem) }
 
-    /// Follows the current leader until cancelled, and calls `learn` after each update.
-    func follow(into replica: Replica, learn: @escaping @Sendable () async -> Void) async {
-        var pause = Duration.milliseconds(20)
+    /// Follows the current leader until cancelled, and calls `onUpdate` after each update.
+    func follow(into replica: Replica, onUpdate: @escaping @Sendable () async -> Void) async {
+        var retryDelay = Duration.milliseconds(20)
         while !Task.isCancelled {
             var failure: RPCFailure?
             do {
@@ -53,24 +53,24 @@ package final class ViewFollower: ViewSource {
                 guard let leader = try await link.ping(uplink, timeout: .seconds(5)).leader else {
                     throw RPCFailure(.unavailable, "node \(uplink) knows no leader")
                 }
-                try await follow(leader, into: replica, learn)
+                try await follow(leader, into: replica, onUpdate)
             } catch { failure = error as? RPCFailure ?? RPCFailure(.unavailable, "\(error)") }
             await replica.loseLeader()
-            let problem = "It gets no word from the leader: \(failure?.message ?? "the stream has ended")"
-            let before = state.withLock { exchange(&$0, with: State(problem: problem)) }
+            let problem = "It receives no updates from the leader: \(failure?.message ?? "the stream has ended")"
+            let previous = state.withLock { exchange(&$0, with: State(problem: problem)) }
             // The first failure is not logged, because the link takes a moment to come up at startup.
-            if before.problem != problem, before.problem != nil || before.leader != nil, !Task.isCancelled {
+            if previous.problem != problem, previous.problem != nil || previous.leader != nil, !Task.isCancelled {
                 logger.warning("view.missing", metadata: ["reason": "\(problem)"])
             }
-            pause = before.leader != nil ? .milliseconds(20) : min(pause * 1.5, .seconds(1))
-            try? await Task.sleep(for: pause)
+            retryDelay = previous.leader != nil ? .milliseconds(20) : min(retryDelay * 1.5, .seconds(1))
+            try? await Task.sleep(for: retryDelay)
         }
     }
 
     private func follow(
         _ leader: NodeID,
         into replica: Replica,
-        _ learn: @escaping @Sendable () async -> Void
+        _ onUpdate: @escaping @Sendable () async -> Void
     ) async throws {
         var request = WireViewFollowRequest.with { $0.stateVersion = UInt32(ClusterState.newestVersion) }
         request.knownJobs = await replica.state.jobs.suffix(10_000).map(\.id.rawValue)
@@ -81,9 +81,9 @@ package final class ViewFollower: ViewSource {
             }
             guard let bytes else { return }
             await replica.follow(try StateCoding.decode(ViewUpdate.self, from: bytes))
-            await learn()
-            let before = state.withLock { exchange(&$0, with: State(leader: leader)) }
-            if before.leader == nil { logger.notice("view.following", metadata: ["leader": "\(leader)"]) }
+            await onUpdate()
+            let previous = state.withLock { exchange(&$0, with: State(leader: leader)) }
+            if previous.leader == nil { logger.notice("view.following", metadata: ["leader": "\(leader)"]) }
         }
     }
 
@@ -106,7 +106,7 @@ package final class ViewFollower: ViewSource {
         } catch {
             throw (error as? RPCFailure)?.wasNotBegun == true ? .notTaken("\(error)") : .unknown("\(error)")
         }
-        guard reply.outcomes.count == commands.count else { throw .unknown("the leader's answer does not fit") }
+        guard reply.outcomes.count == commands.count else { throw .unknown("the leader's reply has the wrong number of outcomes") }
         let outcomes = reply.outcomes.map { outcome -> Outcome in
             outcome.refusalCode.isEmpty
                 ? .accepted(Acceptance())

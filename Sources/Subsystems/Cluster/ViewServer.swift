@@ -21,13 +21,13 @@ package final class ViewServer: Sendable {
         let subscription: ChangeHub.Subscription
         let began: ContinuousClock.Instant
         /// The index for which a proposer on that node waits.
-        var awaited: LogIndex = 0
+        var awaitedIndex: LogIndex = 0
     }
 
     /// The interval of empty updates, which show that there is a leader and report the log index.
     private static let heartbeat = Duration.milliseconds(500)
-    private static let partBytes = 512 << 10
-    private static let commandBytes = 256 << 10
+    private static let chunkSize = 512 << 10
+    private static let maximumCommandSize = 256 << 10
 
     private let replica: Replica
     private let hub: ChangeHub
@@ -50,7 +50,7 @@ package final class ViewServer: Sendable {
     /// Identifies the calling user-owned node; throws unless this agent is confirmed as the leader.
     private func caller(of call: RPCCall) async throws -> (node: NodeID, site: SiteID, owner: UserID) {
         guard case .owned(_, let site, let node) = call.peer, let owner = node.owner else {
-            throw RPCFailure(.forbidden, "\(call.peer) is no owned node, and has the log instead of a view")
+            throw RPCFailure(.forbidden, "\(call.peer) is not an owned node; only those get a view")
         }
         guard await replica.isUpToDate() else { throw Self.notLeading }
         return (node, site, owner)
@@ -83,16 +83,16 @@ package final class ViewServer: Sendable {
                 throw RPCFailure(.conflict, "the cluster is newer than node \(node): install a newer godwitd there")
             }
             let changes = feed.changes(in: state)
-            let isAwaited = feeds.withLock { $0[node]?.awaited ?? 0 } > sent.index
-            var work = began.duration(to: .now)
+            let isAwaited = feeds.withLock { $0[node]?.awaitedIndex ?? 0 } > sent.index
+            var busyTime = began.duration(to: .now)
             if !changes.isEmpty || isAwaited || sent.at.duration(to: began) > Self.heartbeat / 2 {
                 let bytes = try StateCoding.encode(ViewUpdate(changes, at: index, of: await replica.status))
-                work = began.duration(to: .now)
+                busyTime = began.duration(to: .now)
                 try await send(bytes, replies)
                 sent = (index, began)
             }
             // Limit each node's stream to a fifth of a CPU, however fast its jobs change.
-            try await Task.sleep(for: min(work * 4, .seconds(1)))
+            try await Task.sleep(for: min(busyTime * 4, .seconds(1)))
         }
     }
 
@@ -115,8 +115,8 @@ package final class ViewServer: Sendable {
     }
 
     private func send(_ bytes: [UInt8], _ replies: Replies<WireViewFollowReply>) async throws {
-        for start in stride(from: 0, to: bytes.count, by: Self.partBytes) {
-            let end = min(start + Self.partBytes, bytes.count)
+        for start in stride(from: 0, to: bytes.count, by: Self.chunkSize) {
+            let end = min(start + Self.chunkSize, bytes.count)
             try await replies.send(.with { ($0.part, $0.isLast) = (Data(bytes[start..<end]), end == bytes.count) })
         }
     }
@@ -138,15 +138,15 @@ package final class ViewServer: Sendable {
 
     private func propose(_ request: WireViewProposeRequest, _ call: RPCCall) async throws -> WireViewProposeReply {
         let (node, site, _) = try await caller(of: call)
-        var admitted = [Command]()
+        var authorizedCommands = [Command]()
         var refusals = [Refusal?]()
         for bytes in request.commands {
             do throws(Refusal) {
-                admitted.append(try await command(bytes, of: node, at: site))
+                authorizedCommands.append(try await command(bytes, of: node, at: site))
                 refusals.append(nil)
             } catch { refusals.append(error) }
         }
-        var outcomes = admitted.isEmpty ? [] : try await replica.propose(admitted)[...]
+        var outcomes = authorizedCommands.isEmpty ? [] : try await replica.propose(authorizedCommands)[...]
         var reply = WireViewProposeReply()
         reply.outcomes = refusals.map { refusal in
             guard let refusal = refusal ?? outcomes.removeFirst().refusal else { return .init() }
@@ -154,7 +154,7 @@ package final class ViewServer: Sendable {
         }
         reply.index = await replica.indexedState.index
         feeds.withLock { feeds in
-            feeds[node]?.awaited = reply.index
+            feeds[node]?.awaitedIndex = reply.index
             feeds[node]?.subscription.wake()
         }
         return reply
@@ -162,10 +162,10 @@ package final class ViewServer: Sendable {
 
     /// Decodes and authorizes a node's command.
     private func command(_ bytes: Data, of node: NodeID, at site: SiteID) async throws(Refusal) -> Command {
-        guard bytes.count <= Self.commandBytes, let command = try? StateCoding.decode(Command.self, from: Array(bytes))
+        guard bytes.count <= Self.maximumCommandSize, let command = try? StateCoding.decode(Command.self, from: Array(bytes))
         else { throw Refusal(.invalid, "The leader cannot read what node \(node) proposes; upgrade the older one.") }
         guard command.hasPlausibleNumbers else {
-            throw Refusal(.invalid, "Node \(node) reports a number that cannot be.")
+            throw Refusal(.invalid, "Node \(node) sent a number that is out of range.")
         }
         var state = await replica.state
         if let refusal = command.refusal(fromOwned: node, at: site, now: now()) ?? state.objection(to: command) {

@@ -15,13 +15,13 @@ struct VoterController: LeaderController {
     private let plan: VoterPlan
     private var timing: TimingPlan
     /// For each member, the time since which it has answered this leader without interruption.
-    private var seen: [RaftMemberID: ContinuousClock.Instant] = [:]
+    private var responsiveSince: [RaftMemberID: ContinuousClock.Instant] = [:]
     /// A member counts as unresponsive after this long, which is four heartbeats of a learner.
-    private let answerLimit: Duration = .seconds(2)
+    private let responseTimeout: Duration = .seconds(2)
 
     /// The delay before a failed leadership transfer is retried, because no commands are accepted during a transfer.
-    private let handOverPause: Duration = .seconds(10)
-    private var lastHandOver: ContinuousClock.Instant?
+    private let transferRetryDelay: Duration = .seconds(10)
+    private var lastTransfer: ContinuousClock.Instant?
     private let keys: OwnKeys
 
     init(cluster: ClusterID, plan: VoterPlan, keys: OwnKeys, raft: RaftConfiguration = RaftConfiguration()) {
@@ -36,7 +36,7 @@ struct VoterController: LeaderController {
         let state = view.state
         let moment = view.steady
         guard !status.membership.isJoint, status.applied >= status.committed else { return [] }
-        let gone = Set(state.members.filter { $0.state == .left }.map(\.member))
+        let departedMembers = Set(state.members.filter { $0.state == .left }.map(\.member))
         let records = Dictionary(state.members.filter { $0.state != .left }.map { ($0.member, $0) }) { first, _ in first
         }
         let peers = Dictionary(uniqueKeysWithValues: status.peers.map { ($0.id, $0) })
@@ -51,16 +51,17 @@ struct VoterController: LeaderController {
                     site: record?.site ?? SiteID(rawValue: "unknown"),
                     role: record?.role ?? .worker,
                     isVoter: status.membership.isVoter(member),
-                    health: standing(
+                    health: health(
                         of: member,
                         peer,
-                        hasLeft: record == nil && gone.contains(member.rawValue),
+                        hasLeft: record == nil && departedMembers.contains(member.rawValue),
                         record: record,
                         in: view
                     ),
+                    // A member counts as caught up within 1,000 entries of the leader's log.
                     isCaughtUp: member == status.member || peer.map { $0.match + 1000 >= status.lastIndex } ?? false,
-                    isAnswering: peer.map { $0.heardUntil.duration(to: moment) < answerLimit } ?? false,
-                    mayVote: record?.label(NodeOffer.noVote.key) != NodeOffer.noVote.value && record?.machineRank == nil
+                    isAnswering: peer.map { $0.heardUntil.duration(to: moment) < responseTimeout } ?? false,
+                    mayVote: record?.label(NodeOffer.nonVoterLabel.key) != NodeOffer.nonVoterLabel.value && record?.machineRank == nil
                         && record.map { state.access.mayVote($0.node) } ?? state.access.voters.isEmpty
                 )
             )
@@ -70,7 +71,7 @@ struct VoterController: LeaderController {
         for index in members.indices where state.sealsSecrets && !membersWithKey.contains(members[index].member) {
             members[index].isCaughtUp = false
         }
-        seen = seen.filter { number, _ in status.membership.contains(number) }
+        responsiveSince = responsiveSince.filter { number, _ in status.membership.contains(number) }
         var advice = plan.next(members, leader: status.member.rawValue)
         // A leader does not demote itself, so one that may not vote transfers leadership, and its successor demotes it.
         if !state.access.mayVote(view.node),
@@ -80,8 +81,8 @@ struct VoterController: LeaderController {
             advice.step = .promote([successor.member])
             advice.reason = "Node \(successor.node) becomes a voter: node \(view.node), which leads, may not vote."
         }
-        let far = TimingPlan.distant(members, from: status.member.rawValue, after: advice.step)
-        let roundTrips = far.map { peers[RaftMemberID(rawValue: $0)]?.roundTrip }
+        let distantVoters = TimingPlan.distant(members, from: status.member.rawValue, after: advice.step)
+        let roundTrips = distantVoters.map { peers[RaftMemberID(rawValue: $0)]?.roundTrip }
         if let command = timing.command(state, roundTrips: roundTrips, at: moment, now: view.now) {
             return [.propose(command, notice: "voters.timing.changed")]
         }
@@ -101,8 +102,8 @@ struct VoterController: LeaderController {
     }
 
     private mutating func handOver(to successor: VoterMember, at moment: ContinuousClock.Instant) -> [LeaderStep] {
-        if let lastHandOver, lastHandOver.duration(to: moment) < handOverPause { return [] }
-        lastHandOver = moment
+        if let lastTransfer, lastTransfer.duration(to: moment) < transferRetryDelay { return [] }
+        lastTransfer = moment
         return [.handOver(to: RaftMemberID(rawValue: successor.member))]
     }
 
@@ -111,7 +112,7 @@ struct VoterController: LeaderController {
     }
 
     /// A member's health: how long it has been responsive or silent, or whether it has left or was revoked.
-    private mutating func standing(
+    private mutating func health(
         of member: RaftMemberID,
         _ peer: PeerStatus?,
         hasLeft: Bool,
@@ -119,24 +120,25 @@ struct VoterController: LeaderController {
         in view: LeaderView
     ) -> VoterMember.Health {
         let moment = view.steady
+        // The leader itself counts as stable, as if it had been responsive for a day.
         if member == view.group.member { return .live(.seconds(86_400)) }
         if hasLeft { return .left }
         if view.shutOut.contains(member) { return .revoked }
         guard let peer else { return .silent(.zero) }
         let silence = peer.heardUntil.duration(to: moment)
-        guard silence < answerLimit else {
-            seen[member] = nil
+        guard silence < responseTimeout else {
+            responsiveSince[member] = nil
             // The node has rejoined with an empty state and a new member ID, so this old member will never answer
             // again.
             if record == nil { return .left }
-            // A member that is heard well after a revocation has a new certificate, since old connections end within
+            // A member that answers well after a revocation has a new certificate, since old connections end within
             // seconds.
             let revoked = record.flatMap { view.state.revocation(of: .identity(identity(of: $0).uri))?.time }
             let isRevoked = revoked.map { silence + .seconds(5) >= view.now - $0 } ?? false
             return isRevoked ? .revoked : .silent(silence)
         }
-        let since = seen[member] ?? moment
-        seen[member] = since
+        let since = responsiveSince[member] ?? moment
+        responsiveSince[member] = since
         return .live(since.duration(to: moment))
     }
 }

@@ -56,7 +56,7 @@ extension FileService {
         let isIsolated = await replica.state.access.isEnforced(.privacy) && isConfined
         var account = isIsolated ? AccountID(rawValue: user.rawValue) : nil
         // A group account may have the user's name. Do not let a non-member reach that group's containers.
-        if let own = account, await !replica.state.shares.rules(of: own).hasMember(user) {
+        if let own = account, await !replica.state.shares.effectiveSettings(of: own).hasMember(user) {
             account = ShareAccount.standard
         }
         return Bucket(

@@ -143,7 +143,7 @@ extension FileService {
             guard let name = request.login.isEmpty ? output?.login : request.login else {
                 throw RPCFailure(.invalid, "name the secret with the storage's key in --login")
             }
-            if let sites = job.specification.allowedSites, await replica.state.node(node)?.isInside(sites) != true {
+            if let sites = job.specification.allowedSites, await replica.state.node(node)?.isInAllowedSites(sites) != true {
                 throw RPCFailure(
                     .forbidden,
                     "it would pass the leader, which is outside \(sites.siteNames); use `godwit output fetch` there"

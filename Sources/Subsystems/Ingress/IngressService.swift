@@ -143,7 +143,7 @@ package actor IngressService: Service, ProxyTrafficSource {
             let state = await replica.state
             // The proxy sees the responses, so it serves a restricted service only within that service's sites.
             let own = state.node(node)
-            let services = state.services.filter { $0.allowedSites == nil || own?.isInside($0.allowedSites) == true }
+            let services = state.services.filter { $0.allowedSites == nil || own?.isInAllowedSites($0.allowedSites) == true }
             let wanted = ProxyConfiguration(services, certificates: await certificates.want(services, state.secrets))
             guard wanted != configuration || isRetryDue else { continue }
             timer?.cancel()

@@ -37,7 +37,7 @@ extension JobEvent {
         Self(.warned, reason: Reason(code, node: node), "It could not be started on node \(node): \(problem)")
     }
 
-    static func processesKilled(_ shortage: MemoryShortage) -> Self {
+    static func processesKilled(_ shortage: OOMKills) -> Self {
         Self(.warned, code: "processesKilled", node: shortage.node, shortage.sentence)
     }
 

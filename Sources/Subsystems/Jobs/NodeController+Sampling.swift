@@ -99,14 +99,14 @@ extension NodeController {
     func policyView(_ record: JobRecord, in state: ClusterState) -> JobView {
         var view = JobView(id: record.id, specification: record.specification, submitted: record.submitted)
         view.cpuLimit = record.cpuLimit
-        view.pinnedAllocation = record.heldAllocation
+        view.pinnedAllocation = record.fixedAllocation
         let isFixed = !record.role.hasOwnLifecycle || record.specification.resources.gpuOptions.runTime != nil
         // CPU time does not show the progress of these jobs.
         if isFixed {
             view.isMember = record.pinnedAllocation == nil
             view.objective = nil
         }
-        if record.heldAllocation != record.pinnedAllocation, !isFixed { view.isHeldForArray = true }
+        if record.fixedAllocation != record.pinnedAllocation, !isFixed { view.isHeldForArray = true }
         view.guarantee = state.guarantee(of: record)
         view.isStarting = record.instance.map { $0.readySince == nil && $0.retirement == nil }
         view.isUnadmitted = record.admission.map {

@@ -126,7 +126,7 @@ package actor NotificationService: Service {
         case .failed(let why), .refused(let why): event = .notificationFailed(notification, why, retries: 0)
         }
         let command = Command.flow(
-            .settleNotification(notification, isSent: outcome == .sent, sentence: event.sentence, time: now())
+            .finishNotification(notification, isSent: outcome == .sent, sentence: event.sentence, time: now())
         )
         await bestEffort("record a notification", of: job.id) { try await replica.propose(command) }
         stages[notification] = .finished(command)

@@ -35,8 +35,8 @@ struct RequestNotes {
     mutating func add(_ original: RequestNote) {
         var note = original
         note.what = escapingControls(String(decoding: note.what.utf8.prefix(1000), as: UTF8.self))
-        if note.what.utf8.count > RequestNote.sentenceLimit {
-            note.what = String(decoding: note.what.utf8.prefix(RequestNote.sentenceLimit - 6), as: UTF8.self) + "..."
+        if note.what.utf8.count > RequestNote.messageByteLimit {
+            note.what = String(decoding: note.what.utf8.prefix(RequestNote.messageByteLimit - 6), as: UTF8.self) + "..."
         }
         let key = Key(user: note.user, kind: note.kind)
         closeIfOver(key, at: note.time)

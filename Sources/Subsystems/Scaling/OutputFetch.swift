@@ -141,7 +141,7 @@ struct OutputFetch: Sendable {
         try await dependencies.output?.send(since: since) { piece in
             if piece.job != last.job {
                 let sites = try await dependencies.replica.job(JobID(rawValue: piece.job))?.specification.allowedSites
-                last = (piece.job, sites == nil || caller?.isInside(sites) == true)
+                last = (piece.job, sites == nil || caller?.isInAllowedSites(sites) == true)
             }
             if last.mayLeave { try await replies.send(piece) }
         }

@@ -86,7 +86,7 @@ struct ProviderCalls: Sendable {
         }
         let mark = MachineMark(owner: state.machines.owner, name: request.machine, token: request.token)
         var reply = WireProviderReply.with { $0.canList = provider.canList }
-        let settings = try state.machines.known(request.className)
+        let settings = try state.machines.requireClass(request.className)
         do throws(ProviderError) {
             switch action {
             case .start, .wake:

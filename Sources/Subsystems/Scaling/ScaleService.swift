@@ -31,7 +31,7 @@ struct ScaleService: Sendable {
         }
         guard !request.imageOf.isEmpty else { return reply }
         try call.require(.admin)
-        let settings = try state.machines.known(request.imageOf)
+        let settings = try state.machines.requireClass(request.imageOf)
         var launch = Launch(settings, seeds: state.seeds(for: settings))
         launch.identity = "# Here the leader puts the certificate with which this machine asks for its own."
         reply.image = CloudInit.text(name: settings.machine(0).rawValue, launch)
@@ -196,7 +196,7 @@ struct ScaleService: Sendable {
         let node = NodeID(rawValue: name)
         var names: Set = [name]
         if !name.isEmpty, !table.classes.contains(where: { $0.number(of: node) != nil }) {
-            let own = try table.known(name).name
+            let own = try table.requireClass(name).name
             names.formUnion(table.all.filter { $0.className == own }.map(\.name.rawValue))
         }
         let entries = state.audit.filter { entry in

@@ -52,7 +52,7 @@ struct ScalingController: LeaderController {
             if view.group.membership.isVoter(RaftMemberID(rawValue: record.member)) {
                 observation.voters.insert(record.node)
             }
-            guard view.liveness.hasHeard(record.node) else { continue }
+            guard view.liveness.hasRequestedLease(record.node) else { continue }
             observation.silences[record.node] = view.liveness.silence(of: record.node, at: view.steady)
         }
         let commands = try shared.with(view.group.term) { termState in

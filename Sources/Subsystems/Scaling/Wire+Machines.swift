@@ -85,7 +85,7 @@ extension WireScaleReply {
             wire.timedWakeSeconds = table.histories[settings.name]?.wake ?? 0
             (wire.spentToday, wire.spentThisMonth) = spent[settings.name] ?? (0, 0)
             classes.append(wire)
-            for name in table.places(of: settings) {
+            for name in table.machineNames(of: settings) {
                 let record = table.record(name, of: settings, at: .epoch)
                 guard record.power != .off || record.manualOverride != nil || !settings.nodes.isEmpty else { continue }
                 var machine = WireMachine()

@@ -27,14 +27,14 @@ extension SecretKeeper {
             return try await link.call(.jobSecrets, request, on: leader, timeout: limit).values.mapValues(Array.init)
         }
         guard let lacking = names.first(where: { values[$0] == nil }) else { return values }
-        throw RPCFailure(.notFound, SecretTable.lack(of: lacking, owner: record.submitter))
+        throw RPCFailure(.notFound, SecretTable.missingSecretMessage(for: lacking, owner: record.submitter))
     }
 
     /// Decrypts a user's secret on the leader, for work that the leader does on that user's behalf.
     package func secret(_ name: String, of owner: UserID) async throws -> [UInt8] {
         let state = try await leadersState()
         guard let secret = state.secrets.secret(name, of: owner) else {
-            throw RPCFailure(.notFound, SecretTable.lack(of: name, owner: owner))
+            throw RPCFailure(.notFound, SecretTable.missingSecretMessage(for: name, owner: owner))
         }
         guard let value = keys.value(of: secret, in: state) else { throw await failure(toOpen: secret.key) }
         return value

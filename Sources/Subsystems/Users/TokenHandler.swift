@@ -27,7 +27,7 @@ struct TokenHandler: Sendable {
         }
         let maker = try await store.callers.grant(of: call, at: now)
         // A token that a job created would outlive the job.
-        if maker.isOfJob { throw RPCFailure(.forbidden, "a job cannot create tokens; use your own login") }
+        if maker.isJobToken { throw RPCFailure(.forbidden, "a job cannot create tokens; use your own login") }
         var key = UserKey(
             hash: request.keyHash,
             kind: request.isLink ? .link : .token,

@@ -174,7 +174,7 @@ struct UserHandler: Sendable {
             wire.groups = membership.groups
             wire.createdUnixSeconds = membership.created.seconds
             wire.confirmedUnixSeconds = membership.confirmed.seconds
-            wire.lapsesUnixSeconds = users.lapse(of: membership)?.seconds ?? 0
+            wire.lapsesUnixSeconds = users.expiry(of: membership)?.seconds ?? 0
             wire.setup =
                 switch membership.setup {
                 case nil: ""

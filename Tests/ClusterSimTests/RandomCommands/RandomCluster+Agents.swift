@@ -131,8 +131,8 @@ extension RandomCluster {
         let checkpoint = Command.checkpoint(.beginCheckpoint(job: job.id, incarnation: job.incarnation, time: now))
         if case .checkpoint = job.task { return [checkpoint] }
         if let due = job.nextCheckpointDue(now: now), due <= now, dice.oneIn(3) { return [checkpoint] }
-        if job.isToBeFrozen != (job.frozen == job.incarnation) {
-            return [.steer(.frozen(job: job.id, incarnation: job.incarnation, isFrozen: job.isToBeFrozen, time: now))]
+        if job.shouldBeFrozen != (job.frozen == job.incarnation) {
+            return [.steer(.frozen(job: job.id, incarnation: job.incarnation, isFrozen: job.shouldBeFrozen, time: now))]
         }
         if let instance = job.instance {
             if instance.isNotAlive { return [.job(exit(of: job, .exited(code: 1)))] }

@@ -108,7 +108,7 @@ extension RandomCluster {
         )
         return dice.pick([
             .addSiteRule(rule, by: admin, time: now),
-            .removeSiteRule(number: dice.value(1, or: 0, .max), by: admin, time: now), .expireGuests(time: now),
+            .removeSiteRule(number: dice.value(1, or: 0, .max), by: admin, time: now), .expireVPNClients(time: now),
         ])
     }
 

@@ -78,7 +78,7 @@ extension RandomCluster {
 
     func flowCommand() -> FlowCommand? {
         if dice.oneIn(2), let owed = state.jobs(in: .withPendingNotifications).flatMap(\.pendingNotifications).first {
-            return .settleNotification(owed, isSent: dice.oneIn(2), sentence: "Settled.", time: now)
+            return .finishNotification(owed, isSent: dice.oneIn(2), sentence: "Settled.", time: now)
         }
         if dice.oneIn(5), let job = placedJob() {
             return dice.pick([
@@ -196,7 +196,7 @@ extension RandomCluster {
         }
         guard let job = anyJob(preferring: { $0.state == .running }), let other = anyJob() else { return nil }
         return switch dice.below(8) {
-        case 0: .moveAway(job: job.id, time: now)
+        case 0: .evictWithCheckpoint(job: job.id, time: now)
         case 1: .preempt(job: job.id, yieldsTo: other.id, reason: "For a deadline.", time: now)
         case 2: .preemptForReservation(job: job.id, checkpoints: dice.oneIn(2), reason: "For a reservation.", time: now)
         default: .beginMigration(MigrationOrder(job: job.id, to: anyNode, by: admin, reason: "Requested.", time: now))
@@ -217,7 +217,7 @@ extension RandomCluster {
             .restartService(service: job.id, secret: nil, by: admin, time: now),
             .rollBackService(service: job.id, to: dice.value(nil, or: 0, 1, .max), by: admin, time: now),
             .promoteService(service: job.id, version: job.service?.target ?? 0, by: admin, time: now),
-            .boundService(service: job.id, instances: bounds, by: admin, time: now),
+            .setServiceBounds(service: job.id, instances: bounds, by: admin, time: now),
             .setWorkspaceAwake(service: job.id, isAwake: dice.oneIn(2), by: admin, time: now),
         ])
     }
@@ -227,7 +227,7 @@ extension RandomCluster {
         let call = job.specification.call(FunctionCall(inputs: [], caller: dice.user))
         return dice.pick([
             .callFunction(function: job.id, call: submission(of: call, by: job.submitter)),
-            .settleCalls(function: job.id, calls: nil, retries: dice.oneIn(2), by: admin, time: now),
+            .retryOrDiscardCalls(function: job.id, calls: nil, retries: dice.oneIn(2), by: admin, time: now),
         ])
     }
 

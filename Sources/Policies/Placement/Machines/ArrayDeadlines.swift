@@ -59,7 +59,7 @@ struct ArrayDeadlines: Sendable {
             }
             let cause = isPast ? "Its deadline has passed" : "No node with the vCPUs for a task is running or booting"
             let sentence = "\(cause); its tasks are queued like any others."
-            return .machine(.withdrawPromise(job: array.id, sentence: sentence, end: nil, time: inventory.now))
+            return .machine(.withdrawGuarantee(job: array.id, sentence: sentence, end: nil, time: inventory.now))
         }
     }
 

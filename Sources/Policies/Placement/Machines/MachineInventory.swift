@@ -197,7 +197,7 @@ extension MachineClass {
             maximum: settings.maximum,
             boot: settings.boot.inSeconds
         )
-        names = state.machines.places(of: settings).map(\.rawValue)
+        names = state.machines.machineNames(of: settings).map(\.rawValue)
         isAvailable = state.obstacle(to: settings) == nil
         isFrozen = settings.isPaused && mayFreeze
         minimum = settings.minimum

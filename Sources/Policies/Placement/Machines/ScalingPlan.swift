@@ -134,7 +134,7 @@ package struct ScalingPlan: Sendable {
                 let fallback = end.map { "It runs on the existing nodes, until about \($0.secondsText)." }
                 let sentence = [failure, "No machine can be started in time.", fallback ?? "It waits for a node."]
                 let text = sentence.compactMap(\.self).joined(separator: " ")
-                outcome.commands.append(.machine(.withdrawPromise(job: record.id, sentence: text, end: end, time: now)))
+                outcome.commands.append(.machine(.withdrawGuarantee(job: record.id, sentence: text, end: end, time: now)))
             }
         }
         relieveOverloadedNodes(&pass, &provisioner)
@@ -194,7 +194,7 @@ package struct ScalingPlan: Sendable {
         return state.jobsLeft(on: record.name).filter {
             $0.canEvictWithCheckpoint(at: now) && (end == nil || PilotAllocation.canLeave($0.specification, node))
         }.map {
-            .migration(.moveAway(job: $0.id, time: now))
+            .migration(.evictWithCheckpoint(job: $0.id, time: now))
         }
     }
 

@@ -200,7 +200,7 @@ struct NodeCache: Sendable {
             features: NodeFeature.allCases.filter(record.specification.needs),
             disk: record.specification.container.disk,
             requiredCPUs: record.specification.requiredCPUs,
-            pinned: isWaiting ? record.heldAllocation : nil,
+            pinned: isWaiting ? record.fixedAllocation : nil,
             network: isWaiting
                 ? record.specification.network.map {
                     [$0.text, record.address?.description, record.specification.isIsolated ? "isolated" : nil]

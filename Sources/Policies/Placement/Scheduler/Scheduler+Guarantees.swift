@@ -23,7 +23,7 @@ extension ClusterState {
         let sentence =
             "Its deadline is no longer guaranteed: a user's request delayed it, and other deadlines were admitted meanwhile."
         return affected.filter { admittedJobs.contains($0.id) && admittedJobs.count > 1 }.map {
-            .machine(.withdrawPromise(job: $0.id, sentence: sentence, end: nil, time: now))
+            .machine(.withdrawGuarantee(job: $0.id, sentence: sentence, end: nil, time: now))
         }
     }
 }
@@ -93,10 +93,10 @@ extension Scheduler {
     /// Whether `RescuePlan` would preempt a job for a deadline of this weight; it never preempts to free quota.
     private func isPreemptible(_ record: JobRecord, for weight: Double) -> Bool {
         let job = record.specification
-        return record.deadline == nil && record.heldAllocation == nil && job.weight <= weight
+        return record.deadline == nil && record.fixedAllocation == nil && job.weight <= weight
             && job.checkpoint.recovery == .restore && !job.resources.hasUnsavableGPUs
             && job.scheduling.reservation == nil
-            && ResourceVector(state.shares.rules(of: record.shareAccount).quota) == .unlimited
+            && ResourceVector(state.shares.effectiveSettings(of: record.shareAccount).quota) == .unlimited
     }
 
     /// Whether nothing bounds a job's run time, so that a simulation would guess it.

@@ -205,7 +205,7 @@ extension Scheduler {
 
     /// Whether a job takes dedicated vCPUs or quota, which only the queue tracks and no node enforces.
     func takesCPUOrQuota(_ record: JobRecord) -> Bool {
-        record.holdsCPU || ResourceVector(state.shares.rules(of: record.shareAccount).quota) != .unlimited
+        record.holdsCPU || ResourceVector(state.shares.effectiveSettings(of: record.shareAccount).quota) != .unlimited
     }
 
     mutating func reason(for record: JobRecord, _ booked: [SchedulingPass.Booked]) -> WaitReason {
@@ -251,7 +251,7 @@ extension Scheduler {
                 gpus: Double(total.gpus) / Double(GPURequest.unitsPerDevice),
                 jobs: Double(total.jobs)
             )
-            let limit = state.shares.rules(of: record.shareAccount).quota.exceeded(by: amounts) ?? "no more"
+            let limit = state.shares.effectiveSettings(of: record.shareAccount).quota.exceeded(by: amounts) ?? "no more"
             return .quota(record.shareAccount, limit: limit)
         case .vcpus(let node, let free):
             let needed = VCPUCount(record.demand.vcpus)

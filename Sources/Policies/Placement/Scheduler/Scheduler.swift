@@ -260,7 +260,7 @@ package struct Scheduler: Sendable {
         guard let deadline = record.deadline ?? record.deadlineOfTasks else { return entry }
         entry.deadline = deadline.seconds
         guard !record.isPaused, let demand = PlacementCandidate(record, now: now).work else { return entry }
-        let usableVCPUs = min(demand.limit, record.heldAllocation?.rawValue ?? .infinity, nodeCache.largestVCPUs)
+        let usableVCPUs = min(demand.limit, record.fixedAllocation?.rawValue ?? .infinity, nodeCache.largestVCPUs)
         entry.expectedDuration = min(entry.duration, demand.work / usableVCPUs)
         entry.hasAdmittedDeadline = record.hasAdmittedDeadline
         entry.isPreemptible = entry.isPreemptible && entry.expectedDuration < ReservationPlan.horizon.inSeconds / 2
@@ -291,7 +291,7 @@ package struct Scheduler: Sendable {
 
     private mutating func number(of account: AccountID) -> Int {
         if let number = accounts[account] { return number }
-        let rules = state.shares.rules(of: account)
+        let rules = state.shares.effectiveSettings(of: account)
         let number = queue.addAccount(weight: rules.weight, quota: ResourceVector(rules.quota))
         accounts[account] = number
         // Load the first account's usage too, since `sync` skips it while there is only one.

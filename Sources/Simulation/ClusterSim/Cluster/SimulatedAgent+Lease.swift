@@ -45,7 +45,7 @@ extension SimulatedAgent {
         let revision = isKept || bugs.contains(.keepsLongLease) ? machine.state.sites.revision : 0
         var renewal = Renewal(sent: now, pause: .zero)
         if world.rests, idleBackoff.isIdle(at: now), machine.state.mayPause(node, under: leader.node) {
-            renewal.pause = world.fencing.pause(askingEvery: SimulatedIdleBackoff.period)
+            renewal.pause = world.fencing.pause(renewingEvery: SimulatedIdleBackoff.period)
             world.statistics.pauses += 1
         }
         if leader === self {
@@ -62,7 +62,7 @@ extension SimulatedAgent {
         let pause = bugs.contains(.takesPauseForSilence) ? .zero : renewal.pause
         raft?.recordRequest(from: requester.member, pause: pause, now: now)
         noteAnswering(requester.node)
-        liveness?.heard(from: requester.node, keeping: revision, pause: pause, at: now)
+        liveness?.recordContact(from: requester.node, confirmedRevision: revision, pause: pause, at: now)
         requestRead(for: .node(other, renewal))
     }
 

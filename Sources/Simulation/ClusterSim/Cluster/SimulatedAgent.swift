@@ -301,7 +301,7 @@ final class SimulatedAgent {
         let election = machine.state.sites.electionTimeout
         raft?.extendTimeouts(ownTimeout: election.longer, commonTimeout: election.shorter)
         raft?.defersToOtherCandidates = machine.state.sites.firstJoined != nil
-        lease.keep(to: machine.state.timeout(keptBy: node, member: member.rawValue, at: site), at: now)
+        lease.applySiteTimeout(machine.state.timeout(keptBy: node, member: member.rawValue, at: site), at: now)
         lease.applied(through: machine.applied)
     }
 

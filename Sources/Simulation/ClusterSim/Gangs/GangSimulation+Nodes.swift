@@ -151,7 +151,7 @@ extension JobRecord {
         var view = JobView(id: id, specification: specification, submitted: submitted)
         view.started = firstStarted
         view.consumed = ledger.total
-        view.pinnedAllocation = heldAllocation
+        view.pinnedAllocation = fixedAllocation
         return view
     }
 }

@@ -41,7 +41,7 @@ extension ClusterState {
             var round = Acceptance()
             for id in pending { review(id, at: time, into: &round) }
             // A job that fails here can let others start.
-            jobTable.settle(&round, at: time, in: context)
+            jobTable.propagateChanges(&round, at: time, in: context)
             acceptance.append(round)
             if !round.changed.isEmpty { acceptance.changed = Set(acceptance.changed).sorted() }
             pending = Set(round.changed).sorted()

@@ -31,7 +31,7 @@ extension ClusterState {
         case .ofNode(let node, let command): return try execute(narrowed(command, to: node))
         case .handedOn(let act, let subject, let what):
             try requireNotReplayed(act)
-            replayCache.spend(act)
+            replayCache.markUsed(act)
             auditLog.add(what, reason: requestReason(nil), of: act, on: subject)
             return Acceptance()
         }
@@ -60,7 +60,7 @@ extension ClusterState {
         try replayCache.requireRecent(act)
         let before = auditLog.last
         let acceptance = try execute(command)
-        replayCache.spend(act)
+        replayCache.markUsed(act)
         switch command.auditAction {
         case .onJob(let id, let what):
             guard acceptance.changed.contains(id), let record = job(id) else { break }

@@ -32,7 +32,7 @@ extension ClusterState {
         }
         guard !changes.isEmpty else { return }
         for (job, lock) in changes { jobTable.setLock(lock, of: job, at: time, in: context, into: &acceptance) }
-        if command.time == nil { jobTable.settle(&acceptance, at: time, in: context) }
+        if command.time == nil { jobTable.propagateChanges(&acceptance, at: time, in: context) }
         acceptance.changed = Set(acceptance.changed).sorted()
     }
 

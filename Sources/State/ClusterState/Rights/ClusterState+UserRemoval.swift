@@ -99,7 +99,7 @@ extension ClusterState {
             acceptance.append(cancelled)
             if !cancelled.changed.isEmpty { acceptance.changed = Set(acceptance.changed).sorted() }
         }
-        jobTable.settle(&acceptance, at: time, in: context)
+        jobTable.propagateChanges(&acceptance, at: time, in: context)
         guard work(where: { $0.submitter == user }).isEmpty else {
             return note("The work of user \(user) is cancelled, to remove that user.", by: actor, at: time)
         }

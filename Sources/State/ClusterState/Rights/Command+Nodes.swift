@@ -50,7 +50,7 @@ extension Command {
         case .machine(.reclaim(let node, _)): .itself(node)
         case .user(.recordRequests(_, let node)): .itself(node)
         case .network(.reportNetwork(let report)): .itself(report.node)
-        case .networkPolicy(.reportEntrance(let entrance)): .itself(entrance.node)
+        case .networkPolicy(.reportVPNEndpoint(let entrance)): .itself(entrance.node)
         case .node(.registerNode(let registration)): .itself(registration.node)
         case .node(.nodeLeft(let departure)) where departure.by == nil: .itself(departure.node)
         case .trust(.auditEntry(let author, _, _, _)) where author.hasPrefix("node:"):

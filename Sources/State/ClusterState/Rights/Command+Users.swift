@@ -25,7 +25,7 @@ extension Command {
         case .flow(.trigger(let job, _, _)): .onJob(job, "Started a run of")
         case .flow(.leaseTasks), .flow(.reportTasks), .flow(.returnTasks): nil
         case .flow(.raiseVersion), .flow(.raiseToVersion11), .flow(.expire): nil
-        case .flow(.processDueRun), .flow(.settleNotification), .flow(.keepOutput): nil
+        case .flow(.processDueRun), .flow(.finishNotification), .flow(.keepOutput): nil
         case .flow(.warnOfOutput), .flow(.mirror): nil
         case .job(.requestCancel(let job, _, _, _)): .onJob(job, "Cancelled")
         case .checkpoint(.requestCheckpoint(let job, let stops, _, _)):
@@ -41,7 +41,7 @@ extension Command {
         case .service(let command): command.auditAction
         case .function(.applyFunction): .onParent(nil, "Applied")
         case .function(.callFunction(let function, _)): .onParent(function, "Called")
-        case .function(.settleCalls(let function, _, let retries, _, _)):
+        case .function(.retryOrDiscardCalls(let function, _, let retries, _, _)):
             .onParent(function, "\(retries ? "Retried" : "Discarded") failed calls of")
         case .function(.addCall): nil
         case .share(.labelNode(let node, _, _, _)): .onNode(node)
@@ -50,7 +50,7 @@ extension Command {
         case .machine: nil
         case .site(.setSite): .onCluster
         case .site, .network(.reportNetwork): nil
-        case .networkPolicy(.reportEntrance), .networkPolicy(.expireGuests): nil
+        case .networkPolicy(.reportVPNEndpoint), .networkPolicy(.expireVPNClients): nil
         case .network, .networkPolicy: .onCluster
         case .node(.cordon(let node, _, _)), .node(.drain(let node, _, _, _)), .node(.undrain(let node, _, _)):
             .onNode(node)
@@ -73,7 +73,7 @@ extension ServiceCommand {
         case .rollBackService(let service, _, _, _): .onParent(service, "Rolled back")
         case .promoteService(let service, let version, .some, _): .onParent(service, "Promoted version \(version) of")
         case .setWorkspaceAwake(let service, let isAwake, _, _): .onParent(service, isAwake ? "Woke" : "Stopped")
-        case .boundService(let service, _, _, _): .onParent(service, "Scaled")
+        case .setServiceBounds(let service, _, _, _): .onParent(service, "Scaled")
         case .restartService, .promoteService, .scaleService, .addInstance, .retireInstance, .stopInstance,
             .wakeInstance, .finishUpdate, .failUpdate, .reportHealth:
             nil

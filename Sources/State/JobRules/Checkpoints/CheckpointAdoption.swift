@@ -109,7 +109,7 @@ extension JobChange {
         for var copy in copies where record.checkpoint(copy.generation) == nil {
             // The numbers come from a node's disk, and must leave the counters far from overflowing.
             guard copy.generation > .beginning, max(copy.generation.rawValue, copy.incarnation.rawValue) < 1 << 31,
-                let holder = nodes[copy.node], holder.state.isLive, holder.admitsMemory(of: record)
+                let holder = nodes[copy.node], holder.state.isLive, holder.mayHoldCheckpoints(of: record)
             else { continue }
             if let index = entries.firstIndex(where: { $0.generation == copy.generation }) {
                 guard entries[index].seal == copy.seal, !entries[index].holders.contains(holder.node) else { continue }

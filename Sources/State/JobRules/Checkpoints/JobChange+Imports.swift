@@ -61,7 +61,7 @@ package struct CheckpointRelease: Sendable, Codable, Equatable {
 extension JobChange {
     /// Suspends a new job with its imported checkpoint, as if that checkpoint had stopped it.
     mutating func suspendImported(with entry: CatalogEntry, by user: UserID) throws(Refusal) {
-        try record.requireNoParent()
+        try record.requireRunnable()
         try record.requireSingleContainer()
         guard entry.completedIterations < record.totalIterations else {
             throw Refusal(
@@ -78,9 +78,9 @@ extension JobChange {
 
     /// Adds an imported checkpoint as the job's newest generation.
     mutating func importCheckpoint(_ entry: CatalogEntry, by user: UserID) throws(Refusal) {
-        try record.requireNoParent()
+        try record.requireRunnable()
         try record.requireSingleContainer()
-        try record.requireNoService("given a checkpoint")
+        try record.requireNotService("given a checkpoint")
         try requireLive(else: "import the checkpoint as a job of its own.")
         guard entry.generation == record.lastGeneration.next else {
             throw Refusal(
@@ -113,15 +113,15 @@ extension JobChange {
     /// Retires a generation at a user's request.
     mutating func removeCheckpoint(_ generation: CheckpointGeneration, isForced: Bool, by user: UserID) throws(Refusal)
     {
-        try record.requireNoMember("stripped of a checkpoint")
+        try record.requireNotGangMember("stripped of a checkpoint")
         let name = record.specification.name
         guard let index = record.catalog.firstIndex(where: { $0.generation == generation && $0.state != .retiring })
         else {
-            let known = record.catalog.filter { $0.state != .retiring }.map { "\($0.generation)" }
+            let generations = record.catalog.filter { $0.state != .retiring }.map { "\($0.generation)" }
             throw Refusal(
                 .notFound,
                 "'\(name)' has no checkpoint \(generation)."
-                    + (known.isEmpty ? "" : " It has \(known.joined(separator: ", ")).")
+                    + (generations.isEmpty ? "" : " It has \(generations.joined(separator: ", ")).")
             )
         }
         let isUsed = record.resumption?.generation == generation
@@ -162,11 +162,11 @@ extension JobTable {
             guard acceptance.submitted == submission.id, imported.job == submission.id else {
                 throw Refusal(.conflict, "This checkpoint was imported before, as job \(imported.job).")
             }
-            let begun = try change(submission.id, at: imported.time, in: cluster) { (change) throws(Refusal) in
+            let suspension = try change(submission.id, at: imported.time, in: cluster) { (change) throws(Refusal) in
                 try change.suspendImported(with: imported.entry, by: imported.by)
             }
-            acceptance.decisions += begun.decisions
-            acceptance.usage += begun.usage
+            acceptance.decisions += suspension.decisions
+            acceptance.usage += suspension.usage
             return acceptance
         } catch {
             self = before

@@ -7,7 +7,7 @@ import StateCore
 extension JobChange {
     /// Replaces the list of nodes that are asked to fetch a copy.
     mutating func placeCopies(of generation: CheckpointGeneration, on wanted: [NodeID]) throws(Refusal) {
-        let index = try entry(generation)
+        let index = try catalogIndex(of: generation)
         let entry = record.catalog[index]
         guard entry.state == .complete, entry.seal != nil else {
             throw refuse(
@@ -15,19 +15,19 @@ extension JobChange {
                 "Copy another one."
             )
         }
-        for node in wanted where nodes[node].map({ $0.state.isLive && $0.admitsMemory(of: record) }) != true {
+        for node in wanted where nodes[node].map({ $0.state.isLive && $0.mayHoldCheckpoints(of: record) }) != true {
             throw Refusal(.notFound, "There is no node \(node) that could keep a copy.")
         }
-        let new = Set(wanted).subtracting(entry.holders).sorted()
-        record.catalog[index].changeCopies { $0.wanted = new }
+        let newHolders = Set(wanted).subtracting(entry.holders).sorted()
+        record.catalog[index].changeCopies { $0.wanted = newHolders }
     }
 
     /// Records that a node has a durable copy.
     mutating func copyHeld(of generation: CheckpointGeneration, by node: NodeID) throws(Refusal) {
-        let index = try entry(generation)
+        let index = try catalogIndex(of: generation)
         let entry = record.catalog[index]
         guard !entry.holders.contains(node) else {
-            throw Refusal(.stale, "Node \(node) is known to have checkpoint \(generation).")
+            throw Refusal(.stale, "Node \(node) already has checkpoint \(generation).")
         }
         guard nodes[node]?.state.isLive == true else { throw Refusal(.stale, "Node \(node) is no longer available.") }
         // The copy need not have been requested: a node also reports the files that it fetched for a restore.
@@ -41,7 +41,7 @@ extension JobChange {
 
     /// Records that a node cannot store the copy that it was asked to fetch.
     mutating func copyDeclined(of generation: CheckpointGeneration, by node: NodeID, reason: String) throws(Refusal) {
-        let index = try entry(generation)
+        let index = try catalogIndex(of: generation)
         guard record.catalog[index].wantedCopies.contains(node) else {
             throw Refusal(.stale, "Node \(node) is not asked to keep checkpoint \(generation).")
         }
@@ -56,7 +56,7 @@ extension JobChange {
 
     /// Drops a node's corrupt copy, or marks the checkpoint as damaged if that copy was the only one.
     mutating func copyDamaged(of generation: CheckpointGeneration, on node: NodeID, reason: String) throws(Refusal) {
-        let index = try entry(generation)
+        let index = try catalogIndex(of: generation)
         let entry = record.catalog[index]
         guard entry.holders.contains(node) else {
             throw Refusal(.stale, "Node \(node) is not known to have checkpoint \(generation).")
@@ -73,7 +73,7 @@ extension JobChange {
 
     /// Removes a node's copy from the catalog; a node deletes all files that the catalog does not list for it.
     mutating func copyGone(of generation: CheckpointGeneration, from node: NodeID) throws(Refusal) {
-        let index = try entry(generation)
+        let index = try catalogIndex(of: generation)
         let entry = record.catalog[index]
         guard entry.holders.contains(node) || entry.wantedCopies.contains(node) else {
             throw Refusal(.stale, "Node \(node) is not known to have checkpoint \(generation).")
@@ -82,8 +82,8 @@ extension JobChange {
             record.catalog.remove(at: index)
             return
         }
-        let rest = entry.holders.filter { $0 != node }
-        guard entry.state == .retiring || rest.contains(where: { nodes[$0]?.state.isLive == true }) else {
+        let otherHolders = entry.holders.filter { $0 != node }
+        guard entry.state == .retiring || otherHolders.contains(where: { nodes[$0]?.state.isLive == true }) else {
             throw refuse("node \(node) has the only copy of checkpoint \(generation)", "Keep it.")
         }
         forgetCopy(of: index, on: node)
@@ -116,7 +116,7 @@ extension JobChange {
         }
     }
 
-    private func entry(_ generation: CheckpointGeneration) throws(Refusal) -> Int {
+    private func catalogIndex(of generation: CheckpointGeneration) throws(Refusal) -> Int {
         guard let index = record.catalog.firstIndex(where: { $0.generation == generation }) else {
             throw Refusal(.stale, "Checkpoint \(generation) of job \(record.id) is not in the catalog.")
         }

@@ -123,8 +123,8 @@ extension JobEvent {
 
     /// A restore failed; `problem` is nil if the job's history already describes the damage.
     static func restoreFailed(_ generation: CheckpointGeneration, _ problem: String?) -> Self {
-        let what = problem.map { "could not be restored: \(JobChange.clause($0))" } ?? "is damaged"
-        return Self(.warned, reason: Reason(.restoreFailed), "Checkpoint \(generation) \(what).")
+        let outcome = problem.map { "could not be restored: \(JobChange.clause($0))" } ?? "is damaged"
+        return Self(.warned, reason: Reason(.restoreFailed), "Checkpoint \(generation) \(outcome).")
     }
 
     static func restorePostponed(_ job: JobRecord, _ from: Resumption, _ code: Reason.Code, _ problem: String) -> Self {
@@ -147,10 +147,10 @@ extension JobEvent {
     }
 
     static func restoreAbandoned(_ job: JobRecord, because why: String) -> Self {
-        let others = job.goodCheckpoints.map(\.generation).filter { !job.failedRestores.contains($0) }
-        let list = others.map { "\($0)" }.joined(separator: ", ")
+        let untriedGenerations = job.goodCheckpoints.map(\.generation).filter { !job.failedRestores.contains($0) }
+        let list = untriedGenerations.map { "\($0)" }.joined(separator: ", ")
         let remedy =
-            if !others.isEmpty {
+            if !untriedGenerations.isEmpty {
                 "Restore another one (\(list)) with \(job.restoreCommand("--generation"))."
             } else if job.goodCheckpoints.isEmpty {
                 "No complete checkpoint is left; \(job.restoreCommand("--from-beginning")) restarts it."
@@ -187,20 +187,20 @@ extension JobEvent {
         other: (generation: CheckpointGeneration, holders: [NodeID])?,
         because why: String
     ) -> Self {
-        let rest = other.map { "; checkpoint \($0.generation) on \(JobChange.names($0.holders)) can be restored" }
-        return Self(.warned, "\(why) Checkpoint \(generation) is there\(rest ?? ", so the job waits for that node").")
+        let alternative = other.map { "; checkpoint \($0.generation) on \(JobChange.names($0.holders)) can be restored" }
+        return Self(.warned, "\(why) Checkpoint \(generation) is there\(alternative ?? ", so the job waits for that node").")
     }
 
     // MARK: Restarts from the beginning
 
     /// The job restarts after a loss; `unreachable` is a checkpoint that only unavailable nodes have.
     static func restarts(_ job: JobRecord, unreachable: CatalogEntry?, because why: String, _ lost: LostWork) -> Self {
-        let ground =
+        let explanation =
             job.specification.checkpoint.recovery != .restore
             ? "The job has `checkpoint.recovery: restart`"
             : unreachable.map { "Checkpoint \($0.generation) is on \(JobChange.names($0.holders))" }
                 ?? "There is no good checkpoint"
-        return restart("\(why) \(ground), so it starts from the beginning.", lost)
+        return restart("\(why) \(explanation), so it starts from the beginning.", lost)
     }
 
     static func restartsWithoutOlderCheckpoint(because why: String, _ lost: LostWork) -> Self {

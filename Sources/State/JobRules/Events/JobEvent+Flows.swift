@@ -12,22 +12,22 @@ extension JobEvent {
             return Self(
                 .warned,
                 reason: Reason(.dependencyFailed, job: broken.job),
-                "\(broken.need); it waits for `godwit \(remedy)`."
+                "\(broken.unmetConditionText); it waits for `godwit \(remedy)`."
             )
         }
-        guard let open = awaited.first(where: { !$0.isMet }) else {
+        guard let firstUnmet = awaited.first(where: { !$0.isMet }) else {
             return Self(.queued, "All that it waited for has happened.")
         }
-        let others = awaited.count { !$0.isMet } - 1
+        let otherUnmetCount = awaited.count { !$0.isMet } - 1
         return Self(
             .queued,
-            reason: Reason(.dependency, job: open.job),
-            "Waits for the \(open.noun) of '\(open.reference)'\(others > 0 ? " and \(others) more" : "")."
+            reason: Reason(.dependency, job: firstUnmet.job),
+            "Waits for the \(firstUnmet.noun) of '\(firstUnmet.reference)'\(otherUnmetCount > 0 ? " and \(otherUnmetCount) more" : "")."
         )
     }
 
     static func dependencyFailed(_ broken: DependencyStatus) -> Self {
-        Self(.cancelled, reason: Reason(.dependencyFailed, job: broken.job), "\(broken.need), so it does not run.")
+        Self(.cancelled, reason: Reason(.dependencyFailed, job: broken.job), "\(broken.unmetConditionText), so it does not run.")
     }
 
     /// All children of a parent have ended; `summary` counts them.
@@ -71,14 +71,14 @@ extension JobEvent {
     ///
     /// `kind` is `admitted` in the history of the run and its jobs, and `queued` in the schedule's own history.
     static func runStarted(_ kind: Decision.Kind, _ name: String, _ cause: RunCause, replaces: Bool) -> Self {
-        let what =
+        let description =
             switch cause {
             case .request(let user): "\(user) started \(name) by hand"
             case .due(let due, nil, _): "The run of \(due.secondsText) is \(name)"
             case .due(let due, let late?, let coversAll):
                 "The run of \(due.secondsText) is \(name), \(late.text) late\(coversAll ? " and replaces all missed since" : "")"
             }
-        return Self(kind, what + (replaces ? "; it replaces the one before." : "."))
+        return Self(kind, description + (replaces ? "; it replaces the one before." : "."))
     }
 
     /// Why a schedule skips a run.
@@ -89,14 +89,14 @@ extension JobEvent {
     }
 
     static func runSkipped(due: Timestamp, _ cause: SkipCause) -> Self {
-        let what =
+        let description =
             switch cause {
             case .late(let late): "is \(late.text) late: it is skipped with all missed since."
             case .overlap(let other): "is skipped: \(other) has not ended."
             case .backlogFull:
                 "is skipped with all missed since: \(ScheduleStatus.backlogLimit) missed runs are waiting already."
             }
-        return Self(.warned, code: "runSkipped", "The run of \(due.secondsText) \(what)")
+        return Self(.warned, code: "runSkipped", "The run of \(due.secondsText) \(description)")
     }
 }
 
@@ -104,10 +104,10 @@ extension DependencyStatus {
     fileprivate var noun: String { on == .ready ? "readiness" : on.rawValue }
 
     /// A message that says which outcome the job needed from this dependency, and what happened instead.
-    fileprivate var need: String {
-        let how =
+    fileprivate var unmetConditionText: String {
+        let outcome =
             isSkipped == true
             ? "was skipped" : end == .completed ? "has completed" : end == .failed ? "has failed" : "was cancelled"
-        return "It needs the \(noun) of '\(reference)', which \(how)"
+        return "It needs the \(noun) of '\(reference)', which \(outcome)"
     }
 }

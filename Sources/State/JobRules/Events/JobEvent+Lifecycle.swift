@@ -74,18 +74,18 @@ extension JobEvent {
             job.specification.kind == .iterative
             ? "Waits to start iteration \(job.completedIterations + 1) of \(job.totalIterations)."
             : "Waits to start again."
-        let bound = timeout.map { ", and fails after \($0.text)" } ?? ""
+        let timeoutClause = timeout.map { ", and fails after \($0.text)" } ?? ""
         return Self(
             .warned,
             reason: Reason(.startFailed),
-            "\(next) \(diagnosis) It is retried automatically, at least once a minute\(bound)."
+            "\(next) \(diagnosis) It is retried automatically, at least once a minute\(timeoutClause)."
         )
     }
 
     /// The deadline was met or missed.
     ///
     /// `cpuTime` is the CPU time that the job had to receive by the deadline, or nil if the job had to finish by then.
-    static func deadlineSettled(slack: Duration, cpuTime: Duration?) -> Self {
+    static func deadlineOutcome(slack: Duration, cpuTime: Duration?) -> Self {
         let what = cpuTime.map { "It got all its \($0.text) of CPU time" } ?? "The job was done"
         let when = slack >= .zero ? "\(slack.text) before" : "\((.zero - slack).text) after"
         return Self(
@@ -128,7 +128,7 @@ extension JobEvent {
     static func lostTooOften(_ count: Int, after diagnosis: String) -> Self {
         Self(
             .failed,
-            "\(diagnosis) That happened \(count) times in a row, each time within \(JobRecord.quickLoss.text) of a start, "
+            "\(diagnosis) That happened \(count) times in a row, each time within \(JobRecord.quickLossWindow.text) of a start, "
                 + "so it is not started again."
         )
     }

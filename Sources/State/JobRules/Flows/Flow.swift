@@ -89,7 +89,7 @@ package struct DependencyStatus: Sendable, Codable, Equatable {
     /// Copies the target's current status, or refuses a condition or task index that does not fit the target.
     package mutating func update(from record: JobRecord) throws(Refusal) {
         guard record.service == nil ? on != .ready : on == .ready || on == .end else {
-            let remedy = on == .ready ? "is not a service. Leave `on: ready` out" : "is a service. Write `on: ready`"
+            let remedy = on == .ready ? "is not a service. Remove `on: ready`" : "is a service. Write `on: ready`"
             throw Refusal(.invalid, "'\(record.specification.name)' \(remedy).")
         }
         if on == .ready, record.service?.isReady == true { wasReady = true }
@@ -176,15 +176,15 @@ extension JobRecord {
         if awaitedWriter != nil { return true }
         guard flow != nil else { return false }
         let role = role
-        return !role.isRunnable || isThrottled || awaitsOthers || awaitsDatasets || !role.hasOwnLifecycle && !isPlaced
+        return !role.isRunnable || isThrottled || hasUnmetDependencies || awaitsDatasets || !role.hasOwnLifecycle && !isPlaced
     }
 
     static let indexVariable = "GODWIT_TASK_INDEX"
     var isThrottled: Bool { flow?.isThrottled == true }
-    var awaitsOthers: Bool { flow?.awaited?.contains { !$0.isMet } ?? false }
+    var hasUnmetDependencies: Bool { flow?.awaited?.contains { !$0.isMet } ?? false }
     /// Whether this parent may put further children into the queue.
     package var mayQueueChildren: Bool {
-        state == .queued && request == nil && !awaitsOthers && !isThrottled && !isOnHold
+        state == .queued && request == nil && !hasUnmetDependencies && !isThrottled && !isOnHold
     }
 
     /// The number of children by outcome; nil unless this is an array, a schedule or a workflow.
@@ -196,7 +196,7 @@ extension JobRecord {
     }
 
     /// Refuses an operation that needs a container if this job is a parent.
-    package func requireNoParent() throws(Refusal) {
+    package func requireRunnable() throws(Refusal) {
         if role.isRunnable { return }
         if role == .stepTemplate { throw templateRefusal }
         let name = specification.name

@@ -24,7 +24,7 @@ package enum FlowCommand: SubsystemCommand {
     /// Only the leader evaluates calendars, so the command carries the time of the `next` run.
     case processDueRun(job: JobID, due: Timestamp, next: Timestamp?, time: Timestamp)
     /// A notification was sent, or has failed for good.
-    case settleNotification(JobNotification, isSent: Bool, sentence: String, time: Timestamp)
+    case finishNotification(JobNotification, isSent: Bool, sentence: String, time: Timestamp)
     /// The output of a container that has ended could not be stored or lacks a required path, so the job fails.
     case keepOutput(job: JobID, incarnation: Incarnation, sentence: String, time: Timestamp)
     /// The output of an exited container is incomplete.
@@ -42,7 +42,8 @@ package enum FlowCommand: SubsystemCommand {
 
     /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case submitTogether, restartTasks, settleNotification, keepOutput
+        case submitTogether, restartTasks, keepOutput
+        case finishNotification = "settleNotification"
         case processDueRun = "takeTurn"
         case cancelRange, trigger, raiseVersion, raiseToVersion11, expire
         case warnOfOutput, mirror
@@ -74,7 +75,7 @@ package enum FlowCommand: SubsystemCommand {
         case .expire(_, let time): time
         case .cancelRange(_, _, _, _, let time), .trigger(_, _, let time), .mirror(_, _, _, let time): time
         case .restartTasks(_, _, _, _, let time, _), .processDueRun(_, _, _, let time),
-            .settleNotification(_, _, _, let time),
+            .finishNotification(_, _, _, let time),
             .keepOutput(_, _, _, let time), .warnOfOutput(_, _, _, let time):
             time
         }
@@ -84,8 +85,8 @@ package enum FlowCommand: SubsystemCommand {
 extension Submission {
     /// The oldest state format that can store this submission.
     var requiredVersion: Int {
-        let sealing = sealedEnvironment.map { $0.hasParts ? 10 : 8 } ?? StateVersion.oldest
-        return max(specification.requiredVersion, sealing, flow == nil ? 0 : 9, token == nil ? 0 : 10)
+        let encryptionVersion = sealedEnvironment.map { $0.hasParts ? 10 : 8 } ?? StateVersion.oldest
+        return max(specification.requiredVersion, encryptionVersion, flow == nil ? 0 : 9, token == nil ? 0 : 10)
     }
 }
 
@@ -99,10 +100,10 @@ extension JobTable {
             // If nothing changed, this is a repeated submission whose jobs already exist.
             guard !acceptance.changed.isEmpty else { return acceptance }
             for submission in others {
-                let more = try table.submit(submission, in: cluster)
-                acceptance.changed += more.changed
-                acceptance.decisions += more.decisions
-                acceptance.usage += more.usage
+                let nextAcceptance = try table.submit(submission, in: cluster)
+                acceptance.changed += nextAcceptance.changed
+                acceptance.decisions += nextAcceptance.decisions
+                acceptance.usage += nextAcceptance.usage
             }
             self = table
             return acceptance
@@ -124,9 +125,9 @@ extension JobTable {
         case .expire(let job, let time): return try expire(job, at: time, in: cluster)
         case .processDueRun(let job, let due, let next, let time):
             return try processDueRun(of: job, due: due, next: next, at: time, in: cluster)
-        case .settleNotification(let notification, let isSent, let sentence, let time):
+        case .finishNotification(let notification, let isSent, let sentence, let time):
             return try change(notification.job, at: time, in: cluster) { (change) throws(Refusal) in
-                try change.settle(notification, isSent: isSent, sentence)
+                try change.finishNotification(notification, isSent: isSent, sentence)
             }
         case .mirror(let job, let incarnation, let status, let time):
             return try change(job, at: time, in: cluster) { (change) throws(Refusal) in

@@ -22,9 +22,9 @@ extension JobTable {
             let array = first.parent.flatMap({ records[$0] }), array.mayQueueChildren, first.isScheduled(like: array)
         else { throw Refusal(.stale, "Job \(id) cannot begin a block of tasks.") }
         // Blocks shrink towards the end of the array, so that all nodes finish together (guided self-scheduling).
-        let waiting = self.count(of: .queuedChildren(of: array.id))
-        let placed = self.count(of: .children(of: array.id)) - self.count(of: .throttled(by: array.id)) - waiting
-        let share = (waiting + (array.tasks?.implicitCount ?? 0)) / max(2, placed)
+        let waitingCount = self.count(of: .queuedChildren(of: array.id))
+        let placedCount = self.count(of: .children(of: array.id)) - self.count(of: .throttled(by: array.id)) - waitingCount
+        let share = (waitingCount + (array.tasks?.implicitCount ?? 0)) / max(2, placedCount)
         // Half of the limit on live jobs is kept free for new submissions.
         let freeRecords = isFull ? 0 : limits.liveJobs / 2 - liveJobCount
         let followers = leasableTasks(of: array, limit: max(0, min(count, TaskBlock.followerLimit, share, freeRecords)))
@@ -62,17 +62,17 @@ extension JobTable {
 
     /// The first waiting tasks of an array that are neither placed nor leased, by index.
     private func leasableTasks(of array: JobRecord, limit: Int) -> [JobRecord] {
-        var found: [JobRecord] = []
+        var candidates: [JobRecord] = []
         visit(.children(of: array.id), beyond: nil, newestFirst: false) { task in
             if task.flow?.block == nil, task.awaitsFirstPlacement, task.fitsBlock, task.isScheduled(like: array) {
-                found.append(task)
+                candidates.append(task)
             }
-            return found.count < limit
+            return candidates.count < limit
         }
         guard let tasks = array.tasks else { return [] }
-        let implicit = (tasks.firstImplicit..<tasks.count).lazy.filter { tasks[$0].kind == .implicit }
-        found += Array(implicit.prefix(limit)).compactMap(array.task(at:))
-        return Array(found.sorted { $0.index ?? 0 < $1.index ?? 0 }.prefix(limit))
+        let implicitPositions = (tasks.firstImplicit..<tasks.count).lazy.filter { tasks[$0].kind == .implicit }
+        candidates += Array(implicitPositions.prefix(limit)).compactMap(array.task(at:))
+        return Array(candidates.sorted { $0.index ?? 0 < $1.index ?? 0 }.prefix(limit))
     }
 
     /// Records the starts and exits of tasks in a node's blocks, and ignores duplicate or stale reports.

@@ -47,9 +47,9 @@ extension JobTable {
     private func requireNoCycle(through job: JobRecord) throws(Refusal) {
         let name = job.specification.name
         guard count(of: .after(name)) > 0 || job.parent.flatMap({ records[$0] })?.firstStarted != nil else { return }
-        var open = [job]
+        var stack = [job]
         var seen = Set<JobID>()
-        while let next = open.popLast() {
+        while let next = stack.popLast() {
             let unmet = (next.flow?.awaited ?? []).filter { !$0.isMet }
             guard next.id != job.parent, !unmet.contains(where: { next.dependsOn(job, through: $0) }) else {
                 throw Refusal(
@@ -58,8 +58,8 @@ extension JobTable {
                         + "'\(name)'. Remove the dependency, or cancel that job."
                 )
             }
-            let before = unmet.map(\.job) + (next.flow?.steps ?? []).map(\.job)
-            open += before.filter { seen.insert($0).inserted }.compactMap { records[$0] }.filter { !$0.state.isFinal }
+            let predecessors = unmet.map(\.job) + (next.flow?.steps ?? []).map(\.job)
+            stack += predecessors.filter { seen.insert($0).inserted }.compactMap { records[$0] }.filter { !$0.state.isFinal }
         }
     }
 
@@ -98,12 +98,12 @@ extension JobTable {
         for sibling in Array(jobs(in: .children(of: workflow)))
         where sibling.awaitsFirstPlacement && sibling.firstStarted == nil {
             // Tasks or runs that are in the queue already cannot be taken back.
-            guard count(of: .children(of: sibling.id)) == 0, let all = sibling.flow?.awaited else { continue }
+            guard count(of: .children(of: sibling.id)) == 0, let dependencies = sibling.flow?.awaited else { continue }
             var change = JobChange(sibling, at: time, in: cluster)
-            for (position, awaited) in all.enumerated() where awaited.isMet && awaited.name == job.specification.name {
+            for (position, awaited) in dependencies.enumerated() where awaited.isMet && awaited.name == job.specification.name {
                 try? change.record.flow?.awaited?[position].update(from: job)
             }
-            guard change.record.flow?.awaited != all else { continue }
+            guard change.record.flow?.awaited != dependencies else { continue }
             change.evaluateDependencies()
             store(change, into: &acceptance)
         }

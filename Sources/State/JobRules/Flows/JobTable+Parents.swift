@@ -8,7 +8,7 @@ extension JobTable {
     /// `acceptance.changed` is the work list: each changed job updates its parent, gang, children and dependents, which
     /// are appended in turn. Every step is idempotent, so the loop ends. All of this happens within the command, so no
     /// replica or new leader ever sees a parent that disagrees with its children.
-    package mutating func settle(
+    package mutating func propagateChanges(
         _ acceptance: inout Acceptance,
         at time: Timestamp,
         in cluster: JobContext,
@@ -38,21 +38,21 @@ extension JobTable {
             }
             if let block = job.flow?.block { advance(block, at: time, in: cluster, into: &acceptance) }
             if job.parent != nil, job.role.hasOwnLifecycle {
-                report(job, &pending, at: time, in: cluster, into: &acceptance)
+                updateParent(of: job, &pending, at: time, in: cluster, into: &acceptance)
             }
             if job.firstStarted == time, cluster.has(.extendedDependencies) {
                 updateDependents(of: job, at: time, in: cluster, into: &acceptance)
             }
             if !job.role.isRunnable { reconcile(job.id, at: time, in: cluster, into: &acceptance) }
-            endTokenIfExposed(of: job, into: &acceptance)
+            revokeTokenIfExposed(of: job, into: &acceptance)
         }
         if cluster.has(.exclusiveVolumes) { gateVolumeWriters(at: time, in: cluster, into: &acceptance) }
         if hasRelatedJobs || acceptance.changed.count > count { acceptance.changed = Set(acceptance.changed).sorted() }
     }
 
     /// Updates a parent from the state of its child.
-    private mutating func report(
-        _ child: JobRecord,
+    private mutating func updateParent(
+        of child: JobRecord,
         _ pending: inout PendingDependents,
         at time: Timestamp,
         in cluster: JobContext,
@@ -162,26 +162,26 @@ extension JobTable {
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         let children = jobs(in: .children(of: id)).filter { $0.index.flatMap(indices.position(of:)) != nil }
-        try children.first?.requireNoMember("cancelled")
+        try children.first?.requireNotGangMember("cancelled")
         var acceptance = try change(id, at: time, in: cluster) { (change) throws(Refusal) in
             try change.requireLive(else: "nothing is left to cancel.")
             let tasks = change.record.tasks
             let positions = tasks == nil ? [] : try change.record.positions(ofTasks: indices)
-            let implicit = positions.filter { tasks?[$0].kind == .implicit }
-            guard !implicit.isEmpty || !children.isEmpty else {
+            let implicitPositions = positions.filter { tasks?[$0].kind == .implicit }
+            guard !implicitPositions.isEmpty || !children.isEmpty else {
                 throw Refusal(
                     .conflict,
                     "Nothing in that range of '\(change.record.specification.name)' waits or runs."
                 )
             }
-            for position in implicit { change.record.flow?.tasks?[position].kind = .cancelled }
-            change.emit(.tasksCancelled(implicit.count + children.count, of: indices, by: user))
+            for position in implicitPositions { change.record.flow?.tasks?[position].kind = .cancelled }
+            change.emit(.tasksCancelled(implicitPositions.count + children.count, of: indices, by: user))
         }
         for child in children {
-            let one = try? cancel(child.id, grace: grace, by: user, at: time, in: cluster)
-            acceptance.changed += one?.changed ?? []
-            acceptance.decisions += one?.decisions ?? []
-            acceptance.usage += one?.usage ?? []
+            let childAcceptance = try? cancel(child.id, grace: grace, by: user, at: time, in: cluster)
+            acceptance.changed += childAcceptance?.changed ?? []
+            acceptance.decisions += childAcceptance?.decisions ?? []
+            acceptance.usage += childAcceptance?.usage ?? []
         }
         if let parent = records[id] { updateDependents(of: parent, at: time, in: cluster, into: &acceptance) }
         return acceptance
@@ -219,9 +219,9 @@ extension JobRecord {
             // A step counts as failed, not as skipped, if it needed a job outside the workflow that failed. A failed
             // job inside the workflow is already counted as a step of its own.
             let broken = child.flow?.awaited?.filter(\.isBroken) ?? []
-            let own = flow?.steps?.map(\.name) ?? []
+            let stepNames = flow?.steps?.map(\.name) ?? []
             flow?.steps?[position].isSkipped =
-                child.isSkipped || !broken.isEmpty && !broken.contains { $0.on == .success && !own.contains($0.name) }
+                child.isSkipped || !broken.isEmpty && !broken.contains { $0.on == .success && !stepNames.contains($0.name) }
         }
     }
 }
@@ -240,18 +240,18 @@ extension JobChange {
 
     fileprivate mutating func updateTotals() {
         guard let counts = record.counts else { return }
-        let what = "\(record.tasks != nil ? "Tasks" : record.flow?.schedule != nil ? "Runs" : "Jobs"): \(counts)."
+        let summary = "\(record.tasks != nil ? "Tasks" : record.flow?.schedule != nil ? "Runs" : "Jobs"): \(counts)."
         if case .cancel(_, _, let user) = record.request {
-            guard counts.left > 0 else { return finish(.cancelled(by: user, children: what)) }
-            return enter(.queued, "Is being stopped: \(user) cancelled it. \(what)")
+            guard counts.left > 0 else { return finish(.cancelled(by: user, children: summary)) }
+            return enter(.queued, "Is being stopped: \(user) cancelled it. \(summary)")
         }
         let due = record.flow?.schedule?.due
         guard counts.left == 0, due == nil else {
             if record.mayQueueChildren {
-                enter(.queued, what + (due.map { " The next is at \($0.secondsText)." } ?? ""))
+                enter(.queued, summary + (due.map { " The next is at \($0.secondsText)." } ?? ""))
             }
             return
         }
-        finish(.childrenEnded(of: record, what, hasFailures: counts.failed > 0))
+        finish(.childrenEnded(of: record, summary, hasFailures: counts.failed > 0))
     }
 }

@@ -43,14 +43,14 @@ extension JobTable {
             guard let status = job.flow?.schedule, let due = status.due, due <= now, acceptsDueRuns(job, in: cluster),
                 let schedule = job.specification.schedule, let recurrence = try? Recurrence(text: schedule.when)
             else { return nil }
-            var past = due
+            var searchStart = due
             if now - due > schedule.missedAfter,
                 schedule.missed != .all || status.backlog?.count == ScheduleStatus.backlogLimit
             {
-                past = schedule.missed == .once ? now : now - schedule.missedAfter
+                searchStart = schedule.missed == .once ? now : now - schedule.missedAfter
             }
             let rules = schedule.zone.flatMap(zone) ?? status.zone
-            let next = recurrence.next(after: past, submitted: job.submitted, in: rules)
+            let next = recurrence.next(after: searchStart, submitted: job.submitted, in: rules)
             return .processDueRun(job: job.id, due: due, next: next, time: now)
         }
     }

@@ -11,17 +11,17 @@ extension JobRecord {
     package func position(ofTask index: Int) throws(Refusal) -> Int {
         let indices = tasks == nil ? nil : specification.array?.indices
         if let position = indices?.position(of: index) { return position }
-        let has = indices.map { "its indices are \($0.description.prefix(200))" } ?? "it is no array"
-        throw Refusal(.notFound, "'\(specification.name)' has no task \(index): \(has).")
+        let detail = indices.map { "its indices are \($0.description.prefix(200))" } ?? "it is not an array"
+        throw Refusal(.notFound, "'\(specification.name)' has no task \(index): \(detail).")
     }
 
     /// The positions of those indices that the array has; refuses if it has none of them.
     package func positions(ofTasks wanted: TaskIndices) throws(Refusal) -> [Int] {
-        let own = tasks == nil ? nil : specification.array?.indices
-        let found = own?.positions(of: wanted) ?? []
+        let arrayIndices = tasks == nil ? nil : specification.array?.indices
+        let found = arrayIndices?.positions(of: wanted) ?? []
         guard found.isEmpty else { return found }
-        let has = own.map { "its indices are \($0.description.prefix(200))" } ?? "it is no array"
-        throw Refusal(.notFound, "'\(specification.name)' has no task \(wanted.description.prefix(200)): \(has).")
+        let detail = arrayIndices.map { "its indices are \($0.description.prefix(200))" } ?? "it is not an array"
+        throw Refusal(.notFound, "'\(specification.name)' has no task \(wanted.description.prefix(200)): \(detail).")
     }
 
     /// Builds a task's record from its array and its entry in the task table.
@@ -48,7 +48,7 @@ extension JobRecord {
     }
 
     /// The deadline of an array's tasks; the array itself has none.
-    package var deadlineOfTasks: Timestamp? { tasks == nil ? nil : endOfObjective }
+    package var deadlineOfTasks: Timestamp? { tasks == nil ? nil : objectiveDeadline }
 
     /// Whether this job is an array whose deadline was admitted, or a task of such an array.
     package var sharesAdmittedArrayDeadline: Bool { hasAdmittedDeadline && (role.isTask || role == .array) }
@@ -122,7 +122,7 @@ extension JobTable {
         if let named = implicit.flatMap({ records[$0.id] }) { return named }
         var next = (throttled?.index ?? .max) < (implicit?.index ?? .max) ? throttled : implicit
         next?.flow?.isThrottled = nil
-        if next?.awaitsOthers == false { next?.message = "Waits for its first start." }
+        if next?.hasUnmetDependencies == false { next?.message = "Waits for its first start." }
         return next
     }
 
@@ -153,9 +153,9 @@ extension JobRecord {
 
 extension JobChange {
     mutating func restartTasks(_ indices: TaskIndices?, onlyFailed: Bool, by user: UserID) throws(Refusal) {
-        try requireLive(else: "that happened just now. Try again.")
+        try requireLive(else: "it ended during this request. Try again.")
         guard var tasks = record.tasks, record.request == nil else {
-            throw refuse("it cannot be restarted now", "Wait for its end.")
+            throw refuse("it cannot be restarted now", "Wait until it has ended.")
         }
         var positions: [Int]?
         if let indices { positions = try record.positions(ofTasks: indices) }

@@ -8,24 +8,24 @@ import StateCore
 /// dependencies is then updated only once.
 struct PendingDependents {
     private struct Key: Comparable {
-        let width: Int
+        let dependencyCount: Int
         let sortKey: JobSortKey
 
-        static func < (left: Self, right: Self) -> Bool { (left.width, left.sortKey) < (right.width, right.sortKey) }
+        static func < (left: Self, right: Self) -> Bool { (left.dependencyCount, left.sortKey) < (right.dependencyCount, right.sortKey) }
     }
 
-    private var ends = SortedMap<Key, [JobID]>()
+    private var endedJobs = SortedMap<Key, [JobID]>()
 
     fileprivate mutating func add(_ ended: JobID, for dependent: JobRecord) {
-        ends.update(Key(width: dependent.flow?.awaited?.count ?? 0, sortKey: dependent.sortKey)) { jobs in
+        endedJobs.update(Key(dependencyCount: dependent.flow?.awaited?.count ?? 0, sortKey: dependent.sortKey)) { jobs in
             if jobs == nil { jobs = [] }
             jobs?.append(ended)
         }
     }
 
     fileprivate mutating func popFirst() -> (dependent: JobID, ended: Set<JobID>)? {
-        guard let (key, jobs) = ends.first(where: { _ in true }) else { return nil }
-        ends[key] = nil
+        guard let (key, jobs) = endedJobs.first(where: { _ in true }) else { return nil }
+        endedJobs[key] = nil
         return (key.sortKey.id, Set(jobs))
     }
 }

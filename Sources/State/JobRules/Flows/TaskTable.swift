@@ -111,18 +111,18 @@ package struct TaskTable: Sendable, Equatable {
         guard rounds.count < Self.roundLimit else {
             throw Refusal(.exhausted, "The array was restarted \(Self.roundLimit) times. Submit it again.")
         }
-        let chosen = (positions ?? Array(0..<count)).filter {
+        let selectedPositions = (positions ?? Array(0..<count)).filter {
             self[$0].end != nil && !(onlyFailed && self[$0].end == .completed)
         }
-        guard !chosen.isEmpty else {
+        guard !selectedPositions.isEmpty else {
             throw Refusal(
                 .conflict,
                 "No such task has \(onlyFailed ? "failed" : "ended"). There is nothing to restart."
             )
         }
-        for position in chosen { self[position] = TaskStatus(round: UInt16(rounds.count)) }
+        for position in selectedPositions { self[position] = TaskStatus(round: UInt16(rounds.count)) }
         rounds.append(array)
-        return chosen.count
+        return selectedPositions.count
     }
 
     mutating func cancel(where isChosen: (TaskStatus) -> Bool) {
@@ -140,14 +140,14 @@ package struct TaskTable: Sendable, Equatable {
         if implicitCount == 0 { firstImplicit = end }
         while count < end {
             if count.isMultiple(of: Self.pageSize) { pages.append([]) }
-            let some = min(end - count, Self.pageSize - count % Self.pageSize)
-            pages[pages.count - 1] += [TaskStatus](repeating: status, count: some)
-            count += some
+            let batchCount = min(end - count, Self.pageSize - count % Self.pageSize)
+            pages[pages.count - 1] += [TaskStatus](repeating: status, count: batchCount)
+            count += batchCount
         }
     }
 }
 
-// The table is stored run-length encoded, as in `17d e3 82u.1`. Each word has the count (unless 1), the kind, the code
+// The table is stored run-length encoded, as in `17d e3 82u.1`. Each item has the count (unless 1), the kind, the code
 // (unless 0), and the round after a dot (unless 0).
 extension TaskTable: Codable {
     private enum CodingKeys: String, CodingKey { case rounds, marks }
@@ -168,12 +168,12 @@ extension TaskTable: Codable {
 
     package func encode(to encoder: any Encoder) throws {
         var container = encoder.container(keyedBy: CodingKeys.self)
-        let words = runs.map { positions, status in
+        let encodedRuns = runs.map { positions, status in
             let code = status.code > 0 ? "\(status.code)" : ""
             let round = status.round > 0 ? ".\(status.round)" : ""
             return "\(positions.count > 1 ? "\(positions.count)" : "")\(status.kind.rawValue)\(code)\(round)"
         }
         try container.encode(rounds, forKey: .rounds)
-        try container.encode(words.joined(separator: " "), forKey: .marks)
+        try container.encode(encodedRuns.joined(separator: " "), forKey: .marks)
     }
 }

@@ -23,7 +23,7 @@ package enum FunctionCommand: SubsystemCommand {
     /// Marks failed calls for a retry, or discards them.
     ///
     /// If `calls` is nil, this applies to all failed calls.
-    case settleCalls(function: JobID, calls: [JobID]?, retries: Bool, by: UserID, time: Timestamp)
+    case retryOrDiscardCalls(function: JobID, calls: [JobID]?, retries: Bool, by: UserID, time: Timestamp)
     /// A call that the leader creates from the given version of the function.
     ///
     /// The submission's time is when the input arrived. The command is refused as stale if one of its objects has been
@@ -32,7 +32,8 @@ package enum FunctionCommand: SubsystemCommand {
 
     /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case applyFunction, callFunction, settleCalls, addCall
+        case applyFunction, callFunction, addCall
+        case retryOrDiscardCalls = "settleCalls"
     }
 
     package var requiredVersion: Int {
@@ -43,7 +44,7 @@ package enum FunctionCommand: SubsystemCommand {
     package var time: Timestamp? {
         switch self {
         case .applyFunction(let submission, _, _), .callFunction(_, let submission): submission.time
-        case .settleCalls(_, _, _, _, let time), .addCall(_, _, _, _, let time): time
+        case .retryOrDiscardCalls(_, _, _, _, let time), .addCall(_, _, _, _, let time): time
         }
     }
 }

@@ -107,10 +107,10 @@ extension HandledObjects: Codable {
     package init(from decoder: any Decoder) throws {
         let container = try decoder.container(keyedBy: CodingKeys.self)
         watermark = try container.decodeIfPresent(Key.self, forKey: .watermark)
-        var words = try container.decode(String.self, forKey: .arrivals).utf8.split(separator: UInt8(ascii: " "))[...]
-        while let first = words.popFirst() {
+        var fields = try container.decode(String.self, forKey: .arrivals).utf8.split(separator: UInt8(ascii: " "))[...]
+        while let first = fields.popFirst() {
             guard let fingerprint = UInt64(Substring(first), radix: 36),
-                let arrived = words.popFirst().flatMap({ Int64(Substring($0), radix: 36) })
+                let arrived = fields.popFirst().flatMap({ Int64(Substring($0), radix: 36) })
             else {
                 throw DecodingError.dataCorruptedError(
                     forKey: .arrivals,

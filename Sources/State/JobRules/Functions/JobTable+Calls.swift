@@ -57,7 +57,7 @@ extension JobTable {
             guard !objects.contains(where: { handled[id]?.contains($0) == true }) else {
                 throw Refusal(.stale, "Function \(id) has handled one of these objects.")
             }
-            remember(objects, for: id)
+            markHandled(objects, for: id)
             function.flow?.function?.backlog = backlog
             insertCall(call, names: names, of: function, at: time, in: cluster, into: &acceptance)
         case .retry(let earlier):
@@ -74,7 +74,7 @@ extension JobTable {
         return acceptance
     }
 
-    private mutating func remember(_ objects: [HandledObjects.Key], for function: JobID) {
+    private mutating func markHandled(_ objects: [HandledObjects.Key], for function: JobID) {
         for key in objects { handled[function, default: HandledObjects()].insert(key) }
         boundHandledObjects()
     }
@@ -88,7 +88,7 @@ extension JobTable {
         }
     }
 
-    /// Stores a new call as throttled; `settle` puts it into the queue when the function has a free slot.
+    /// Stores a new call as throttled; `propagateChanges` queues it when the function has a free slot.
     private mutating func insertCall(
         _ call: Submission,
         names: [UInt64],
@@ -107,10 +107,10 @@ extension JobTable {
         record.admission = nil
         record.sealedEnvironment?.job = call.id
         // A call that a service answers returns that service's data, so it is restricted to the same sites.
-        if let called = record.specification.function?.service.flatMap({
+        if let calledService = record.specification.function?.service.flatMap({
             holder(ofName: $0, for: function.submitter, in: cluster)
         }) {
-            record.specification.allowedSites = view(called)?.allowedSites
+            record.specification.allowedSites = view(calledService)?.allowedSites
         }
         // The deadline counts from here.
         record.submitted = call.time
@@ -144,7 +144,7 @@ extension JobTable {
         store(JobChange(function, at: time, in: cluster), into: &acceptance)
     }
 
-    mutating func settleCalls(
+    mutating func retryOrDiscardCalls(
         _ named: [JobID]?,
         of id: JobID,
         retries: Bool,
@@ -154,9 +154,9 @@ extension JobTable {
     ) throws(Refusal) -> Acceptance {
         let function = try liveFunction(id).record
         let name = function.specification.name
-        let wanted = named.map(Set.init)
-        let calls = callsForRetry(of: id).filter { wanted?.contains($0.id) ?? true }
-        if let other = wanted?.subtracting(calls.map(\.id)).min() {
+        let requestedIDs = named.map(Set.init)
+        let calls = callsForRetry(of: id).filter { requestedIDs?.contains($0.id) ?? true }
+        if let other = requestedIDs?.subtracting(calls.map(\.id)).min() {
             throw Refusal(
                 .conflict,
                 "Call \(other) is not among the failed calls of '\(name)'. `godwit function show \(name) --failed` "

@@ -9,8 +9,8 @@ extension JobTable {
         case .applyFunction(let submission, let skipped, let version):
             try applyFunction(submission, skipped: skipped, replacing: version, in: cluster)
         case .callFunction(let id, let call): try addDirectCall(call, of: id, in: cluster)
-        case .settleCalls(let id, let calls, let retries, let user, let time):
-            try settleCalls(calls, of: id, retries: retries, by: user, at: time, in: cluster)
+        case .retryOrDiscardCalls(let id, let calls, let retries, let user, let time):
+            try retryOrDiscardCalls(calls, of: id, retries: retries, by: user, at: time, in: cluster)
         case .addCall(let id, let version, let call, let origin, let time):
             try addCall(call, origin, of: id, version: version, at: time, in: cluster)
         }
@@ -44,9 +44,9 @@ extension JobTable {
             throw Refusal(.invalid, "'\(new.name)' is not a function. Submit it with `godwit job submit`.")
         }
         try requireNoLoop(through: new, of: submission.submitter)
-        let known = function(named: new.name, of: submission.submitter)
-        if let expected, expected != known?.function?.version ?? 0 { throw .appliedMeanwhile(new.name) }
-        guard let known else {
+        let existing = function(named: new.name, of: submission.submitter)
+        if let expected, expected != existing?.function?.version ?? 0 { throw .appliedConcurrently(new.name) }
+        guard let existing else {
             guard count(of: .functions) < FunctionStatus.countLimit else {
                 throw Refusal(.exhausted, "A cluster has at most \(FunctionStatus.countLimit) functions. Remove one.")
             }
@@ -59,25 +59,25 @@ extension JobTable {
             boundHandledObjects()
             return acceptance
         }
-        let version = try liveFunction(known.id).status.version + 1
-        var change = JobChange(known, at: time, in: cluster)
+        let version = try liveFunction(existing.id).status.version + 1
+        var change = JobChange(existing, at: time, in: cluster)
         var acceptance = Acceptance()
         change.record.specification = new
         change.record.account = submission.account
         change.record.sealedEnvironment = submission.sealedEnvironment
         change.record.sealedEnvironment?.job = submission.id
         change.record.flow?.function?.version = version
-        if new.files.trigger?.source != known.specification.files.trigger?.source {
-            handled[known.id] = skipped
+        if new.files.trigger?.source != existing.specification.files.trigger?.source {
+            handled[existing.id] = skipped
             boundHandledObjects()
             change.record.flow?.function?.triggerSince = time
             // Failed triggered calls are discarded, because a retry would look for their files in the new source.
-            let outdated = callsForRetry(of: known.id).filter { $0.caller == nil }
+            let outdated = callsForRetry(of: existing.id).filter { $0.caller == nil }
             setPhase(.closed, of: outdated, at: time, in: cluster, into: &acceptance)
         }
         change.emit(.functionUpdated(to: version, by: submission.submitter))
         store(change, into: &acceptance)
-        acceptance.submitted = known.id
+        acceptance.submitted = existing.id
         return acceptance
     }
 
@@ -87,8 +87,8 @@ extension JobTable {
         var others = jobs(in: .functions).filter { $0.submitter != owner || $0.specification.name != new.name }
         // Another user's bucket of the same name may be on another server.
         others.removeAll { $0.submitter != owner && $0.specification.files.trigger?.folder == nil }
-        var open = [(destination: first, through: [String]())]
-        while let (destination, through) = open.popLast() {
+        var stack = [(destination: first, through: [String]())]
+        while let (destination, through) = stack.popLast() {
             guard !trigger.sees(destination) else {
                 let path = through.isEmpty ? "" : ", through \(through.prefix(10).joined(separator: " and "))"
                 throw Refusal(
@@ -102,7 +102,7 @@ extension JobTable {
             others.removeAll { other in
                 guard other.specification.files.trigger?.sees(destination) == true else { return false }
                 let name = other.submitter == owner ? "'\(other.specification.name)'" : "a function of another user"
-                if let next = other.specification.files.output?.destination { open.append((next, through + [name])) }
+                if let next = other.specification.files.output?.destination { stack.append((next, through + [name])) }
                 return true
             }
         }

@@ -42,7 +42,7 @@ extension JobChange {
     mutating func reportGPUs(_ indexes: [Int]) throws(Refusal) {
         guard record.state.mayHaveContainer, record.assignment?.gpus == nil, let request = record.gpuRequest,
             let node = record.node, let devices = nodes[node]?.gpuDevices
-        else { throw Refusal(.stale, "The GPUs of job \(record.id) are known, or it has none.") }
+        else { throw Refusal(.stale, "The GPUs of job \(record.id) are already recorded, or it has none.") }
         // A single node of an earlier release began its jobs without assignments.
         var assignment = record.assignment ?? JobAssignment(node: node, time: record.submitted, reason: "")
         assignment.gpus = GPUAllocation(devices.filter { indexes.contains($0.index) }, for: request)

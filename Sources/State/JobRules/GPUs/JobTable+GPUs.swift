@@ -21,26 +21,26 @@ extension JobTable {
     ) throws(Refusal) -> GPUAllocation? {
         guard let job, let request = job.gpuRequest, let devices = cluster.nodes[node]?.gpuDevices else { return nil }
         let claims = gpuClaims(on: node, except: job.id) + others
-        let free = request.candidates(among: devices) { claims.load(on: $0, for: job.shareAccount) }
+        let freeDevices = request.candidates(among: devices) { claims.load(on: $0, for: job.shareAccount) }
             .filter { chosen?.contains($0.id) ?? true }
-        guard free.count >= request.count else {
+        guard freeDevices.count >= request.count else {
             throw Refusal(
                 .conflict,
                 "Node \(node) has no free GPU for '\(job.specification.name)'. Choose another node."
             )
         }
-        return GPUAllocation(free.prefix(request.count).sorted { $0.index < $1.index }, for: request)
+        return GPUAllocation(freeDevices.prefix(request.count).sorted { $0.index < $1.index }, for: request)
     }
 
     /// Gives the members of a gang their devices, once they have their nodes.
     func allocateGPUs(_ chosen: [[String]]?, to gang: inout GangChange, in cluster: JobContext) throws(Refusal) {
-        var taken: [NodeID: [GPUClaim]] = [:]
+        var claimsByNode: [NodeID: [GPUClaim]] = [:]
         for (number, member) in gang.members.enumerated() {
             guard let node = member.record.assignedNode else { continue }
             let ids = chosen?.dropFirst(number).first
-            let gpus = try allocateGPUs(ids, to: member.record, on: node, beside: taken[node] ?? [], in: cluster)
+            let gpus = try allocateGPUs(ids, to: member.record, on: node, beside: claimsByNode[node] ?? [], in: cluster)
             gang.members[number].record.assignment?.gpus = gpus
-            taken[node, default: []] += gang.members[number].record.gpuClaims(on: node)
+            claimsByNode[node, default: []] += gang.members[number].record.gpuClaims(on: node)
         }
     }
 

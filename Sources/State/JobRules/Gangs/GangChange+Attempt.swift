@@ -25,7 +25,7 @@ extension GangChange {
     }
 
     /// A member that lost its node without a failure, as in a drain.
-    private var displaced: JobRecord? {
+    private var displacedMember: JobRecord? {
         members.first { !$0.record.isPlaced && $0.record.member?.end?.isSuccess != true }?.record
     }
 
@@ -38,8 +38,8 @@ extension GangChange {
             stop(grace: grace, "Its command has ended.")
         } else if let (member, end) = failure {
             stop(grace: ExitDiagnosis.isLoss(end.exit) ? .zero : grace, member.diagnosis(of: end))
-        } else if let leaving = members.first(where: { $0.record.state == .stopping })?.record ?? displaced {
-            stop(grace: leaving.request?.grace ?? .zero, "\(leaving.memberTitle): \(leaving.message)")
+        } else if let leavingMember = members.first(where: { $0.record.state == .stopping })?.record ?? displacedMember {
+            stop(grace: leavingMember.request?.grace ?? .zero, "\(leavingMember.memberTitle): \(leavingMember.message)")
         }
     }
 

@@ -5,9 +5,6 @@ package import StateCore
 // The checkpoint catalog of a multi-node job (a gang). Each member's catalog lists that member's own files, its *part*
 // of a generation. The gang has an entry without files for each generation of which all parts exist. Retention applies
 // to the gang's entries, and deleting an entry deletes its parts.
-//
-// Each member's catalog has that member's *part* of a generation, with its files. The gang has an entry without files
-// for each generation of which all parts exist. Retention applies to the gang's entries, and the parts follow.
 extension GangChange {
     /// Each member's part of a generation; nil if one is missing.
     func parts(of generation: CheckpointGeneration) -> [CatalogEntry]? {
@@ -20,10 +17,10 @@ extension GangChange {
         for index in gang.record.catalog.indices where gang.record.catalog[index].state != .retiring { update(index) }
         gang.retireSurplus()
         gang.record.catalog.removeAll { $0.state == .retiring }
-        let open = gang.record.state == .checkpointing ? gang.record.openCheckpoint?.generation : nil
+        let openGeneration = gang.record.state == .checkpointing ? gang.record.openCheckpoint?.generation : nil
         for number in members.indices {
             for (index, part) in members[number].record.catalog.enumerated()
-            where part.generation != open && gang.record.checkpoint(part.generation) == nil {
+            where part.generation != openGeneration && gang.record.checkpoint(part.generation) == nil {
                 members[number].retire(index)
             }
         }
@@ -32,13 +29,13 @@ extension GangChange {
     private mutating func update(_ index: Int) {
         let entry = gang.record.catalog[index]
         let nodes = gang.nodes
-        func strength(_ part: CatalogEntry) -> (Int, Int) { (nodes.liveHolders(of: part).count, part.holders.count) }
-        guard let parts = parts(of: entry.generation), let weakest = parts.min(by: { strength($0) < strength($1) })
+        func copyCounts(_ part: CatalogEntry) -> (Int, Int) { (nodes.liveHolders(of: part).count, part.holders.count) }
+        guard let parts = parts(of: entry.generation), let leastReplicated = parts.min(by: { copyCounts($0) < copyCounts($1) })
         else { return gang.retire(index) }
         // The checkpoint is only as durable and available as the part with the fewest copies.
-        gang.record.catalog[index].node = weakest.holders[0]
+        gang.record.catalog[index].node = leastReplicated.holders[0]
         gang.record.catalog[index].changeCopies {
-            $0.holders = weakest.holders
+            $0.holders = leastReplicated.holders
             $0.wanted = Set(parts.flatMap(\.wantedCopies)).sorted()
         }
         guard entry.state == .complete, let number = parts.firstIndex(where: { $0.state == .damaged }) else { return }
@@ -51,7 +48,7 @@ extension GangChange {
     /// Deletes a whole generation because a node has no space for its part.
     mutating func evict(_ release: CheckpointRelease, of number: Int) throws(Refusal) {
         guard !gang.record.needsCheckpoint(release.generation) else {
-            throw gang.refuse("checkpoint \(release.generation) is needed", "Let another one go.")
+            throw gang.refuse("checkpoint \(release.generation) is needed", "Delete a different checkpoint.")
         }
         try members[number].release(release.generation, from: release.node, because: release.reason)
         gang.emit(.checkpointEvicted(release.generation, from: release.node, because: release.reason))
@@ -89,7 +86,7 @@ extension CatalogEntry {
             raw = raw + part.raw
             stored = stored + part.stored
             consumed += part.consumed
-            if let more = part.shared { shared = (shared ?? .zero) + more }
+            if let sharedBytes = part.shared { shared = (shared ?? .zero) + sharedBytes }
         }
     }
 }

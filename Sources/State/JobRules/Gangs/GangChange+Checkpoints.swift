@@ -9,7 +9,7 @@ extension GangChange {
     /// Begins a requested checkpoint, opens the barrier, and records the checkpoint once all parts are stored.
     mutating func reconcileCheckpoint() {
         if gang.record.state == .running, !isMigrating {
-            takeRequestOfMember()
+            adoptMemberEviction()
             if case .checkpoint = gang.record.request { try? beginCheckpoint() }
         }
         if members.allSatisfy({ $0.record.barrier != nil }) {
@@ -27,7 +27,7 @@ extension GangChange {
     private var isMigrating: Bool { members.contains { $0.record.migration != nil } }
 
     /// A member that must leave its node and cannot migrate stops the whole gang.
-    private mutating func takeRequestOfMember() {
+    private mutating func adoptMemberEviction() {
         guard gang.record.request == nil,
             let member = members.first(where: { $0.record.request?.isEviction == true })?.record
         else { return }
@@ -52,7 +52,7 @@ extension GangChange {
         isInterrupted: Bool
     ) throws(Refusal) {
         try gang.checkpointFailed(generation, reason: reason, isInterrupted: isInterrupted)
-        closeMembers(dropsRequests: !isInterrupted)
+        endMemberCheckpoints(dropsRequests: !isInterrupted)
     }
 
     private mutating func record(_ open: OpenCheckpoint, _ parts: [CatalogEntry]) {
@@ -64,10 +64,10 @@ extension GangChange {
         if open.stops { stop(grace: .zero, "Is being stopped with checkpoint \(open.generation).") }
         // This cannot be refused, because the open generation has been begun and is not yet recorded.
         try? gang.recordCheckpoint(CatalogEntry(whole: parts, attempt: gang.record.incarnation))
-        closeMembers(dropsRequests: false)
+        endMemberCheckpoints(dropsRequests: false)
     }
 
-    private mutating func closeMembers(dropsRequests: Bool) {
+    private mutating func endMemberCheckpoints(dropsRequests: Bool) {
         for number in members.indices where members[number].record.state == .checkpointing {
             members[number].record.openCheckpoint = nil
             members[number].record.lastCheckpointAttempt = time

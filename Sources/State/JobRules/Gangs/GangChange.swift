@@ -17,7 +17,7 @@ struct GangChange {
         reconcileCatalog()
         if gang.record.state.mayHaveContainer {
             stopIfOver()
-            if isStarting { release() }
+            if isStarting { startIfAllReady() }
             reconcileCheckpoint()
             if gang.record.state == .stopping, !members.contains(where: \.record.isPlaced) { concludeAttempt() }
         }
@@ -45,7 +45,7 @@ struct GangChange {
             try members[number].place(on: node, because: "It is member \(number) of attempt \(attempt).")
         }
         gang.record.notBefore = nil
-        gang.fitTimeLimit()
+        gang.clampTimeLimitToNotAfter()
         gang.enter(
             members.contains { $0.record.resumption != nil } ? .restoring : .starting,
             .reported(.placed, reason)
@@ -53,7 +53,7 @@ struct GangChange {
     }
 
     /// Lets the programs start once all members are ready, and marks the gang as running once all have started.
-    private mutating func release() {
+    private mutating func startIfAllReady() {
         for number in members.indices where members[number].record.state == .restoring {
             members[number].record.flow?.member?.isReady = true
         }
@@ -73,19 +73,19 @@ struct GangChange {
         func isUnready(_ member: JobRecord) -> Bool {
             member.state == .restoring ? member.barrier == nil : member.member?.isReady != true
         }
-        let late =
+        let lateIndex =
             members.firstIndex { isUnready($0.record) }
             ?? members.firstIndex { $0.record.isPlaced && $0.record.incarnationStarted == nil }
-        guard isStarting, let late else { throw Refusal(.stale, "Job \(gang.record.id) is not starting.") }
+        guard isStarting, let lateIndex else { throw Refusal(.stale, "Job \(gang.record.id) is not starting.") }
         let reason =
             "it was not ready within \(settings.startTimeout.text) (`nodes.startTimeout`). Its last state: "
-            + members[late].record.message
-        members[late].record.node = members[late].record.assignedNode
+            + members[lateIndex].record.message
+        members[lateIndex].record.node = members[lateIndex].record.assignedNode
         let end = MemberEnd(exit: .notStarted(reason: reason), time: time, wasStopped: false)
-        members[late].record.flow?.member?.end = end
+        members[lateIndex].record.flow?.member?.end = end
         guard gang.record.state == .restoring else { return }
         // Count this as a blocked restore. Repeated failed starts would end the job and delete its checkpoints.
-        members[late].record.restoreObstacle = RestoreObstacle(reason: reason, tries: 1, code: .restoreBlocked)
+        members[lateIndex].record.restoreObstacle = RestoreObstacle(reason: reason, tries: 1, code: .restoreBlocked)
     }
 
     /// Gives the gang the totals of its members.
@@ -104,9 +104,9 @@ struct GangChange {
         // The time that members take to stop must not turn a failure into a timeout.
         guard gang.record.state != .stopping || gang.record.clock?.since != nil else { return }
         let spent = records.map { $0.runTime(at: time) }.max() ?? .zero
-        let runs = gang.record.state != .stopping && records.contains { $0.clock?.since != nil }
-        if spent != gang.record.runTime(at: time) || runs != (gang.record.clock?.since != nil) {
-            gang.record.clock = RunClock(spent: spent, since: runs ? time : nil)
+        let isClockRunning = gang.record.state != .stopping && records.contains { $0.clock?.since != nil }
+        if spent != gang.record.runTime(at: time) || isClockRunning != (gang.record.clock?.since != nil) {
+            gang.record.clock = RunClock(spent: spent, since: isClockRunning ? time : nil)
         }
     }
 }

@@ -33,7 +33,7 @@ extension JobTable {
         switch command {
         case .assignGang(let job, let nodes, let reason, let time, let gpus):
             var change = try gangChange(job, at: time, in: cluster)
-            for node in nodes { try requireSharing(node, with: change.gang.record) }
+            for node in nodes { try requireNoExclusiveConflict(node, with: change.gang.record) }
             try change.assign(to: nodes, because: reason, in: cluster)
             try allocateGPUs(gpus, to: &change, in: cluster)
             store(change, into: &acceptance)

@@ -25,8 +25,8 @@ extension JobChange {
         record.incarnationStarted = nil
         // The gang's merged log uses this event to show that a part of the output is on a lost node.
         if let cause { emit(.reported(.restarted, cause)) }
-        let plain = end.wasStopped ? "Stopped with the other members." : "Its command has completed."
-        enter(.suspended, end.isFailure ? end.cause ?? ExitDiagnosis(end.exit, of: record).sentence : plain)
+        let normalEndMessage = end.wasStopped ? "Stopped with the other members." : "Its command has completed."
+        enter(.suspended, end.isFailure ? end.cause ?? ExitDiagnosis(end.exit, of: record).sentence : normalEndMessage)
     }
 
     private func isResultOfStop(_ exit: ContainerExit) -> Bool {

@@ -78,14 +78,14 @@ extension JobRecord {
     /// For a gang, or a job with a declared run time, this is the elapsed run time multiplied by its vCPUs.
     package func progress(at time: Timestamp) -> Duration {
         role.isGang || specification.declaredRunTime != nil
-            ? runTime(at: time) * (heldAllocation?.rawValue ?? 0) : ledger.total
+            ? runTime(at: time) * (fixedAllocation?.rawValue ?? 0) : ledger.total
     }
 
     /// Whether the job has a container, or is assigned to a node.
     var isPlaced: Bool { state.mayHaveContainer || assignment != nil }
 
     /// Refuses the operation if this job is a member, because it applies only to a whole gang.
-    package func requireNoMember(_ action: String) throws(Refusal) {
+    package func requireNotGangMember(_ action: String) throws(Refusal) {
         guard role == .member, let gang = splitIndex(specification.name)?.parent else { return }
         throw Refusal(
             .conflict,
@@ -98,12 +98,12 @@ extension JobRecord {
         guard specification.gang != nil else { return }
         throw Refusal(
             .conflict,
-            "'\(specification.name)' has `nodes`, so its resources are fixed. Submit it again with others."
+            "'\(specification.name)' has `nodes`, so its resources are fixed. Submit it again with different resources."
         )
     }
 
     /// Refuses a gang whose members would fill the state, since each has a copy of its specification.
-    func requireSmallMembers() throws(Refusal) {
+    func requireMembersWithinSizeLimit() throws(Refusal) {
         guard let count = specification.gang?.count, count * (textByteCount + listByteCount) > 32 << 20 else { return }
         throw Refusal(
             .exhausted,

@@ -26,19 +26,19 @@ extension JobRecord {
 
     /// A message that explains the job's lock and how to lift it; nil if the job is not locked.
     package var lockMessage: String? {
-        let enable = "An administrator lets it continue with `godwit user enable \(submitter)`."
+        let enableRemedy = "An administrator lets it continue with `godwit user enable \(submitter)`."
         let isApplied = specification.type.isApplied
         switch lock {
         case nil: return nil
-        case .ownerDisabled: return "Its owner \(submitter) is disabled. \(enable)"
-        case .ownerRevoked: return "Its owner \(submitter) was revoked. \(enable)"
+        case .ownerDisabled: return "Its owner \(submitter) is disabled. \(enableRemedy)"
+        case .ownerRevoked: return "Its owner \(submitter) was revoked. \(enableRemedy)"
         case .queueClosed:
-            let own = isApplied ? "Apply it again" : "Use `godwit job update --queue`"
-            return "Its queue is no longer for account '\(shareAccount)'. \(own) to choose another queue."
+            let ownerRemedy = isApplied ? "Apply it again" : "Use `godwit job update --queue`"
+            return "Its queue is no longer for account '\(shareAccount)'. \(ownerRemedy) to choose another queue."
         case .membershipEnded:
-            let own = isApplied ? "Apply it again" : "Use `godwit job update --account`"
+            let ownerRemedy = isApplied ? "Apply it again" : "Use `godwit job update --account`"
             return
-                "Its owner \(submitter) is no longer a member of account '\(shareAccount)'. \(own) to choose another "
+                "Its owner \(submitter) is no longer a member of account '\(shareAccount)'. \(ownerRemedy) to choose another "
                 + "account, or have an administrator run `godwit account set \(shareAccount) --add-member \(submitter)`."
         }
     }

@@ -8,19 +8,19 @@ extension JobChange {
     mutating func applyControl(_ control: JobControl, shares: ShareTable) throws(Refusal) {
         try requireLive(else: "nothing is left to \(control.verb).")
         let name = record.specification.name
-        try record.requireNoMember(control.verb.past.lowercased())
+        try record.requireNotGangMember(control.verb.past.lowercased())
         let endsQuarantine = control.verb == .release && record.isQuarantined
-        if control.verb != .update, !endsQuarantine { try record.requireNoService(control.verb.past.lowercased()) }
-        if control.timeLimit != nil { try record.requireNoService("given a time limit") }
+        if control.verb != .update, !endsQuarantine { try record.requireNotService(control.verb.past.lowercased()) }
+        if control.timeLimit != nil { try record.requireNotService("given a time limit") }
         switch control.verb {
         case .hold:
             guard !record.state.mayHaveContainer else {
-                try record.requireUnmirrored("held once it is submitted")
+                try record.requireNotMirrored("held once it is submitted")
                 throw refuse("only a job that waits is held", "Pause it with `godwit job pause \(name)`.")
             }
             halt(\.hold, control)
         case .pause:
-            try record.requireUnmirrored("paused")
+            try record.requireNotMirrored("paused")
             // An array is paused as a whole, including its waiting tasks.
             guard record.state.mayHaveContainer || record.isPaused || !record.role.isRunnable || record.parent != nil
             else {
@@ -39,7 +39,7 @@ extension JobChange {
         case .resume:
             if record.pause == nil { try record.requireUnlocked() }
             if !record.isPaused, record.hold != nil { throw refuse("it is held", "Run `godwit job release \(name)`.") }
-            if !record.isPaused, record.state == .suspended { throw refuse("it is not paused", remedyUntilItRuns) }
+            if !record.isPaused, record.state == .suspended { throw refuse("it is not paused", notRunningRemedy) }
             try lift(\.pause, control)
         case .update:
             if let limit = control.atOnce { try setAtOnce(limit, by: control.by) }
@@ -64,17 +64,17 @@ extension JobChange {
     }
 
     private mutating func halt(_ kind: WritableKeyPath<JobRecord, JobHalt?>, _ control: JobControl) {
-        if let known = record[keyPath: kind], known.isAdministrator || !control.isAdministrator { return }
+        if let existing = record[keyPath: kind], existing.isAdministrator || !control.isAdministrator { return }
         record[keyPath: kind] = JobHalt(by: control.by, isAdministrator: control.isAdministrator)
         emitAndUnassign(.halted(control))
     }
 
     private mutating func lift(_ kind: WritableKeyPath<JobRecord, JobHalt?>, _ control: JobControl) throws(Refusal) {
-        guard let known = record[keyPath: kind] else { return }
-        guard control.isAdministrator || !known.isAdministrator else {
-            let cause = known.crashedNode.map { "the agent of node \($0) has crashed on it" }
+        guard let existing = record[keyPath: kind] else { return }
+        guard control.isAdministrator || !existing.isAdministrator else {
+            let cause = existing.crashedNode.map { "the agent of node \($0) has crashed on it" }
             throw refuse(
-                cause ?? "the administrator \(known.by) has halted it",
+                cause ?? "the administrator \(existing.by) has halted it",
                 "Ask an administrator to \(control.verb) it."
             )
         }
@@ -95,15 +95,15 @@ extension JobChange {
             if let new { name = new.rawValue.isEmpty ? nil : new }
         }
         let before = record.specification.scheduling
-        var wanted = record.specification
-        set(&wanted.scheduling.account, to: control.account)
-        set(&wanted.scheduling.queue, to: control.queue)
-        set(&wanted.scheduling.reservation, to: control.reservation)
-        wanted.scheduling.priority = control.priority ?? before.priority
-        if let run = control.timeLimit { wanted.scheduling.timeLimit = run == .zero ? nil : run }
-        wanted.resources.memory = record.memoryLimit
+        var updatedSpecification = record.specification
+        set(&updatedSpecification.scheduling.account, to: control.account)
+        set(&updatedSpecification.scheduling.queue, to: control.queue)
+        set(&updatedSpecification.scheduling.reservation, to: control.reservation)
+        updatedSpecification.scheduling.priority = control.priority ?? before.priority
+        if let timeLimit = control.timeLimit { updatedSpecification.scheduling.timeLimit = timeLimit == .zero ? nil : timeLimit }
+        updatedSpecification.resources.memory = record.memoryLimit
         var options = try shares.admit(
-            wanted,
+            updatedSpecification,
             of: record.submitter,
             isAdministrator: control.isAdministrator,
             before: before,
@@ -113,17 +113,17 @@ extension JobChange {
         if record.state.mayHaveContainer {
             try requireAllowedWhileRunning(options, isAdministrator: control.isAdministrator)
         }
-        if let run = options.timeLimit, let grace = options.warning?.grace, grace >= run {
+        if let timeLimit = options.timeLimit, let grace = options.warning?.grace, grace >= timeLimit {
             throw refuse("its grace period is \(grace.text)", "Give it a longer time limit than that.")
         }
         if options.timeLimit == nil { options.warning = nil }
         record.specification.scheduling = options
-        let changes = zip(Self.words(before), Self.words(options)).filter { $0 != $1 }.map(\.1)
+        let changes = zip(Self.descriptions(before), Self.descriptions(options)).filter { $0 != $1 }.map(\.1)
         emitAndUnassign(.updated(by: control.by, changes))
     }
 
     private func requireAllowedWhileRunning(_ options: SchedulingOptions, isAdministrator: Bool) throws(Refusal) {
-        try record.requireUnmirrored("changed once it is submitted")
+        try record.requireNotMirrored("changed once it is submitted")
         let before = record.specification.scheduling
         guard
             (options.account, options.queue, options.reservation) == (before.account, before.queue, before.reservation)
@@ -137,12 +137,12 @@ extension JobChange {
         if let old = before.timeLimit, options.timeLimit.map({ $0 > old }) ?? true, !isAdministrator {
             throw refuse("other jobs are planned around its time limit", "Ask an administrator to give it more time.")
         }
-        if let run = options.timeLimit, run != before.timeLimit, run <= record.runTime(at: time) {
+        if let timeLimit = options.timeLimit, timeLimit != before.timeLimit, timeLimit <= record.runTime(at: time) {
             throw refuse("it has run for \(record.runTime(at: time).text)", "Give it more than that, or cancel it.")
         }
     }
 
-    private static func words(_ options: SchedulingOptions) -> [String] {
+    private static func descriptions(_ options: SchedulingOptions) -> [String] {
         [
             "priority \(options.priority)", "account \(options.account?.rawValue ?? "of its owner")",
             "queue \(options.queue?.rawValue ?? "none")", "reservation \(options.reservation?.rawValue ?? "none")",

@@ -4,7 +4,7 @@ package import StateCore
 
 /// Holds, pauses and updates jobs.
 package enum JobControlCommand: SubsystemCommand {
-    /// Applies an operation to several jobs.
+    /// Applies a hold, release, pause, resume or update to several jobs.
     ///
     /// Jobs that refuse it are skipped, and the command fails only if all of them refuse.
     case steer(JobControl, jobs: [JobID])
@@ -95,7 +95,7 @@ extension JobRecord {
     package var isPaused: Bool { pause != nil || isPausedByLock }
 
     /// Whether the container should be frozen now; a checkpoint or a migration needs it running.
-    package var isToBeFrozen: Bool { isPaused && state == .running && request == nil && migration == nil }
+    package var shouldBeFrozen: Bool { isPaused && state == .running && request == nil && migration == nil }
 }
 
 extension JobTable {
@@ -132,7 +132,7 @@ extension JobTable {
         shares: ShareTable,
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
-        var all = Acceptance()
+        var combined = Acceptance()
         var refusals: [Refusal] = []
         for job in jobs {
             do throws(Refusal) {
@@ -140,18 +140,18 @@ extension JobTable {
                 if records[job] == nil, isFull {
                     throw Refusal(.exhausted, "The cluster has reached its limit of jobs. Act on the whole array.")
                 }
-                let one = try change(job, at: control.time, in: cluster) { (change) throws(Refusal) in
+                let jobAcceptance = try change(job, at: control.time, in: cluster) { (change) throws(Refusal) in
                     try change.applyControl(control, shares: shares)
                 }
-                all.changed += one.changed
-                all.decisions += one.decisions
-                all.usage += one.usage
-                applyToChildren(of: job, control, shares: shares, in: cluster, into: &all)
+                combined.changed += jobAcceptance.changed
+                combined.decisions += jobAcceptance.decisions
+                combined.usage += jobAcceptance.usage
+                applyToChildren(of: job, control, shares: shares, in: cluster, into: &combined)
             } catch { refusals.append(error) }
         }
         if let first = refusals.first, refusals.count == jobs.count { throw first }
-        all.changed = Set(all.changed).sorted()
-        return all
+        combined.changed = Set(combined.changed).sorted()
+        return combined
     }
 
     /// Applies an operation to all descendants that have a record.
@@ -166,9 +166,9 @@ extension JobTable {
     ) {
         for child in Array(jobs(in: .children(of: parent))) + jobs(in: .templates(of: parent)) {
             var change = JobChange(child, at: control.time, in: cluster)
-            var own = control
-            if child.specification.array == nil { own.atOnce = nil }
-            guard (try? change.applyControl(own, shares: shares)) != nil else { continue }
+            var childControl = control
+            if child.specification.array == nil { childControl.atOnce = nil }
+            guard (try? change.applyControl(childControl, shares: shares)) != nil else { continue }
             store(change, into: &acceptance)
             applyToChildren(of: child.id, control, shares: shares, in: cluster, into: &acceptance)
         }

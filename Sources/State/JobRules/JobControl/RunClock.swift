@@ -32,7 +32,7 @@ extension JobRecord {
     /// A user can pin the allocation. A task of an array with an admitted deadline gets all the vCPUs that it can use,
     /// since pacing it to the deadline would leave no time for later tasks. So does a gang's member, since all ranks
     /// wait for the slowest.
-    package var heldAllocation: VCPUCount? {
+    package var fixedAllocation: VCPUCount? {
         guard pinnedAllocation == nil, sharesAdmittedArrayDeadline || specification.hasFixedCPUs else {
             return pinnedAllocation
         }

@@ -10,13 +10,13 @@ import StateCore
 extension JobChange {
     mutating func beginMigration(_ order: MigrationOrder) throws(Refusal) {
         try requireLive(else: "nothing is left to migrate.")
-        try record.requireUnmirrored("migrated")
+        try record.requireNotMirrored("migrated")
         guard record.state == .running, let source = record.node else {
-            throw refuse("only a running job can be migrated", remedyUntilItRuns)
+            throw refuse("only a running job can be migrated", notRunningRemedy)
         }
-        if let known = record.migration {
+        if let current = record.migration {
             throw refuse(
-                "it is migrating from \(known.source) to \(known.destination) already",
+                "it is migrating from \(current.source) to \(current.destination) already",
                 "Try again when that is done."
             )
         }
@@ -27,8 +27,8 @@ extension JobChange {
             throw Refusal(.notFound, "There is no node \(order.to). `godwit node list` shows all nodes.")
         }
         guard order.to != source else { throw refuse("it runs on node \(source) already", "Choose another node.") }
-        try requireInside(target)
-        guard target.admitsMemory(of: record), nodes[source]?.admitsMemory(of: record) != false else {
+        try requireAllowedSite(target)
+        guard target.mayHoldCheckpoints(of: record), nodes[source]?.mayHoldCheckpoints(of: record) != false else {
             throw refuse(
                 "only its owner's jobs with `checkpoint.portable: true` migrate to or from an owned node",
                 "Choose another node, or submit the job with that key."

@@ -6,7 +6,7 @@ package import StateCore
 /// ``requiredVersion`` lists the state format that each command needs.
 package enum MigrationCommand: SubsystemCommand {
     /// Evicts a job from a draining node with a final checkpoint, from which it resumes elsewhere.
-    case moveAway(job: JobID, time: Timestamp)
+    case evictWithCheckpoint(job: JobID, time: Timestamp)
     /// Preempts a job with a final checkpoint, from which it resumes when capacity is free.
     case preempt(job: JobID, yieldsTo: JobID, reason: String, time: Timestamp)
     /// Preempts a job whose capacity a reservation needs, with or without a final checkpoint.
@@ -28,14 +28,15 @@ package enum MigrationCommand: SubsystemCommand {
 
     /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case moveAway, preempt, beginMigration, migrationPrepared, abortMigration, handOver, migrationFailed
+        case evictWithCheckpoint = "moveAway"
+        case preempt, beginMigration, migrationPrepared, abortMigration, handOver, migrationFailed
         case migrationDrained, releaseLocks
         case preemptForReservation = "makeWay"
     }
 
     package var requiredVersion: Int {
         switch self {
-        case .moveAway: 4
+        case .evictWithCheckpoint: 4
         case .preemptForReservation: 9
         case .releaseLocks, .migrationDrained(_, _, _, .some, _): 11
         case .preempt, .beginMigration, .migrationPrepared, .abortMigration, .handOver, .migrationFailed,
@@ -46,7 +47,7 @@ package enum MigrationCommand: SubsystemCommand {
 
     package var time: Timestamp? {
         switch self {
-        case .moveAway(_, let time), .preempt(_, _, _, let time), .migrationPrepared(_, _, let time),
+        case .evictWithCheckpoint(_, let time), .preempt(_, _, _, let time), .migrationPrepared(_, _, let time),
             .abortMigration(_, _, _, _, let time), .handOver(_, _, _, let time), .migrationFailed(_, _, _, let time),
             .migrationDrained(_, _, _, _, let time), .preemptForReservation(_, _, _, let time),
             .releaseLocks(_, _, let time):
@@ -60,7 +61,7 @@ extension JobTable {
     /// Applies a command, or refuses it and changes nothing.
     package mutating func apply(_ command: MigrationCommand, in cluster: JobContext) throws(Refusal) -> Acceptance {
         switch command {
-        case .moveAway(let job, let time):
+        case .evictWithCheckpoint(let job, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.evictWithCheckpoint() }
         case .preempt(let job, let other, let reason, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in

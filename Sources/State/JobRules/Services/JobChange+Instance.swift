@@ -6,7 +6,7 @@ import StateCore
 extension JobChange {
     /// The run time after which a container's restart backoff is reset.
     private static let backoffResetTime = Duration.seconds(600)
-    private static let longestBackoff = Duration.seconds(300)
+    private static let maximumBackoff = Duration.seconds(300)
 
     private func liveInstance() throws(Refusal) -> InstanceStatus {
         guard let instance = record.instance, !record.state.isFinal else {
@@ -50,15 +50,15 @@ extension JobChange {
     mutating func restartInstance(after exit: ContainerExit, ran: Duration?, cause: String?) {
         guard let instance = record.instance else { return }
         trigger = trigger ?? exit.reason(on: record.node)
-        let own = exit.isSuccess ? "Its program exited with code 0." : ExitDiagnosis(exit, of: record).sentence
-        let why = cause ?? (instance.isNotAlive ? instance.lastFailure : nil) ?? own
+        let exitMessage = exit.isSuccess ? "Its program exited with code 0." : ExitDiagnosis(exit, of: record).sentence
+        let why = cause ?? (instance.isNotAlive ? instance.lastFailure : nil) ?? exitMessage
         // The loss of a node does not count as a failure of the version.
         if !exit.isInterruption {
             record.flow?.instance?.restarts += 1
             record.flow?.instance?.lastFailure = why
         }
         record.quickLosses = (ran ?? .zero) >= Self.backoffResetTime || exit == .shutdown ? 1 : record.quickLosses + 1
-        let delay = Backoff(first: .seconds(1), maximum: Self.longestBackoff).delay(attempt: record.quickLosses - 1)
+        let delay = Backoff(first: .seconds(1), maximum: Self.maximumBackoff).delay(attempt: record.quickLosses - 1)
         let notBefore = delay > .zero ? time + delay : nil
         record.resumption = nil
         let restores = record.specification.checkpoint.recovery == .restore
@@ -183,7 +183,7 @@ extension JobChange {
     var needsStopSignal: Bool { has(.wakeToStop) && record.needsWakeToStop }
 
     /// Ends a sleeping instance, or wakes it so that the leader can stop it.
-    private mutating func discardSleeper() {
+    private mutating func stopSleepingInstance() {
         guard needsStopSignal else { return finish(.instanceStopped) }
         record.flow?.instance?.retirement?.since = time
         emit(.wakesToStop)
@@ -202,7 +202,7 @@ extension JobChange {
     }
 
     /// Cancels the sleep of a work space whose container was lost, so that it resumes from its previous checkpoint.
-    mutating func keepWorkspaceThatWasToSleep() {
+    mutating func cancelSleepOfLostWorkspace() {
         guard !record.isReplaceable, record.instance?.retirement?.purpose == .sleep, record.request == nil else {
             return
         }
@@ -226,7 +226,7 @@ extension JobChange {
     mutating func reconcileInstance() {
         guard let instance = record.instance else { return }
         if instance.isStopping, record.state == .running, record.request == nil { sleepFailed() }
-        if record.isAsleep, instance.retirement?.purpose == .stop { discardSleeper() }
+        if record.isAsleep, instance.retirement?.purpose == .stop { stopSleepingInstance() }
         guard !hasRunningContainer else { return }
         record.flow?.instance?.readySince = nil
         record.flow?.instance?.isNotAlive = false

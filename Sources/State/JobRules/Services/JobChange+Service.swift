@@ -5,7 +5,7 @@ package import StateCore
 extension JobChange {
     /// Records an event, and makes it the service's message unless the service is waiting for a dependency.
     mutating func announce(_ event: JobEvent) {
-        if record.awaitsOthers { emit(event) } else { enter(.queued, event) }
+        if record.hasUnmetDependencies { emit(event) } else { enter(.queued, event) }
     }
 
     /// Begins the update to a version.
@@ -13,11 +13,11 @@ extension JobChange {
     /// The service's record takes that version's specification, but keeps its own name and dependencies.
     mutating func setTarget(_ version: Int, _ template: JobRecord, isRollback: Bool) {
         guard var status = record.service else { return }
-        let own = record.specification
+        let previous = record.specification
         record.specification = template.specification
-        record.specification.name = own.name
-        record.specification.after = own.after
-        record.specification.ifNever = own.ifNever
+        record.specification.name = previous.name
+        record.specification.after = previous.after
+        record.specification.ifNever = previous.ifNever
         record.sealedEnvironment = template.sealedEnvironment
         record.account = template.account
         record.sealedEnvironment?.job = template.sealedEnvironment?.job ?? template.id
@@ -26,7 +26,7 @@ extension JobChange {
         // Canaries are skipped with an exclusive volume, because they could not start while the old instance writes to
         // it.
         let hasCanaries =
-            !isRollback && !own.hasExclusiveVolume && status.stable != nil
+            !isRollback && !previous.hasExclusiveVolume && status.stable != nil
             && record.specification.service?.update.canaries ?? 0 > 0
         status.target = version
         status.update = .init(
@@ -96,14 +96,14 @@ extension JobChange {
 
     mutating func setAwake(_ isAwake: Bool, by user: UserID) throws(Refusal) {
         guard record.specification.isWorkspace else {
-            throw Refusal(.invalid, "Service \(record.id) is no work space.")
+            throw Refusal(.invalid, "Service \(record.id) is not a work space.")
         }
         guard isAwake == (record.service?.desired == 0) else { return }
         record.flow?.service?.desired = isAwake ? 1 : 0
         emit(.workspaceRequested(awake: isAwake, by: user))
     }
 
-    mutating func bound(to bounds: ServiceSettings.Instances, by user: UserID) throws(Refusal) {
+    mutating func setBounds(to bounds: ServiceSettings.Instances, by user: UserID) throws(Refusal) {
         guard !record.specification.isWorkspace else {
             throw Refusal(.conflict, "A work space cannot be scaled. Use `godwit workspace open` or `stop`.")
         }
@@ -140,8 +140,8 @@ extension JobChange {
         record.flow?.service?.guarantee = guarantee
         record.flow?.service?.limit = limit
         // The guarantee follows the load every few seconds; only large steps are worth a line of history.
-        let isStep = max(guarantee, status.guarantee).rawValue > 1.5 * min(guarantee, status.guarantee).rawValue
-        if desired != status.desired || isStep {
+        let isLargeChange = max(guarantee, status.guarantee).rawValue > 1.5 * min(guarantee, status.guarantee).rawValue
+        if desired != status.desired || isLargeChange {
             emit(
                 .scaled(from: status, to: desired, guarantee: guarantee, cause, record.specification.service?.target)
             )
@@ -164,7 +164,7 @@ extension JobChange {
 
 extension JobRecord {
     /// Refuses a job command that makes no sense for a service, or for a version or an instance of one.
-    package func requireNoService(_ what: String) throws(Refusal) {
+    package func requireNotService(_ what: String) throws(Refusal) {
         guard specification.service != nil else { return }
         let name = specification.name
         throw Refusal(

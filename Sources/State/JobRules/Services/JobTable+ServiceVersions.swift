@@ -18,16 +18,16 @@ extension JobTable {
         var table = self
         var acceptance = Acceptance()
         var id = submission.id
-        let known = holder(ofName: name, for: submission.submitter, in: cluster)
-        if let expected, expected != known?.service?.target ?? 0 { throw .appliedMeanwhile(name) }
-        if let known, known.service != nil {
-            guard known.submitter == submission.submitter else {
-                throw Refusal(.conflict, "Service '\(name)' belongs to \(known.submitter). Choose another name.")
+        let existing = holder(ofName: name, for: submission.submitter, in: cluster)
+        if let expected, expected != existing?.service?.target ?? 0 { throw .appliedConcurrently(name) }
+        if let existing, existing.service != nil {
+            guard existing.submitter == submission.submitter else {
+                throw Refusal(.conflict, "Service '\(name)' belongs to \(existing.submitter). Choose another name.")
             }
-            guard !known.specification.isWorkspace, settings.workspace == nil else {
+            guard !existing.specification.isWorkspace, settings.workspace == nil else {
                 throw Refusal(.conflict, "'\(name)' is the name of a work space. Choose another name.")
             }
-            id = known.id
+            id = existing.id
         } else {
             var first = submission
             first.idempotencyKey = nil
@@ -123,13 +123,13 @@ extension JobTable {
 
     /// Refuses a version with a route that another service has, or would get back by an automatic rollback.
     func requireFreeRoutes(of version: JobRecord, in service: JobID, _ cluster: JobContext) throws(Refusal) {
-        let wanted = version.specification.service?.routes ?? []
-        guard !wanted.isEmpty else { return }
+        let requestedRoutes = version.specification.service?.routes ?? []
+        guard !requestedRoutes.isEmpty else { return }
         for other in jobs(in: .services) where other.id != service {
             guard let status = other.service else { continue }
             let stable = status.stable.flatMap { try? template($0, of: status) }
             for taken in [other, stable].flatMap({ $0?.specification.service?.routes ?? [] }) {
-                for route in wanted {
+                for route in requestedRoutes {
                     guard let claim = route.conflict(with: taken, hasSameOwner: other.submitter == version.submitter)
                     else { continue }
                     guard !cluster.isPrivate || other.submitter == version.submitter else {
@@ -186,7 +186,7 @@ extension ServiceSettings {
 }
 
 extension Refusal {
-    static func appliedMeanwhile(_ name: String) -> Refusal {
+    static func appliedConcurrently(_ name: String) -> Refusal {
         Refusal(.stale, "Another version of '\(name)' was applied at the same time. Apply the file again.")
     }
 

@@ -33,9 +33,9 @@ extension JobTable {
             try changeService(id, at: time, in: cluster) { (change, status) throws(Refusal) in
                 try change.promote(version, status, by: user)
             }
-        case .boundService(let id, let bounds, let user, let time):
+        case .setServiceBounds(let id, let bounds, let user, let time):
             try changeService(id, at: time, in: cluster) { (change, _) throws(Refusal) in
-                try change.bound(to: bounds, by: user)
+                try change.setBounds(to: bounds, by: user)
             }
         case .setWorkspaceAwake(let id, let isAwake, let user, let time):
             try changeService(id, at: time, in: cluster) { (change, _) throws(Refusal) in
@@ -87,8 +87,8 @@ extension JobTable {
     func template(_ version: Int, of status: ServiceStatus) throws(Refusal) -> JobRecord {
         guard let template = status.versions.first(where: { $0.number == version }).flatMap({ records[$0.template] })
         else {
-            let kept = status.versions.map { "\($0.number)" }.joined(separator: ", ")
-            throw Refusal(.notFound, "The service has no version \(version). Its versions are \(kept).")
+            let versionList = status.versions.map { "\($0.number)" }.joined(separator: ", ")
+            throw Refusal(.notFound, "The service has no version \(version). Its versions are \(versionList).")
         }
         return template
     }
@@ -161,8 +161,8 @@ extension JobTable {
         let isReady = status.desired == 0 && status.stable != nil || instances.contains(where: \.isServing)
         change.record.flow?.service?.isReady = isReady
         if status.versions.count > ServiceStatus.versionLimit {
-            let used = Set(instances.map(\.instance?.version) + [status.target, status.stable])
-            for version in status.versions.dropLast(ServiceStatus.versionLimit) where !used.contains(version.number) {
+            let usedVersions = Set(instances.map(\.instance?.version) + [status.target, status.stable])
+            for version in status.versions.dropLast(ServiceStatus.versionLimit) where !usedVersions.contains(version.number) {
                 change.record.flow?.service?.versions.removeAll { $0.number == version.number }
                 guard let template = records[version.template] else { continue }
                 var dropped = JobChange(template, at: time, in: cluster)

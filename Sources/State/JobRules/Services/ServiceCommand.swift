@@ -37,7 +37,7 @@ package enum ServiceCommand: SubsystemCommand {
     /// Ends the canary phase; `by` is nil when the leader does so after `promoteAfter`.
     case promoteService(service: JobID, version: Int, by: UserID?, time: Timestamp)
     /// Overrides the minimum and maximum number of instances.
-    case boundService(service: JobID, instances: ServiceSettings.Instances, by: UserID, time: Timestamp)
+    case setServiceBounds(service: JobID, instances: ServiceSettings.Instances, by: UserID, time: Timestamp)
     /// Wakes a work space, or lets it sleep now.
     case setWorkspaceAwake(service: JobID, isAwake: Bool, by: UserID, time: Timestamp)
 
@@ -77,7 +77,8 @@ package enum ServiceCommand: SubsystemCommand {
 
     /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case applyService, restartService, rollBackService, promoteService, boundService, scaleService, addInstance
+        case applyService, restartService, rollBackService, promoteService, scaleService, addInstance
+        case setServiceBounds = "boundService"
         case retireInstance, stopInstance, wakeInstance, finishUpdate, failUpdate, reportHealth, setWorkspaceAwake
     }
 
@@ -91,7 +92,7 @@ package enum ServiceCommand: SubsystemCommand {
         case .applyService(let submission, _): submission.time
         case .setWorkspaceAwake(_, _, _, let time): time
         case .restartService(_, _, _, let time), .rollBackService(_, _, _, let time),
-            .promoteService(_, _, _, let time), .boundService(_, _, _, let time),
+            .promoteService(_, _, _, let time), .setServiceBounds(_, _, _, let time),
             .scaleService(_, _, _, _, _, let time), .addInstance(_, _, _, _, let time),
             .retireInstance(_, _, let time, _), .stopInstance(_, let time), .wakeInstance(_, let time),
             .finishUpdate(_, _, let time), .failUpdate(_, _, _, let time), .reportHealth(_, _, _, let time):

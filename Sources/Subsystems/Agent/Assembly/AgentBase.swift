@@ -77,9 +77,9 @@ struct AgentBase: Sendable {
         // secured or still empty. The state of an earlier release is never empty, because those stored a key
         // immediately.
         if await replica.state == ClusterState() {
-            let gates = SecuritySetting.allCases.filter { $0 != .privacy }
+            let securitySettings = SecuritySetting.allCases.filter { $0 != .privacy }
             try await replica.propose(
-                .access(.setGates(gates, closed: true, by: nil, time: now(), startsPrivate: true))
+                .access(.setGates(securitySettings, closed: true, by: nil, time: now(), startsPrivate: true))
             )
         }
         if await replica.state.limits != settings.limits {

@@ -44,7 +44,7 @@ struct AgentDependencies: Sendable {
     /// Access to running containers for `forward` and `job exec`.
     var containers = JobContainers()
     /// The TLS contexts and the connections that use them; nil on an in-memory network.
-    var tls: (context: ReloadableTLSContext, server: LateServer, peers: PeerConnections)?
+    var tls: (context: ReloadableTLSContext, server: LateBoundServer, peers: PeerConnections)?
     /// The autoscaling providers that this agent can call, by name.
     var providers: [String: any Provider] = [:]
     /// The `HOST:PORT` addresses at which the machines that this agent starts can reach it.

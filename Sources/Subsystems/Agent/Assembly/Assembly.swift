@@ -52,7 +52,7 @@ struct Assembly: Sendable {
         let parts = Parts(base, dependencies)
         let settings = base.settings
         let follower = await parts.follower()
-        func onMembers(_ subsystem: Subsystem) -> Subsystem { follower == nil ? subsystem : subsystem.idle }
+        func unlessUserOwned(_ subsystem: Subsystem) -> Subsystem { follower == nil ? subsystem : subsystem.idle }
         let endpoint = MigrationEndpoint(
             bytesPerSecond: settings.rates.migrations.rawValue,
             facts: dependencies.migrationFacts
@@ -98,23 +98,23 @@ struct Assembly: Sendable {
             hub: base.hub
         )
         let auditor = RequestAuditor(node: base.node, replica: base.replica, logger: base.logger, now: base.now)
-        let listed: [Subsystem?] = [
+        let coreSubsystems: [Subsystem?] = [
             // Services come before jobs, so that a woken instance is placed in the same reconcile pass.
-            onMembers(.services(loads: serviceLoads, reporter: serviceReporter)),
+            unlessUserOwned(.services(loads: serviceLoads, reporter: serviceReporter)),
             .jobs(controller: controller),
             .migrations(endpoint: endpoint),
             .gpus(controller: controller) { [cluster] in await cluster.registerInBackground() },
-            onMembers(.secrets(parts.secrets, store: base.store, logger: base.logger, now: base.now)),
+            unlessUserOwned(.secrets(parts.secrets, store: base.store, logger: base.logger, now: base.now)),
             .files(files),
-            onMembers(.datasetContent(content)),
-            onMembers(.functions(functions)),
+            unlessUserOwned(.datasetContent(content)),
+            unlessUserOwned(.functions(functions)),
             .triggers(triggers),
             .copies(keeper: keeper, sender: parts.sender()),
             .siteSettings(cluster),
             .cluster(cluster, departure: departure, voters: settings.voters, keys: base.keys, refusals: base.refusals),
-            onMembers(.gossip(gossip)),
-            onMembers(.sites(sites)),
-            onMembers(
+            unlessUserOwned(.gossip(gossip)),
+            unlessUserOwned(.sites(sites)),
+            unlessUserOwned(
                 .archive(
                     ArchiveService(
                         replica: base.replica,
@@ -125,7 +125,7 @@ struct Assembly: Sendable {
                     limits: settings.limits
                 )
             ),
-            onMembers(
+            unlessUserOwned(
                 .records(
                     replica: base.replica,
                     link: dependencies.link,
@@ -134,7 +134,7 @@ struct Assembly: Sendable {
                     now: base.now
                 )
             ),
-            onMembers(
+            unlessUserOwned(
                 .notifications(
                     NotificationService(
                         replica: base.replica,
@@ -144,7 +144,7 @@ struct Assembly: Sendable {
                     )
                 )
             ),
-            onMembers(
+            unlessUserOwned(
                 .datasetCatalog(
                     replica: base.replica,
                     notifier: Notifier(settings.notify, sendmail: settings.sendmail),
@@ -152,8 +152,8 @@ struct Assembly: Sendable {
                     now: base.now
                 )
             ),
-            parts.owners(),
-            parts.upkeep(keeper),
+            parts.ownedNodeSupport(),
+            parts.maintenance(keeper),
             trust.map(parts.certificates),
             .enrolment(parts.certifier),
             .ingressCertificates(parts.ingressCertificates),
@@ -175,10 +175,10 @@ struct Assembly: Sendable {
         serviceSources.load = { await serviceLoads.current }
         serviceSources.noteActivity = { await serviceLoads.noteActivity(of: $0) }
         serviceSources.pin = { try await files.pinned($0, for: $1, of: $2) }
-        let others =
-            listed.compactMap(\.self) + parts.unknownData(keeper, content) + networking.subsystems.map(onMembers)
+        let internalSubsystems =
+            coreSubsystems.compactMap(\.self) + parts.unknownData(keeper, content) + networking.subsystems.map(unlessUserOwned)
         problems = AgentProblems(node: settings.facts, replica: base.replica, controller: controller) {
-            await others.problems()
+            await internalSubsystems.problems()
         }
         let functionSources = FunctionSources(triggers: functions, shareUpload: files.shareUpload)
         let control = parts.control(
@@ -191,7 +191,7 @@ struct Assembly: Sendable {
             serviceSources,
             functionSources
         )
-        subsystems = others + control + [onMembers(parts.users(trust, jobs: control.flatMap(\.routes)))]
+        subsystems = internalSubsystems + control + [unlessUserOwned(parts.users(trust, jobs: control.flatMap(\.routes)))]
 
         leader = LeaderLoop(
             subsystems.flatMap(\.controllers),
@@ -234,7 +234,7 @@ struct Assembly: Sendable {
             auditor: follower == nil ? auditor : nil,
             leaderTimeout: settings.leaderTimeout
         )
-        await cluster.learn()
+        await cluster.updateDirectory()
         base.raftLink.connect(
             PeerRaftLink(peers: dependencies.link) { [directory = base.directory] in directory.node(of: $0) }
         )

@@ -27,7 +27,7 @@ extension Parts {
         let configuration = dependencies.network.configuration
         let port = configuration.listen.tunnelPort
         let outside = configuration.cluster.tunnelAddress
-        let guests = VPNPart(
+        let vpn = VPNPart(
             context,
             wireGuard: dependencies.relay == nil ? InMemoryWireGuard(context.kernel) : SystemWireGuard(context.kernel),
             keyFile: configuration.folders.state + "/guests.key",
@@ -40,7 +40,7 @@ extension Parts {
             hub: base.hub,
             guards: [FirewallPart(context, filter: dependencies.filter, tunnelPort: port)],
             parts: [
-                HostFirewallPart(dependencies.hostFirewall, tunnelPort: port), paths, guests,
+                HostFirewallPart(dependencies.hostFirewall, tunnelPort: port), paths, vpn,
                 NamePart(
                     dependencies.nameServer,
                     isolated: dependencies.isolatedNameServer,
@@ -49,7 +49,7 @@ extension Parts {
             ]
         ) {
             guard let host = cluster.advertised?.host else { return nil }
-            if let known = resolved.withLock(\.self), known.host == host, known.address != nil { return known.address }
+            if let cached = resolved.withLock(\.self), cached.host == host, cached.address != nil { return cached.address }
             let address = try underlay(of: host)
             resolved.withLock { $0 = (host, address) }
             return address
@@ -61,14 +61,14 @@ extension Parts {
 
 /// Resolves a node's advertised host to the physical address that other nodes send its packets to.
 func underlay(of host: String) throws -> IPAddress? {
-    let found = try SocketAddress.makeAddressResolvingHost(host, port: 0).ipAddress.flatMap { IPAddress($0) }
+    let resolvedAddress = try SocketAddress.makeAddressResolvingHost(host, port: 0).ipAddress.flatMap { IPAddress($0) }
     // Debian's /etc/hosts maps a machine's own name to a loopback address, which other nodes cannot use.
-    if IPAddress(host) == nil, let found, found.ipv4?.isUnicastHost == false || found == IPAddress("::1") {
-        throw LoopbackName(description: "\(host) is \(found) on this machine, where no other node finds it")
+    if IPAddress(host) == nil, let resolvedAddress, resolvedAddress.ipv4?.isUnicastHost == false || resolvedAddress == IPAddress("::1") {
+        throw LoopbackAddressError(description: "\(host) is \(resolvedAddress) on this machine, which other nodes cannot reach")
     }
-    return found
+    return resolvedAddress
 }
 
-private struct LoopbackName: Error, CustomStringConvertible {
+private struct LoopbackAddressError: Error, CustomStringConvertible {
     var description: String
 }

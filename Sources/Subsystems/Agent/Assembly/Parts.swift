@@ -129,7 +129,7 @@ struct Parts: Sendable {
     ) -> ClusterNode {
         let node = settings.controller
         let missing = NodeFeature.labels(missing: node.missingFeatures)
-        let allowed = LinuxCapability.labels(allowing: node.allowedCapabilities) + node.hostAccess.labels
+        let permissionLabels = LinuxCapability.labels(allowing: node.allowedCapabilities) + node.hostAccess.labels
         var offer = NodeOffer(
             vcpus: node.capacity,
             memory: node.memory,
@@ -137,11 +137,11 @@ struct Parts: Sendable {
             takesJobs: node.startsContainers,
             network: node.network,
             platform: settings.platform,
-            hasRoom: { node.diskProblem() == nil && dependencies.hasCheckpointDisk() },
+            hasDiskSpace: { node.diskProblem() == nil && dependencies.hasCheckpointDisk() },
             mayVote: settings.mayVote,
             isIssuer: settings.issuerFolder != nil,
             transientLabels: {
-                keeper.labels + machineLabels + allowed
+                keeper.labels + machineLabels + permissionLabels
                     + (dependencies.proxy?.isEnabled == true ? [NodeRecord.ingressLabel] : [])
                     + (dependencies.host.mirroring?.isEnabled == true ? [NodeRecord.mirrorLabel] : [])
                     + missing + node.mounts.labels
@@ -172,12 +172,12 @@ struct Parts: Sendable {
 
     /// The labels for autoscaling: this node's providers, the end of its allocation, and when to wake it for renewal.
     private var machineLabels: [Label] {
-        let offered =
+        let providerLabels =
             dependencies.providers.keys.map { NodeRecord.label(provider: $0) }
             + (dependencies.allocationEnd.map { [NodeRecord.label(allocationEnd: $0)] } ?? [])
-        guard !settings.mayVote, let certificate = dependencies.tls?.context.certificate else { return offered }
+        guard !settings.mayVote, let certificate = dependencies.tls?.context.certificate else { return providerLabels }
         // Every node has begun to renew its certificate by 60 % of the certificate's lifetime.
-        return offered + [NodeRecord.label(renewal: certificate.issued + certificate.lifetime * 0.6)]
+        return providerLabels + [NodeRecord.label(renewal: certificate.issued + certificate.lifetime * 0.6)]
     }
 
     var certifier: Certifier {
@@ -249,7 +249,7 @@ struct Parts: Sendable {
     }
 
     /// The subsystem that serves user-owned nodes with their filtered views of the state and their tunnels.
-    func owners() -> Subsystem {
+    func ownedNodeSupport() -> Subsystem {
         let tunnel = dependencies.tls.map { tls in tls.peers.tunnelRoute(serve: tls.server.accept) } ?? .withoutTunnels
         return Subsystem(
             "owners",
@@ -287,7 +287,7 @@ struct Parts: Sendable {
         )
     }
 
-    func upkeep(_ keeper: CopyKeeper) -> Subsystem {
+    func maintenance(_ keeper: CopyKeeper) -> Subsystem {
         let maintenance = MaintenanceService(
             replica: base.replica,
             store: base.store,

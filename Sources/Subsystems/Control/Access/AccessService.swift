@@ -84,17 +84,17 @@ struct AccessService: Sendable {
         return reply
     }
 
-    func setGates(_ request: WireAccessGatesRequest, _ call: RPCCall) async throws -> WireAccessReply {
+    func setSecuritySettings(_ request: WireAccessGatesRequest, _ call: RPCCall) async throws -> WireAccessReply {
         let names = SecuritySetting.allCases.map(\.name)
         guard request.gates.allSatisfy(names.contains), !(request.open && request.gates.isEmpty) else {
             throw RPCFailure(.invalid, "name a security setting: \(names.joined(separator: " or "))")
         }
         // An empty list means all settings, but omits `privacy` while some nodes are too old to support it.
         let isUpgraded = await replica.state.mayUse(.privacy)
-        let gates = SecuritySetting.allCases.filter {
+        let settings = SecuritySetting.allCases.filter {
             request.gates.isEmpty ? $0 != .privacy || isUpgraded : request.gates.contains($0.name)
         }
-        return try await change(call) { .setGates(gates, closed: !request.open, by: $0, time: $1) }
+        return try await change(call) { .setGates(settings, closed: !request.open, by: $0, time: $1) }
     }
 
     func setPath(_ request: WireAccessPathRequest, _ call: RPCCall) async throws -> WireAccessReply {
@@ -107,9 +107,9 @@ struct AccessService: Sendable {
     }
 
     func setAccount(_ request: WireAccessAccountRequest, _ call: RPCCall) async throws -> WireAccessReply {
-        let wanted = request.account
+        let requested = request.account
         let user = try Self.user(request.account.user)
-        let account = request.remove ? nil : UnixUser(uid: wanted.uid, gid: wanted.gid, groups: wanted.groups)
+        let account = request.remove ? nil : UnixUser(uid: requested.uid, gid: requested.gid, groups: requested.groups)
         guard account?.isRoot != true || request.allowRoot else {
             throw RPCFailure(
                 .invalid,
@@ -120,35 +120,35 @@ struct AccessService: Sendable {
     }
 
     func setAddress(_ request: WireAccessAddressRequest, _ call: RPCCall) async throws -> WireAccessReply {
-        let wanted = request.address
+        let requested = request.address
         let state = await replica.state
-        guard let network = IPv4Prefix(wanted.network) ?? IPv4Prefix(wanted.network + "/32"),
-            let port = UInt16(exactly: wanted.port), port > 0
+        guard let network = IPv4Prefix(requested.network) ?? IPv4Prefix(requested.network + "/32"),
+            let port = UInt16(exactly: requested.port), port > 0
         else { throw RPCFailure(.invalid, "write an IPv4 address or network and a port, such as 10.1.0.0/16:5432") }
-        let from = wanted.node.isEmpty ? nil : NodeID(rawValue: wanted.node)
+        let from = requested.node.isEmpty ? nil : NodeID(rawValue: requested.node)
         if let from, !request.remove, from != node, state.node(from) == nil {
-            throw RPCFailure.noNode(wanted.node, state)
+            throw RPCFailure.noNode(requested.node, state)
         }
         let address = OpenAddress(network, port: port, node: from)
         return try await change(call) { .setAddress(address, isOpen: !request.remove, by: $0, time: $1) }
     }
 
     func setClaim(_ request: WireAccessClaimRequest, _ call: RPCCall) async throws -> WireAccessReply {
-        let wanted = request.claim
+        let requested = request.claim
         let claim = RouteClaim(
-            wanted.hosts.isEmpty
-                ? .ports(first: Int(wanted.firstPort), last: Int(wanted.lastPort)) : .hosts(wanted.hosts),
-            user: wanted.user.isEmpty ? nil : try Self.user(wanted.user)
+            requested.hosts.isEmpty
+                ? .ports(first: Int(requested.firstPort), last: Int(requested.lastPort)) : .hosts(requested.hosts),
+            user: requested.user.isEmpty ? nil : try Self.user(requested.user)
         )
         return try await change(call) { .setClaim(claim, isAllowed: !request.remove, by: $0, time: $1) }
     }
 
     func setImageRule(_ request: WireAccessImageRequest, _ call: RPCCall) async throws -> WireAccessReply {
-        let wanted = request.rule
+        let requested = request.rule
         let rule = ImageRule(
-            wanted.scope,
-            key: wanted.key.isEmpty ? nil : wanted.key,
-            signatures: wanted.signatures.isEmpty ? nil : wanted.signatures
+            requested.scope,
+            key: requested.key.isEmpty ? nil : requested.key,
+            signatures: requested.signatures.isEmpty ? nil : requested.signatures
         )
         return try await change(call) {
             request.remove
@@ -196,7 +196,7 @@ struct AccessService: Sendable {
         guard request.anyNode || nodes.contains(where: { canVote($0, state, group) }) else {
             throw RPCFailure(
                 .conflict,
-                "no voter would be left: name at least one node that answers and has not `cluster.voter: never`; "
+                "no voter would be left: name at least one node that answers and does not have `cluster.voter: never`; "
                     + "`godwit cluster voters` shows who answers"
             )
         }
@@ -206,7 +206,7 @@ struct AccessService: Sendable {
     private func canVote(_ name: NodeID, _ state: ClusterState, _ group: ReplicaStatus) -> Bool {
         if name == node { return true }
         guard let record = state.node(name), record.state == .active, record.machineRank == nil,
-            record.label(NodeOffer.noVote.key) != NodeOffer.noVote.value,
+            record.label(NodeOffer.nonVoterLabel.key) != NodeOffer.nonVoterLabel.value,
             let peer = group.peers.first(where: { $0.id.rawValue == record.member })
         else { return false }
         return peer.contact.duration(to: replica.clock()) < .seconds(2)

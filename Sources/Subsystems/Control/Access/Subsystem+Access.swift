@@ -17,7 +17,7 @@ extension Subsystem {
                 Route(.accessAccount, service.setAccount),
                 Route(.accessAddress, service.setAddress),
                 Route(.accessClaim, service.setClaim),
-                Route(.accessGates, service.setGates),
+                Route(.accessGates, service.setSecuritySettings),
                 Route(.accessImage, service.setImageRule),
                 Route(.accessPath, service.setPath),
                 Route(.accessRate, service.setRate),

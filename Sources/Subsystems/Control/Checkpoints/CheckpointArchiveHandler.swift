@@ -161,21 +161,21 @@ struct CheckpointArchiveHandler: Sendable {
         var incarnation = Incarnation(rawValue: 1)
         if request.hasInto {
             let target = try await lookup.ownJob(request.into, call)
-            let own = target.specification
-            guard own.image == specification.image, own.command == specification.command else {
+            let existing = target.specification
+            guard existing.image == specification.image, existing.command == specification.command else {
                 throw RPCFailure(
                     .conflict,
-                    "the checkpoint is of '\(description.name)', which runs another image or command than '\(own.name)'; "
+                    "the checkpoint is of '\(description.name)', whose image or command differs from that of '\(existing.name)'; "
                         + "import it as a job of its own"
                 )
             }
             guard target.pinnedDatasets == specification.datasets else {
                 throw RPCFailure(
                     .conflict,
-                    "the checkpoint has other data sets than '\(own.name)'; import it as a job of its own"
+                    "the checkpoint's data sets differ from those of '\(existing.name)'; import it as a job of its own"
                 )
             }
-            try await requireUsedVolumes(of: own, owner: target.submitter)
+            try await requireUsedVolumes(of: existing, owner: target.submitter)
             job = target.id
             generation = target.lastGeneration.next
             incarnation = max(incarnation, target.incarnation)
@@ -199,7 +199,7 @@ struct CheckpointArchiveHandler: Sendable {
             completedIterations: description.completedIterations,
             seal: record.seal
         )
-        try await enter(CheckpointImport(submission: submission, job: job, entry: entry, by: call.user, time: moment))
+        try await commitImport(CheckpointImport(submission: submission, job: job, entry: entry, by: call.user, time: moment))
         // A job that waits would otherwise start from the beginning.
         if await replica.state.job(job)?.state == .queued {
             _ = try await replica.commit(
@@ -256,7 +256,7 @@ struct CheckpointArchiveHandler: Sendable {
         return description
     }
 
-    private func enter(_ imported: CheckpointImport) async throws {
+    private func commitImport(_ imported: CheckpointImport) async throws {
         do {
             _ = try await replica.commit(.checkpoint(.importCheckpoint(imported)))
         } catch let refusal as Refusal {

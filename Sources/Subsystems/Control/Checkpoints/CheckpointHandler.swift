@@ -142,11 +142,11 @@ struct CheckpointHandler: Sendable {
             )
         }
         if let entry = job.checkpoint(CheckpointGeneration(rawValue: number)), entry.state != .retiring { return entry }
-        let known = job.catalog.filter { $0.state != .retiring }.map { "\($0.generation)" }
+        let generations = job.catalog.filter { $0.state != .retiring }.map { "\($0.generation)" }
         throw RPCFailure(
             .notFound,
             "'\(name)' has no checkpoint \(number)"
-                + (known.isEmpty ? "" : "; there are: \(known.joined(separator: ", "))")
+                + (generations.isEmpty ? "" : "; there are: \(generations.joined(separator: ", "))")
         )
     }
 
@@ -189,14 +189,14 @@ struct CheckpointHandler: Sendable {
                     return true
                 }
             }
-            var running = copies.count
+            var runningCount = copies.count
             group.addTask(name: "checkpoint.verify.tick") {
                 try await Task.sleep(for: .milliseconds(500))
                 return false
             }
-            while running > 0, let isEnd = try await group.next() {
-                if isEnd {
-                    running -= 1
+            while runningCount > 0, let isCheckFinished = try await group.next() {
+                if isCheckFinished {
+                    runningCount -= 1
                 } else {
                     try await replies.send(checks.reply(generation))
                     group.addTask(name: "checkpoint.verify.tick") {

@@ -27,7 +27,7 @@ struct RestoreHandler: Sendable {
                 "no checkpoint was taken of '\(name)': node \(holder), where it is, does not answer"
             )
         }
-        let before = record.lastGeneration
+        let previousGeneration = record.lastGeneration
         let lastDecision = await replica.state.lastDecision
         _ = try await replica.commit(
             .checkpoint(.requestCheckpoint(job: record.id, stops: request.stop, by: call.user, time: now()))
@@ -38,7 +38,7 @@ struct RestoreHandler: Sendable {
             return current.openCheckpoint == nil
         }
         let listed = await replica.state.listedCheckpoints(of: after)
-        guard let entry = listed.last(where: { $0.generation > before && $0.state == .complete }) else {
+        guard let entry = listed.last(where: { $0.generation > previousGeneration && $0.state == .complete }) else {
             let decisions = try await replica.decisions(of: record.id, after: lastDecision, limit: 100)
             let reason = decisions.last { $0.decision.kind == .warned }?.decision.sentence ?? after.message
             throw RPCFailure(.conflict, "no checkpoint was taken of '\(record.specification.name)': \(reason)")
@@ -54,13 +54,13 @@ struct RestoreHandler: Sendable {
             throw RPCFailure(.conflict, "'\(record.specification.name)' was not restored. \(halt)")
         }
         let began = ContinuousClock.now
-        let asked = now()
+        let requestTime = now()
         let lastDecision = await replica.state.lastDecision
         let generation =
             request.fromBeginning
             ? .beginning : request.generation == 0 ? nil : CheckpointGeneration(rawValue: request.generation)
         _ = try await replica.commit(
-            .checkpoint(.requestRestore(job: record.id, generation: generation, by: call.user, time: asked))
+            .checkpoint(.requestRestore(job: record.id, generation: generation, by: call.user, time: requestTime))
         )
         await deadlines.withdrawGuarantees(of: [record.id])
         if request.noWait { return WireJobRestoreReply() }
@@ -71,7 +71,7 @@ struct RestoreHandler: Sendable {
         var reply = try Self.restoreReply(after, decisions.map(\.decision), fromBeginning: request.fromBeginning)
         // A running job loses the work that it did after the checkpoint.
         if record.state == .running, let entry = record.checkpoint(CheckpointGeneration(rawValue: reply.generation)) {
-            reply.message += " What it did in the \((asked - entry.taken).text) since that checkpoint is repeated."
+            reply.message += " What it did in the \((requestTime - entry.taken).text) since that checkpoint is repeated."
         }
         reply.seconds = began.duration(to: .now).inSeconds
         return reply
@@ -99,14 +99,14 @@ struct RestoreHandler: Sendable {
         func number(_ decision: Decision) -> Double? { decision.numbers.first { $0.name == "generation" }?.value }
         // A lazy restore adds a second `restored` entry about memory, which has no generation.
         let restored = decisions.last { $0.kind == .restored && number($0) != nil }
-        let begun = fromBeginning ? decisions.last { $0.kind == .restarted } : nil
+        let restartEvent = fromBeginning ? decisions.last { $0.kind == .restarted } : nil
         // A short job may already have completed by now.
-        guard job.state == .running || job.state == .completed, let decision = restored ?? begun else {
+        guard job.state == .running || job.state == .completed, let decision = restored ?? restartEvent else {
             guard job.state.isFinal else {
                 throw RPCFailure(.conflict, "'\(name)' was not restored yet. \(job.message)")
             }
-            let what = restored == nil ? "was not restored" : "was restored and then ended"
-            throw RPCFailure(.conflict, "'\(name)' \(what): \(job.message)")
+            let outcome = restored == nil ? "was not restored" : "was restored and then ended"
+            throw RPCFailure(.conflict, "'\(name)' \(outcome): \(job.message)")
         }
         var reply = WireJobRestoreReply()
         reply.generation = UInt32(number(decision) ?? 0)

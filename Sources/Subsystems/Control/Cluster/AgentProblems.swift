@@ -46,9 +46,9 @@ package struct AgentProblems: Sendable {
         let statuses = await controller.allRuntimeStatuses
         let state = await replica.state
         if state.access.isEnforced(.privacy),
-            let lack = node.capabilities.first(where: { $0.name == UserNamespace.capabilityName && !$0.isPresent })
+            let missingCapability = node.capabilities.first(where: { $0.name == UserNamespace.capabilityName && !$0.isPresent })
         {
-            add(.noUserNamespaces, "\(lack.cost) \(lack.remedy)")
+            add(.noUserNamespaces, "\(missingCapability.cost) \(missingCapability.remedy)")
         }
         for record in state.activeJobs + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit) {
             let name = record.specification.name

@@ -17,14 +17,14 @@ struct ChangesHandler: Sendable {
 
     var routes: [Route] { [Route(streaming: .changes, changes)] }
 
-    private static let gap = Duration.milliseconds(500)
+    private static let pollInterval = Duration.milliseconds(500)
     /// If more jobs than this have changed, the message lists none of them.
     private static let jobLimit = 200
 
     /// The data other than jobs that web pages show.
     ///
     /// Unchanged arrays share their storage, so comparing them is cheap.
-    private struct Shown {
+    private struct Snapshot {
         var nodes: [NodeRecord]
         var leader: RaftMemberID?
         var suspects: Set<NodeID>
@@ -40,23 +40,23 @@ struct ChangesHandler: Sendable {
     private func changes(_ request: WireChangesRequest, _ replies: Replies<WireChangesReply>) async throws {
         let subscription = hub.subscribe()
         defer { subscription.end() }
-        var last = await shown(replica.state)
+        var last = await snapshot(replica.state)
         try await replies.send(.with { $0.topics = ["jobs", "services", "nodes", "machines", "audit"] })
         while true {
             // This polls, since neither a suspect node nor the loss of the leader changes the state.
-            try await Task.sleep(for: Self.gap)
+            try await Task.sleep(for: Self.pollInterval)
             let changed = subscription.take()
             let state = await replica.state
-            let present = await shown(state)
+            let current = await snapshot(state)
             var message = changed.isEmpty ? .init() : Self.message(changed, in: state, for: await replica.visibility)
-            message.topics += present.topics(since: last)
-            last = present
+            message.topics += current.topics(since: last)
+            last = current
             if !message.topics.isEmpty { try await replies.send(message) }
         }
     }
 
-    private func shown(_ state: ClusterState) async -> Shown {
-        Shown(
+    private func snapshot(_ state: ClusterState) async -> Snapshot {
+        Snapshot(
             nodes: state.nodes,
             leader: await replica.leader,
             suspects: await liveness.gossip?.suspects() ?? [],
@@ -69,10 +69,10 @@ struct ChangesHandler: Sendable {
     ///
     /// Jobs that the viewer may not see still trigger a refresh, because they affect counts and the queue, but their
     /// IDs are omitted.
-    private static func message(_ changed: [JobID], in state: ClusterState, for visible: Visibility) -> WireChangesReply
+    private static func message(_ changed: [JobID], in state: ClusterState, for visibility: Visibility) -> WireChangesReply
     {
         guard changed.count <= jobLimit else { return .with { $0.topics = ["jobs", "services"] } }
-        let jobs = changed.compactMap(state.job).filter { visible.includes($0) }
+        let jobs = changed.compactMap(state.job).filter { visibility.includes($0) }
         return .with { message in
             message.topics = ["jobs"] + (jobs.contains { $0.specification.service != nil } ? ["services"] : [])
             // A task may have ended and left the state since the last message.

@@ -18,28 +18,28 @@ struct EventsHandler: Sendable {
     }
 
     /// The maximum number of events in one message, because the whole log would not fit into a frame.
-    private static let eventsAtOnce = 500
+    private static let batchSize = 500
 
     func clusterEvents(_ request: WireClusterEventsRequest, _ replies: Replies<WireClusterEventsReply>) async throws {
         let state = await replica.state
-        let kept = state.audit
-        var events = Self.events(kept, in: state).filter(request.matches)
+        let auditEntries = state.audit
+        var events = Self.events(auditEntries, in: state).filter(request.matches)
         // The log may still have entries about a node that was removed long ago.
         if events.isEmpty, !request.node.isEmpty, state.node(NodeID(rawValue: request.node)) == nil {
             throw RPCFailure.noNode(request.node, state)
         }
         events = events.suffix(request.limit == 0 ? 100 : Int(request.limit))
         if events.isEmpty { try await replies.send(WireClusterEventsReply()) }
-        var seen = kept.last?.sequence ?? 0
+        var lastSequence = auditEntries.last?.sequence ?? 0
         while true {
-            for first in stride(from: 0, to: events.count, by: Self.eventsAtOnce) {
-                try await replies.send(.with { $0.events = Array(events[first...].prefix(Self.eventsAtOnce)) })
+            for first in stride(from: 0, to: events.count, by: Self.batchSize) {
+                try await replies.send(.with { $0.events = Array(events[first...].prefix(Self.batchSize)) })
             }
             guard request.follow else { return }
             try await Task.sleep(for: .milliseconds(500))
-            let news = await replica.state.audit(after: seen)
-            seen = news.last?.sequence ?? seen
-            events = Self.events(news, in: await replica.state).filter(request.matches)
+            let newEntries = await replica.state.audit(after: lastSequence)
+            lastSequence = newEntries.last?.sequence ?? lastSequence
+            events = Self.events(newEntries, in: await replica.state).filter(request.matches)
         }
     }
 

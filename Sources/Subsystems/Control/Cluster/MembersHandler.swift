@@ -25,7 +25,7 @@ struct MembersHandler: Sendable {
         let state = await replica.state
         let group = await replica.status
         let moment = replica.clock()
-        let gossiping = await gossip?.members() ?? []
+        let gossipMembers = await gossip?.members() ?? []
         var reply = WireClusterMembersReply()
         reply.ageSeconds = age
         reply.answeredBy = node.node.rawValue
@@ -42,9 +42,9 @@ struct MembersHandler: Sendable {
             wire.isDraining = record.isDraining
             wire.version = record.version
             wire.member = record.member
-            if let known = gossiping.first(where: { $0.node == record.node }) {
-                wire.gossip = known.status.description
-                wire.incarnation = UInt64(known.incarnation.rawValue)
+            if let gossipMember = gossipMembers.first(where: { $0.node == record.node }) {
+                wire.gossip = gossipMember.status.description
+                wire.incarnation = UInt64(gossipMember.incarnation.rawValue)
             }
             wire.joinedUnixSeconds = record.joined.seconds
             if record.node == node.node {
@@ -97,9 +97,9 @@ struct MembersHandler: Sendable {
             return wire
         }
         reply.members = members.sorted { left, right in
-            let isLeft = left.role == "learner"
-            let isRight = right.role == "learner"
-            return isLeft == isRight ? left.node < right.node : isRight
+            let leftIsLearner = left.role == "learner"
+            let rightIsLearner = right.role == "learner"
+            return leftIsLearner == rightIsLearner ? left.node < right.node : rightIsLearner
         }
         return reply
     }

@@ -25,14 +25,14 @@ struct NodeAdminHandler: Sendable {
     }
 
     func cordon(_ request: WireNodeCordonRequest, _ call: RPCCall) async throws -> WireNodeCordonReply {
-        let record = try await act(on: request.node, call) { .node(.cordon(node: $0, by: call.user, time: now())) }
+        let record = try await commit(on: request.node, call) { .node(.cordon(node: $0, by: call.user, time: now())) }
         var reply = WireNodeCordonReply()
         reply.node = record.wire(await replica.state, now: now())
         return reply
     }
 
     func drain(_ request: WireNodeDrainRequest, _ call: RPCCall) async throws -> WireNodeDrainReply {
-        let record = try await act(on: request.node, call) {
+        let record = try await commit(on: request.node, call) {
             .node(.drain(node: $0, restartsJobs: request.now, by: call.user, time: now()))
         }
         let state = await replica.state
@@ -44,7 +44,7 @@ struct NodeAdminHandler: Sendable {
     }
 
     func undrain(_ request: WireNodeUndrainRequest, _ call: RPCCall) async throws -> WireNodeUndrainReply {
-        let record = try await act(on: request.node, call) { .node(.undrain(node: $0, by: call.user, time: now())) }
+        let record = try await commit(on: request.node, call) { .node(.undrain(node: $0, by: call.user, time: now())) }
         var reply = WireNodeUndrainReply()
         reply.node = record.wire(await replica.state, now: now())
         return reply
@@ -55,7 +55,7 @@ struct NodeAdminHandler: Sendable {
         if await replica.state.node(id)?.owner?.user != call.user { try call.require(.admin) }
     }
 
-    private func act(on name: String, _ call: RPCCall, _ command: (NodeID) -> Command) async throws -> NodeRecord {
+    private func commit(on name: String, _ call: RPCCall, _ command: (NodeID) -> Command) async throws -> NodeRecord {
         let id = NodeID(rawValue: name)
         try await requireOwner(of: id, call)
         _ = try await replica.commit(command(id))

@@ -19,17 +19,17 @@ extension NodeHandler {
         reply.ageSeconds = await replica.age(on: node)
         reply.timeUnixSeconds = now().seconds
         let state = await replica.state
-        let visible = await replica.visibility
+        let visibility = await replica.visibility
         for jobState in JobState.allCases where !jobState.isFinal {
             let count = jobState == .queued ? state.queuedJobCount : state.jobCount(in: jobState)
             if count > 0 { reply.jobCounts[jobState.rawValue] = UInt32(clamping: count) }
         }
         await addNodes(of: state, to: &reply)
-        var first = FirstOf<JobSortKey>(Self.deadlineLimit, by: <)
+        var earliestDeadlines = FirstOf<JobSortKey>(Self.deadlineLimit, by: <)
         for group in [JobGroup.active, .waitingDeadline] {
             state.visit(group) { job in
-                if let deadline = job.deadline, visible.includes(job) {
-                    first.add(JobSortKey(time: deadline, id: job.id))
+                if let deadline = job.deadline, visibility.includes(job) {
+                    earliestDeadlines.add(JobSortKey(time: deadline, id: job.id))
                 }
                 guard job.state.mayHaveContainer, job.role.runsOnNode else { return true }
                 reply.vcpus.allocated += job.allocation.rawValue
@@ -38,13 +38,13 @@ extension NodeHandler {
                 return true
             }
         }
-        let records = first.elements.compactMap { state.job($0.id) }
+        let records = earliestDeadlines.elements.compactMap { state.job($0.id) }
         reply.deadlines = await summaries.summaries(records, summaries.statuses(of: records, for: call))
         return reply
     }
 
     private func addNodes(of state: ClusterState, to reply: inout WireOverviewReply) async {
-        let gossiped = await gossipedFacts()
+        let factsByNode = await gossipedFacts()
         let suspects = await gossip?.suspects() ?? []
         for record in state.nodes where record.state != .left {
             let isSuspect = record.state == .active && suspects.contains(record.node)
@@ -56,7 +56,7 @@ extension NodeHandler {
             if record.node == node.node {
                 reply.vcpus.used += await controller.use.vcpus.rawValue
                 reply.memoryBytes.used += Double(await resources.reading.memoryUsed.rawValue)
-            } else if !isSuspect, let load = gossiped[record.node]?.load {
+            } else if !isSuspect, let load = factsByNode[record.node]?.load {
                 reply.vcpus.used += load.used.rawValue
                 reply.memoryBytes.used += Double(load.memoryUsed.rawValue)
             }
@@ -71,7 +71,7 @@ extension ClusterState {
             !$0.role.isAlwaysActive && $0.shownState == .running
         }
         // The records of a function, a service and its versions never run.
-        let ofServices = jobs(in: .services).reduce(0) { $0 + 1 + ($1.service?.versions.count ?? 0) }
-        return jobCount(in: .queued) - running - ofServices - count(of: .functions)
+        let serviceRecordCount = jobs(in: .services).reduce(0) { $0 + 1 + ($1.service?.versions.count ?? 0) }
+        return jobCount(in: .queued) - running - serviceRecordCount - count(of: .functions)
     }
 }

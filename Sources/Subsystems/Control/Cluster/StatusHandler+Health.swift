@@ -175,6 +175,6 @@ extension NodeRecord {
     /// Whether the node votes or could: autoscaled machines and nodes that opted out cannot.
     func mayBecomeVoter(in membership: Raft.Membership) -> Bool {
         membership.isVoter(RaftMemberID(rawValue: member))
-            || machineRank == nil && label(NodeOffer.noVote.key) != NodeOffer.noVote.value
+            || machineRank == nil && label(NodeOffer.nonVoterLabel.key) != NodeOffer.nonVoterLabel.value
     }
 }

@@ -196,7 +196,7 @@ struct UnknownDataHandler: Sendable {
         guard item.user.isEmpty || item.user == model.submitter.rawValue else {
             throw RPCFailure(.conflict, "\(item.id) holds memory of \(item.user); name a job of that user with --like")
         }
-        guard !model.hasLostEnvironment, !model.hasLostParts else {
+        guard !model.hasRedactedEnvironment, !model.hasRedactedFields else {
             throw RPCFailure(.conflict, "job \(model.id) is archived without its environment; submit it again")
         }
         let specification = try await secrets.unsealed(model).standalone

@@ -66,7 +66,7 @@ struct CallHandler: Sendable {
         _ function: JobRecord
     ) async throws {
         let digests = request.inputs.map { function.specification.sample($0.sample)?.digest ?? $0.sha256 }
-        let values = known.hasLostEnvironment ? [] : try await jobs.secrets.unsealed(known).parameterValues
+        let values = known.hasRedactedEnvironment ? [] : try await jobs.secrets.unsealed(known).parameterValues
         let isSame = values.allSatisfy { request.parameters[$0.name] ?? $0.value == $0.value }
         guard !isSame || known.specification.files.call?.inputs.map(\.digest) != digests else { return }
         throw RPCFailure(
@@ -191,7 +191,7 @@ struct CallHandler: Sendable {
     ///
     /// Returns nil if the user may not see them or the call is archived.
     private func open(_ record: JobRecord, for call: RPCCall) async throws -> JobSpecification? {
-        guard record.caller == call.user || JobSecrets.showsSecrets(of: record, to: call.peer), !record.hasLostParts
+        guard record.caller == call.user || JobSecrets.showsSecrets(of: record, to: call.peer), !record.hasRedactedFields
         else { return nil }
         return try await jobs.secrets.unsealed(record)
     }

@@ -187,7 +187,7 @@ struct FunctionHandler: Sendable {
             let calls = request.calls.map { name in
                 (Int(name) ?? splitIndex(name)?.index).map { id.child($0) } ?? JobID(rawValue: name)
             }
-            let command = FunctionCommand.settleCalls(
+            let command = FunctionCommand.retryOrDiscardCalls(
                 function: id,
                 calls: calls.isEmpty ? nil : calls,
                 retries: request.action == "retry",

@@ -23,7 +23,7 @@ struct MigrateHandler: Sendable {
     func migrate(_ request: WireJobMigrateRequest, _ call: RPCCall) async throws -> WireJobMigrateReply {
         let record = try await lookup.ownJob(request.job, call)
         let name = record.specification.name
-        try record.requireNoParent()
+        try record.requireRunnable()
         let order = try await startMigration(of: record.id, to: request.to, by: call.user)
         var reply = WireJobMigrateReply()
         reply.from = order.from.rawValue

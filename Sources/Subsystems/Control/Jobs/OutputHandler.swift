@@ -27,7 +27,7 @@ struct OutputHandler: Sendable {
 
     func logs(_ request: WireJobLogsRequest, _ replies: Replies<WireJobLogsReply>) async throws {
         let record = try await replica.resolve(request.job.nameOrID)
-        try record.requireNoParent()
+        try record.requireRunnable()
         guard request.tailLines <= LogQuery.tailLimit else {
             throw RPCFailure(
                 .invalid,

@@ -23,9 +23,9 @@ struct ResizeHandler: Sendable {
 
     func resize(_ request: WireJobResizeRequest, _ call: RPCCall) async throws -> WireJobResizeReply {
         let record = try await lookup.ownJob(request.job, call)
-        try record.requireNoParent()
+        try record.requireRunnable()
         try record.requireResizable()
-        try record.requireUnmirrored("resized")
+        try record.requireNotMirrored("resized")
         var resize = Resize(job: record.id, by: call.user, time: now())
         if request.hasVcpus { resize.allocation = request.vcpus > 0 ? .pin(VCPUCount(request.vcpus)) : .release }
         if request.cpuLimitVcpus != 0 {
@@ -117,7 +117,7 @@ struct ResizeHandler: Sendable {
         let pinned = record.pinnedAllocation ?? .zero
         if holder != nil, case .pin(let wanted) = resize.allocation, wanted > pinned, wanted <= vcpus.limit {
             let fixed = others.compactMap {
-                $0.specification.type.requiresAllCPUs ? $0.heldAllocation : $0.pinnedAllocation
+                $0.specification.type.requiresAllCPUs ? $0.fixedAllocation : $0.pinnedAllocation
             }
             let held = fixed.reduce(VCPUCount.zero, +)
             let viewer = state.visibility(for: .present)
@@ -148,7 +148,7 @@ struct ResizeHandler: Sendable {
         let state = await replica.state
         var quota = Quota()
         var wanted = record.demand
-        let all = state.shares.rules(of: record.shareAccount).quota
+        let all = state.shares.effectiveSettings(of: record.shareAccount).quota
         if case .pin(let vcpus) = resize.allocation, vcpus.rawValue > wanted.vcpus {
             quota.vcpus = all.vcpus
             wanted.vcpus = vcpus.rawValue

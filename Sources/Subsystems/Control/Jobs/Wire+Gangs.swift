@@ -40,7 +40,7 @@ extension JobRuntimeStatus {
         for member in members {
             let status = member.state.mayHaveContainer ? statuses[member.id] : nil
             total.consumedCpuSeconds += (status?.consumed ?? member.ledger.total).inSeconds
-            total.allocationVcpus += member.state.mayHaveContainer ? member.heldAllocation?.rawValue ?? 0 : 0
+            total.allocationVcpus += member.state.mayHaveContainer ? member.fixedAllocation?.rawValue ?? 0 : 0
             total.gpuUse += status?.gpus ?? []
             total.usageVcpus += status?.usage.rawValue ?? 0
             total.memoryBytes &+= UInt64(clamping: status?.memory.rawValue ?? 0)

@@ -74,7 +74,7 @@ extension JobRecord {
         if now > deadline, !state.isFinal { return "missed" }
         // A job that was cancelled before its deadline has not missed it.
         if state == .cancelled, let ended { return ended <= deadline ? "" : "missed" }
-        if let keptDeadline { return keptDeadline ? "met" : "missed" }
+        if let finalDeadlineOutcome { return finalDeadlineOutcome ? "met" : "missed" }
         if ended != nil { return "missed" }
         let condition = status?.condition ?? ""
         // A job that is not running can be known to be at risk, but not to be on time.

@@ -294,7 +294,7 @@ struct ServiceHandler: Sendable {
         case .scale(let bounds):
             let instances: ServiceSettings.Instances =
                 bounds.everyNode ? .everyNode : .range(minimum: Int(bounds.minimum), maximum: Int(bounds.maximum))
-            return .service(.boundService(service: id, instances: instances, by: user, time: time))
+            return .service(.setServiceBounds(service: id, instances: instances, by: user, time: time))
         case .restart: return .service(.restartService(service: id, secret: nil, by: user, time: time))
         case .rollBackTo(let version):
             return .service(.rollBackService(service: id, to: version == 0 ? nil : Int(version), by: user, time: time))

@@ -7,7 +7,7 @@ extension ClusterState {
     /// Says that no ingress node serves these routes; nil if one does.
     func missingIngressMessage(for routes: [ServiceRoute], within sites: [SiteID]?) -> String? {
         guard !routes.isEmpty else { return nil }
-        let able = nodes.filter { $0.isIngress && $0.state != .left && $0.isInside(sites) }
+        let able = nodes.filter { $0.isIngress && $0.state != .left && $0.isInAllowedSites(sites) }
         if able.contains(where: { $0.state != .lost }) { return nil }
         if let lost = able.first { return "its ingress node \(lost.node) is lost, so its routes may not answer" }
         let place = sites == nil ? "" : " at a site that may have its data"
@@ -17,7 +17,7 @@ extension ClusterState {
     /// Says which secret a version of a service needs and its owner lacks; nil if there is none.
     func missingSecretMessage(for version: JobRecord) -> String? {
         version.specification.neededSecrets.first { secrets.secret($0, of: version.submitter) == nil }
-            .map { SecretTable.lack(of: $0, owner: version.submitter) }
+            .map { SecretTable.missingSecretMessage(for: $0, owner: version.submitter) }
     }
 
     func warnings(about service: ServiceView) -> [String] {

@@ -29,7 +29,7 @@ struct ShareHandler: Sendable {
             let table = await replica.state.shares
             reply.accounts.removeAll {
                 $0.name != ShareAccount.standard.rawValue
-                    && !table.rules(of: AccountID(rawValue: $0.name)).hasMember(call.user)
+                    && !table.effectiveSettings(of: AccountID(rawValue: $0.name)).hasMember(call.user)
             }
         }
         guard !request.account.isEmpty else { return reply }
@@ -54,7 +54,7 @@ struct ShareHandler: Sendable {
                 return .setHalfLife(try Duration(limit: request.halfLifeSeconds) ?? .zero, by: by, time: now())
             }
             if request.remove { return .removeAccountShare(name, by: by, time: now()) }
-            return .setAccountShare(try state.shares.rules(of: name).changed(by: request), by: by, time: now())
+            return .setAccountShare(try state.shares.effectiveSettings(of: name).changed(by: request), by: by, time: now())
         }
         var reply = await shares()
         if changesMembers { reply.warnings = Self.warnings(after: request, was: before, in: await replica.state) }

@@ -106,7 +106,7 @@ package struct AdmissionChain: Sendable {
                     )
                 }
             case .secrets:
-                if let lack = await replica.state.secrets.lack(of: job, owner: owner) {
+                if let lack = await replica.state.secrets.missingSecretMessage(for: job, owner: owner) {
                     throw RPCFailure(.conflict, "job '\(job.name)': \(lack)")
                 }
             case .capabilities:

@@ -27,8 +27,8 @@ struct RestartHandler: Sendable {
         let range = try await lookup.ownRange(request.job.nameOrID, call)
         let named = if let range { range.parent } else { try await lookup.ownJob(request.job, call) }
         let (record, index) = try await lookup.arrayOrItself(named)
-        try record.requireNoService("restarted as a job")
-        try record.requireNoMember("restarted")
+        try record.requireNotService("restarted as a job")
+        try record.requireNotGangMember("restarted")
         guard record.specification.function == nil else {
             let remedy = record.call == nil ? "apply its file again" : "use `godwit function retry` or `call`"
             throw RPCFailure(.conflict, "'\(record.specification.name)' is a function or a call of one; \(remedy)")
@@ -223,7 +223,7 @@ struct RestartHandler: Sendable {
         var job = record.specification
         let name = job.name.prefix { $0 != "[" }
         if let given = restart.given.first(where: { $0.name == name }) {
-            let known = record.hasLostParts ? nil : record.hasSealedParts ? try? await secrets.unsealed(record) : job
+            let known = record.hasRedactedFields ? nil : record.hasSealedParts ? try? await secrets.unsealed(record) : job
             guard job.takePrivateParts(of: known ?? given) else {
                 throw RPCFailure(
                     .conflict,
@@ -231,7 +231,7 @@ struct RestartHandler: Sendable {
                 )
             }
             job.environment = given.environment
-        } else if record.hasLostEnvironment || record.hasLostParts || !restart.given.isEmpty {
+        } else if record.hasRedactedEnvironment || record.hasRedactedFields || !restart.given.isEmpty {
             let lost = "the archive keeps no values of `env`, texts of files or tokens in URLs"
             let why = restart.given.isEmpty ? lost : "the file has no such job"
             throw RPCFailure(.conflict, "'\(name)' was not restarted: \(why); give its job file with --env-from")

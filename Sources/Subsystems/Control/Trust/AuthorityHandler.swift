@@ -107,8 +107,8 @@ struct AuthorityHandler: Sendable {
             )
         }
         let nodes = request.force ? [] : try await nodes(certifiedBy: authority.fingerprint)
-        if let objection = TrustView.objection(
-            toRemoving: authority.fingerprint,
+        if let objection = TrustView.refusalReason(
+            forRemoving: authority.fingerprint,
             own: trust?.tls.bundle.ownAuthority?.fingerprintDigits,
             nodes: nodes,
             isForced: request.force

@@ -58,7 +58,7 @@ struct LineageHandler: Sendable {
         var id = JobID(rawValue: reference)
         let known = try? await replica.resolve(reference)
         if let known {
-            try known.requireNoParent()
+            try known.requireRunnable()
             id = known.mainPartID
         }
         var found = try await page.record(of: id)

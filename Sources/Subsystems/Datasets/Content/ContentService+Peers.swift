@@ -152,7 +152,7 @@ extension ContentService {
             let holders = try await keeping(version).version(version.id.number)?.holders ?? []
             let members = await replica.state.members
             let site = await replica.state.node(node)?.site
-            let others = members.filter { $0.node != node && $0.state == .active && $0.isInside(version.sites) }
+            let others = members.filter { $0.node != node && $0.state == .active && $0.isInAllowedSites(version.sites) }
             var reason = "no active node has it; see `godwit dataset show \(version.id)`"
             for (isNear, isHolder) in [(true, true), (true, false), (false, true), (false, false)] {
                 let group = others.filter { ($0.site == site) == isNear && holders.contains($0.node) == isHolder }
@@ -185,7 +185,7 @@ extension ClusterState {
     /// Returns the requested version, or throws if the calling node may not have it.
     func version(for request: WireDatasetReadRequest, of caller: NodeID) throws -> DatasetVersion {
         if let version = datasets[request.id], version.keepsFiles, version.isStored || !request.hasFiles,
-            node(caller)?.isInside(version.sites) == true
+            node(caller)?.isInAllowedSites(version.sites) == true
         {
             if version.isKept(on: caller) || job(request.job, reads: version, on: caller) { return version }
             // A holder of any version may read all manifests, because it searches them when files are withdrawn.

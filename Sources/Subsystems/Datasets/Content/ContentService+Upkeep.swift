@@ -240,7 +240,7 @@ extension ClusterState {
                 // Count the copies that are being fetched, provided that they have a live source.
                 let expected = live == 0 ? 0 : live + version.wantedHolders.count
                 guard expected < dataset.replicas, case let sites = version.sites else { continue }
-                if expected < max(1, lasting.count { $0.isInside(sites) }) { count += 1 }
+                if expected < max(1, lasting.count { $0.isInAllowedSites(sites) }) { count += 1 }
             }
         }
         return count

@@ -110,7 +110,7 @@ package final class ContentService: Sendable {
     func writable(_ name: String, by user: UserID) async throws -> Dataset {
         try await checked { state in
             let dataset = try state.dataset(DatasetID(rawValue: name), for: user, to: .write, at: now())
-            guard state.node(node)?.isInside(dataset.sites) == true else {
+            guard state.node(node)?.isInAllowedSites(dataset.sites) == true else {
                 throw RPCFailure(.forbidden, "node \(node) is outside the sites of data set '\(name)'")
             }
             return dataset

@@ -75,7 +75,7 @@ struct ReplicaController: LeaderController {
         let sites = version.sites
         let near = Set(version.holders.compactMap { state.node($0)?.site })
         var ranked: [(node: NodeID, cost: Int, hash: UInt64)] = []
-        for record in available where record.isInside(sites) && !version.isKept(on: record.node) {
+        for record in available where record.isInAllowedSites(sites) && !version.isKept(on: record.node) {
             let attempt = attempts[version.id]?[record.node]
             if let attempt, attempt.next > now { continue }
             var cost = (attempt?.count ?? 0) * 8

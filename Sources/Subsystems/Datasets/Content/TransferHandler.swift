@@ -99,8 +99,8 @@ struct TransferHandler: Sendable {
     /// Throws if that agent is outside the sites, because the transfer passes through it.
     private func ranked(_ nodes: [NodeID], within sites: [SiteID]?, in state: ClusterState) throws -> [NodeID] {
         let asked = AuditedOperation.present?.origin.agent ?? service.node
-        let inside = state.members.filter { $0.state == .active && $0.isInside(sites) }
-        if let sites, state.node(asked)?.isInside(sites) != true {
+        let inside = state.members.filter { $0.state == .active && $0.isInAllowedSites(sites) }
+        if let sites, state.node(asked)?.isInAllowedSites(sites) != true {
             let names = sites.map(\.rawValue).joined(separator: ", ")
             let example = inside.first.map { ", such as node \($0.node) with --agent \($0.address)" } ?? ""
             throw RPCFailure(

@@ -25,7 +25,7 @@ extension HookContext {
         }
         container?.reportedOOMKills = sample.memoryKills
         container?.lastOOMReport = now()
-        let shortage = MemoryShortage(
+        let shortage = OOMKills(
             killed: sample.memoryKills - reported,
             node: sample.isMachineOutOfMemory ? node : nil,
             memoryLimit: record.memoryLimit

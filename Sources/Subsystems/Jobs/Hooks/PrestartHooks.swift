@@ -14,7 +14,7 @@ struct EnvironmentHook: JobHook {
             let port = record.address == nil ? nil : GangLaunch.standardPort
             environment.add(defaults: GangLaunch.variables(of: member.number, in: record.specification, port: port))
         }
-        try plan.specification.start(with: environment + record.ownVariables)
+        try plan.specification.start(with: environment + record.identityVariables)
     }
 }
 

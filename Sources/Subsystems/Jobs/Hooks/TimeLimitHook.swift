@@ -22,7 +22,7 @@ struct TimeLimitHook: JobHook {
             let began = started ?? record.incarnationStarted
         else { return }
         let end = started.flatMap { start in record.runTimeLeft(at: start).map { start + $0 } } ?? record.latestEnd
-        guard let end, !(status.isPaused && record.isToBeFrozen) else {
+        guard let end, !(status.isPaused && record.shouldBeFrozen) else {
             return setAlarm(nil, of: status.key, in: context)
         }
         var warning = record.specification.scheduling.warning

@@ -12,7 +12,7 @@ extension JobRunner {
             record.state.mayHaveContainer
         else { return false }
         let key = status.key
-        let wanted = record.isToBeFrozen
+        let wanted = record.shouldBeFrozen
         let isReported = (record.frozen != nil) == wanted
         let isDone = status.isPaused == wanted
         guard !isReported || !isDone else { return false }

@@ -125,7 +125,7 @@ extension JobRunner {
         case .failed: metrics.jobsFailed.increment()
         default: break
         }
-        switch record.keptDeadline {
+        switch record.finalDeadlineOutcome {
         case true?: metrics.deadlinesMet.increment()
         case false?: metrics.deadlinesMissed.increment()
         case nil: break

@@ -32,7 +32,7 @@ package actor HostFirewallPart: NetworkPart {
             // The tunnel packets that this gateway relays for other sites.
             rules.append(HostRule("FORWARD", "-p udp -m udp --sport \(tunnelPort) -m conntrack --ctstate UNTRACKED"))
         }
-        for port in [53, NetworkSettings.privateNamePort] {
+        for port in [53, NetworkSettings.isolatedDNSPort] {
             rules += ["udp", "tcp"].map {
                 HostRule("INPUT", "-d \(plan.settings.gateway)/32 -p \($0) -m \($0) --dport \(port)", isIPv4Only: true)
             }

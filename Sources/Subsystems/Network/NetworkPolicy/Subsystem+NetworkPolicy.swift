@@ -33,7 +33,7 @@ struct VPNClientExpiryController: LeaderController {
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
         view.state.networkPolicy.guests.contains { $0.hasEnded(at: view.now) }
-            ? [.propose(.networkPolicy(.expireGuests(time: view.now)))] : []
+            ? [.propose(.networkPolicy(.expireVPNClients(time: view.now)))] : []
     }
 }
 

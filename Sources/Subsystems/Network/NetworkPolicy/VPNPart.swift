@@ -116,7 +116,7 @@ package actor VPNPart: NetworkPart {
         guard !exchange(&isReporting, with: true) else { return }
         Task(name: "network.entrance") {
             // A later pass proposes it again for as long as the state lacks it.
-            _ = try? await context.replica.propose(.networkPolicy(.reportEntrance(entrance)))
+            _ = try? await context.replica.propose(.networkPolicy(.reportVPNEndpoint(entrance)))
             try? await Task.sleep(for: .seconds(1))
             isReporting = false
         }

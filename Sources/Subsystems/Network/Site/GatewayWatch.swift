@@ -94,7 +94,7 @@ final class GatewayWatch: Sendable {
     /// Offers the addresses to another gateway at shutdown; if none takes them, they stay here without expiry.
     func handOver() async {
         state.withLock { $0.isStopping = true }
-        for _ in 0..<25 where state.withLock({ $0.election.own.holds && $0.election.hearsOtherGateway }) {
+        for _ in 0..<25 where state.withLock({ $0.election.own.holds && $0.election.hasLivePeer }) {
             try? await Task.sleep(for: GatewayElection.period)
         }
         state.withLock { state in
@@ -145,7 +145,7 @@ final class GatewayWatch: Sendable {
     }
 
     private func carryOut(_ effect: GatewayElection.Effect, _ state: inout State) {
-        let lifetime = state.election.hearsOtherGateway && !state.hasEnded ? Self.lifetime : nil
+        let lifetime = state.election.hasLivePeer && !state.hasEnded ? Self.lifetime : nil
         state.failure = nil
         for floatingInterface in state.floatingInterfaces {
             do {

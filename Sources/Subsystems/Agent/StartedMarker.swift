@@ -7,7 +7,7 @@ import Storage
 ///
 /// Such a node must not create a new cluster automatically. That cluster would look healthy but have no jobs, and might
 /// run alongside the real one.
-struct ClusterTraces {
+struct StartedMarker {
     private let configuration: AgentConfiguration
 
     init(_ configuration: AgentConfiguration) { self.configuration = configuration }
@@ -16,21 +16,21 @@ struct ClusterTraces {
     var marker: String { configuration.identity.bundle + ".started" }
 
     /// An error message if the agent must not start with this database; otherwise nil.
-    func objection(toStartingWith stored: StoredState) -> String? {
+    func startupError(for stored: StoredState) -> String? {
         guard stored.hardState == nil, stored.nextIndex == 1, configuration.cluster.join.isEmpty else { return nil }
         let folder = configuration.folders.state
-        let found = [marker, "\(folder)/\(OwnKeys.fileName)"].filter { FileSystem.exists($0) }
-        guard !found.isEmpty else { return nil }
+        let existingFiles = [marker, "\(folder)/\(OwnKeys.fileName)"].filter { FileSystem.exists($0) }
+        guard !existingFiles.isEmpty else { return nil }
         return "this node has run before, but its database in \(folder)/state is missing or empty. Check that its disk "
             + "is mounted. If the cluster has other nodes, start the agent with --join HOST or set cluster.join. If "
-            + "you have a backup, run `godwitd restore FILE`. To found a new, empty cluster instead, move "
-            + "\(found.joined(separator: " and ")) aside"
+            + "you have a backup, run `godwitd restore FILE`. To create a new, empty cluster instead, move "
+            + "\(existingFiles.joined(separator: " and ")) aside"
     }
 
     /// Writes the marker unless it exists.
     func mark() throws {
         guard !FileSystem.exists(marker) else { return }
-        let text = "While this file exists, an agent that has lost its state founds no new cluster.\n"
+        let text = "While this file exists, an agent that has lost its state does not create a new cluster.\n"
         try FileSystem.writeAtomically(text, to: marker, mode: 0o600)
     }
 }

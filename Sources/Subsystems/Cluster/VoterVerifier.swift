@@ -9,15 +9,15 @@ import Synchronization
 /// Verifies a member that acts as leader or candidate although this agent's log does not list it as a voter.
 ///
 /// Either the local log is behind, or the member is lying. This agent finds out by asking the voters that it does know.
-final class VoterWitnesses: Sendable {
+final class VoterVerifier: Sendable {
     /// How long a confirmation is valid; if the log still lags then, the voters are asked again.
     private static let lifetime: Duration = .seconds(10)
     /// The interval between two queries about one member.
-    private static let pause: Duration = .milliseconds(200)
+    private static let retryDelay: Duration = .milliseconds(200)
 
     private struct State {
-        var vouched: [RaftMemberID: ContinuousClock.Instant] = [:]
-        var asking: Set<NodeID> = []
+        var confirmedUntil: [RaftMemberID: ContinuousClock.Instant] = [:]
+        var pendingNodes: Set<NodeID> = []
         /// The voters in the join reply, which are needed because early log entries may list only nodes that are long
         /// gone.
         var atJoin: (voters: [NodeID], index: LogIndex) = ([], 0)
@@ -40,47 +40,47 @@ final class VoterWitnesses: Sendable {
     func joined(_ answer: JoinAnswer) {
         let voters = answer.members.filter(\.isVoter)
         state.withLock { $0.atJoin = (voters.map(\.node), answer.index) }
-        for voter in voters { believe(voter.member) }
+        for voter in voters { confirm(voter.member) }
     }
 
-    func vouch(for member: RaftMemberID) -> Bool {
-        state.withLock { $0.vouched[member] }.map { replica.clock() < $0 } ?? false
+    func isConfirmed(_ member: RaftMemberID) -> Bool {
+        state.withLock { $0.confirmedUntil[member] }.map { replica.clock() < $0 } ?? false
     }
 
     /// Starts verifying a member; Raft retransmits the messages that are dropped meanwhile.
-    func ask(about member: RaftMemberID) {
-        guard let node = directory.node(of: member), state.withLock({ $0.asking.insert(node).inserted }) else { return }
+    func verify(_ member: RaftMemberID) {
+        guard let node = directory.node(of: member), state.withLock({ $0.pendingNodes.insert(node).inserted }) else { return }
         Task(name: "cluster.witnesses") {
-            if await votes(member, on: node) {
-                believe(member)
+            if await isVoter(member, on: node) {
+                confirm(member)
             } else {
                 let remedy =
-                    "if it does vote and this goes on, move this agent's log aside and join again; else revoke that node"
+                    "if that node is a voter and this persists, move this agent's log aside and rejoin; otherwise revoke it"
                 logger.warning("raft.claim.refused", metadata: ["node": "\(node)", "remedy": "\(remedy)"])
-                try? await Task.sleep(for: Self.pause)
+                try? await Task.sleep(for: Self.retryDelay)
             }
-            state.withLock { _ = $0.asking.remove(node) }
+            state.withLock { _ = $0.pendingNodes.remove(node) }
         }
     }
 
-    private func believe(_ member: RaftMemberID) {
+    private func confirm(_ member: RaftMemberID) {
         let now = replica.clock()
         state.withLock { state in
-            state.vouched = state.vouched.filter { now < $0.value }
-            state.vouched[member] = now + Self.lifetime
+            state.confirmedUntil = state.confirmedUntil.filter { now < $0.value }
+            state.confirmedUntil[member] = now + Self.lifetime
         }
     }
 
-    private func votes(_ member: RaftMemberID, on node: NodeID) async -> Bool {
-        let (status, allowed) = await (replica.status, replica.state.access.voters)
-        if allowed.contains(node) { return true }
+    private func isVoter(_ member: RaftMemberID, on node: NodeID) async -> Bool {
+        let (status, allowedVoters) = await (replica.status, replica.state.access.voters)
+        if allowedVoters.contains(node) { return true }
         // A confirmed leader's log is up to date, so the member's claim must be false.
         if status.isLeader, await replica.isUpToDate() { return false }
         let voters = (status.membership.voters + status.membership.outgoingVoters).filter { $0 != status.member }
         let atJoin = state.withLock { status.applied < $0.atJoin.index ? $0.atJoin.voters : [] }
         return await withTaskGroup(of: PeerRuntimeStatus?.self) { [peers] group in
-            for witness in Set(voters.compactMap(directory.node(of:)) + atJoin + allowed) {
-                group.addTask { try? await peers.ping(witness, timeout: .seconds(1)) }
+            for peer in Set(voters.compactMap(directory.node(of:)) + atJoin + allowedVoters) {
+                group.addTask { try? await peers.ping(peer, timeout: .seconds(1)) }
             }
             defer { group.cancelAll() }
             var isDenied = false
@@ -90,7 +90,7 @@ final class VoterWitnesses: Sendable {
             }
             // No voter has confirmed the member. Accept it if none denied it and voting is unrestricted, so that a
             // surviving quorum can still elect a leader.
-            return !isDenied && allowed.isEmpty
+            return !isDenied && allowedVoters.isEmpty
         }
     }
 }
