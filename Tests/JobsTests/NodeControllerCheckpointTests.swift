@@ -100,7 +100,7 @@ struct NodeControllerCheckpointTests {
         await bench.quiet()
         #expect(bench.host.container(bench.key(id))?.isFrozen == false)
         #expect(bench.host.container(bench.key(id))?.quota == 0.5)
-        #expect(try await bench.sentences(id, .warned).first?.contains("did not end within its limit") == true)
+        #expect(try await bench.sentences(id, .warned).first?.contains("timed out after") == true)
         await bench.stop()
     }
 

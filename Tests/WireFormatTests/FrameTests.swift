@@ -70,22 +70,22 @@ struct FrameTests {
     @Test(
         arguments: [
             // length, type, flags, stream
-            ([0, 0, 0, 0, 0, 0, 0, 0, 0, 1], "frame type is 0, which means nothing"),
-            ([0, 0, 0, 0, 10, 0, 0, 0, 0, 1], "frame type is 10, which means nothing"),
-            ([0, 0, 0, 0, 3, 2, 0, 0, 0, 1], "frame flags is 2, which means nothing"),
-            ([0, 0, 0, 0, 4, 1, 0, 0, 0, 1], "frame flags is 1, which means nothing"),
-            ([0, 0, 0, 6, 2, 1, 0, 0, 0, 1], "frame flags is 1, which means nothing"),
-            ([0, 0, 0, 6, 2, 6, 0, 0, 0, 1], "frame flags is 6, which means nothing"),
+            ([0, 0, 0, 0, 0, 0, 0, 0, 0, 1], "frame type has the invalid value 0"),
+            ([0, 0, 0, 0, 10, 0, 0, 0, 0, 1], "frame type has the invalid value 10"),
+            ([0, 0, 0, 0, 3, 2, 0, 0, 0, 1], "frame flags has the invalid value 2"),
+            ([0, 0, 0, 0, 4, 1, 0, 0, 0, 1], "frame flags has the invalid value 1"),
+            ([0, 0, 0, 6, 2, 1, 0, 0, 0, 1], "frame flags has the invalid value 1"),
+            ([0, 0, 0, 6, 2, 6, 0, 0, 0, 1], "frame flags has the invalid value 6"),
             ([0, 16, 0, 1, 3, 0, 0, 0, 0, 1], "frame is 1048577 bytes long, more than 1048576"),
             ([255, 255, 255, 255, 3, 0, 0, 0, 0, 1], "frame is 4294967295 bytes long, more than 1048576"),
-            ([0, 0, 0, 0, 3, 0, 0, 0, 0, 0], "stream of a message frame is 0, which means nothing"),
-            ([0, 0, 0, 0, 1, 0, 0, 0, 0, 1], "stream of a hello frame is 1, which means nothing"),
-            ([0, 0, 0, 3, 6, 0, 0, 0, 0, 1], "length of a credit frame is 3, which means nothing"),
-            ([0, 0, 0, 9, 8, 0, 0, 0, 0, 0], "length of a ping frame is 9, which means nothing"),
-            ([0, 0, 0, 5, 2, 0, 0, 0, 0, 1], "length of a request frame is 5, which means nothing"),
+            ([0, 0, 0, 0, 3, 0, 0, 0, 0, 0], "stream of a message frame has the invalid value 0"),
+            ([0, 0, 0, 0, 1, 0, 0, 0, 0, 1], "stream of a hello frame has the invalid value 1"),
+            ([0, 0, 0, 3, 6, 0, 0, 0, 0, 1], "length of a credit frame has the invalid value 3"),
+            ([0, 0, 0, 9, 8, 0, 0, 0, 0, 0], "length of a ping frame has the invalid value 9"),
+            ([0, 0, 0, 5, 2, 0, 0, 0, 0, 1], "length of a request frame has the invalid value 5"),
             // What an HTTP client and a TLS client say first.
-            (Array("GET / HTTP/1.1\r\n".utf8), "frame type is 47, which means nothing"),
-            ([22, 3, 1, 2, 0, 1, 0, 1, 252, 3], "frame type is 0, which means nothing"),
+            (Array("GET / HTTP/1.1\r\n".utf8), "frame type has the invalid value 47"),
+            ([22, 3, 1, 2, 0, 1, 0, 1, 252, 3], "frame type has the invalid value 0"),
         ] as [([UInt8], String)]
     )
     func `What no correct sender writes is refused`(bytes: [UInt8], reason: String) {

@@ -19,7 +19,7 @@ package enum DecodeError: Error, Sendable, Equatable, CustomStringConvertible {
         case .truncated(let offset, let wanted, let available):
             "\(wanted) bytes were expected at offset \(offset), but \(available) are left"
         case .tooLong(let field, let count, let limit): "\(field) is \(count) bytes long, more than \(limit)"
-        case .invalid(let field, let value): "\(field) is \(value), which means nothing"
+        case .invalid(let field, let value): "\(field) has the invalid value \(value)"
         case .notText(let field): "\(field) is not UTF-8"
         case .trailing(let count): "\(count) bytes follow the last field"
         }

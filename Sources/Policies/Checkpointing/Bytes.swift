@@ -78,7 +78,7 @@ struct ByteReader {
     mutating func text() throws(ImageIndexError) -> String {
         let length: UInt16 = try integer()
         guard let text = String(validating: try bytes(Int(length)), as: UTF8.self) else {
-            throw .invalid(place: inputName, problem: "a text that is not UTF-8")
+            throw .invalid(place: inputName, problem: "a string is not UTF-8")
         }
         return text
     }

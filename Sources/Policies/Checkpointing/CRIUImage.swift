@@ -52,15 +52,15 @@ struct CRIUImage: Sendable {
         self.name = name
         self.bytes = bytes
         guard bytes.count <= Self.byteLimit else {
-            throw CRIUImageError(place: name, problem: "\(bytes.count) bytes are more than such a file can need")
+            throw CRIUImageError(place: name, problem: "\(bytes.count) bytes exceed the size limit")
         }
         let magics = magic == Self.inventoryMagic ? [magic] : [Self.commonMagic, magic]
         position = magics.count * 4
         guard bytes.count >= position else {
-            throw CRIUImageError(place: name, problem: "it ends before its magic numbers")
+            throw CRIUImageError(place: name, problem: "the header is truncated")
         }
         for (index, magic) in magics.enumerated() where Self.word(bytes, at: 4 * index) != magic {
-            throw CRIUImageError(place: name, problem: "its magic numbers are not those of such a file")
+            throw CRIUImageError(place: name, problem: "wrong magic number")
         }
     }
 
@@ -76,11 +76,11 @@ struct CRIUImage: Sendable {
     mutating func next() throws(CRIUImageError) -> Entry? {
         guard position < bytes.count else { return nil }
         entryNumber += 1
-        guard bytes.count - position >= 4 else { throw error("it ends within the length of an entry") }
+        guard bytes.count - position >= 4 else { throw error("the entry's length prefix is truncated") }
         let length = Self.word(bytes, at: position)
         position += 4
-        guard length <= Self.entryLimit else { throw error("a length of \(length) bytes") }
-        guard Int(length) <= bytes.count - position else { throw error("it ends within an entry") }
+        guard length <= Self.entryLimit else { throw error("the entry length \(length) exceeds the limit") }
+        guard Int(length) <= bytes.count - position else { throw error("the entry is truncated") }
         let end = position + Int(length)
         var entry = Entry()
         while position < end {
@@ -90,14 +90,14 @@ struct CRIUImage: Sendable {
             case .fixed64: try skip(8, before: end)
             case .lengthDelimited: try skip(try readVarint(before: end), before: end)
             case .fixed32: try skip(4, before: end)
-            case nil: throw error("a field of the unknown kind \(key & 7)")
+            case nil: throw error("unknown protobuf wire type \(key & 7)")
             }
         }
         return entry
     }
 
     private mutating func skip(_ count: UInt64, before end: Int) throws(CRIUImageError) {
-        guard count <= UInt64(end - position) else { throw error("a field that is longer than its entry") }
+        guard count <= UInt64(end - position) else { throw error("a field is longer than its entry") }
         position += Int(count)
     }
 
@@ -113,6 +113,6 @@ struct CRIUImage: Sendable {
             if byte < 0x80 { return value }
             shift += 7
         }
-        throw error("a number that does not end, or is too large")
+        throw error("a varint is unterminated or too large")
     }
 }

@@ -272,7 +272,7 @@ package struct CheckpointOperation: Sendable {
         case .thawing, .undoing, .stopping:
             retry(now: now)
         case .requested, .freezing, .dumping, .capturingLayer, .compressing:
-            abort(.timedOut, "it did not end within its limit of \(currentTimeout.text)", now: now)
+            abort(.timedOut, "it timed out after \(currentTimeout.text)", now: now)
         case .recorded, .failed:
             self.deadline = nil
         }

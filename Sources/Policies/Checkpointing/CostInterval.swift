@@ -58,13 +58,13 @@ package struct CostInterval: Sendable, Equatable {
 
     /// A message that explains the interval.
     package var reason: String {
-        let measured = isMeasured ? "takes" : "is expected to take"
+        let measured = isMeasured ? "costs" : "is expected to cost"
         let history =
             losses == 0
             ? "none was lost or restored so far"
             : "\(losses) \(losses == 1 ? "was" : "were") lost or restored so far"
         return
-            "Checkpoints are taken every \(interval.text), since the job gives no interval: one \(measured) \(cost.text) from it, and a "
+            "Checkpoints are taken every \(interval.text), since the job gives no interval: each \(measured) the job \(cost.text), and a "
             + "container is expected to be lost every \(estimatedMTBF.text) (\(history))."
     }
 

@@ -2,8 +2,8 @@ package import ClusterModel
 
 /// The header that identifies the checkpoint of a data file, so that a swapped file is detected.
 ///
-/// 128 bytes, little-endian: magic (8), version (2), length of the job's identity (2), incarnation (4), generation (4),
-/// zero (4), taken (8), job's identity padded with zeros (88), XXH64 of the 120 bytes before (8).
+/// 128 bytes, little-endian: magic (8), version (2), length of the job ID (2), incarnation (4), generation (4),
+/// zero (4), taken (8), job ID padded with zeros (88), XXH64 of the 120 bytes before (8).
 package struct DataFileHeader: Sendable, Equatable {
     /// The encoded size in bytes.
     package static let length = 128
@@ -38,7 +38,7 @@ package struct DataFileHeader: Sendable, Equatable {
     /// Encodes the header; the job ID must have 1 to `jobByteLimit` bytes.
     package func encoded() -> [UInt8] {
         let identity = Array(job.rawValue.utf8)
-        precondition((1...Self.jobByteLimit).contains(identity.count), "a job's identity of \(identity.count) bytes")
+        precondition((1...Self.jobByteLimit).contains(identity.count), "invalid job ID length \(identity.count)")
         var writer = ByteWriter()
         writer.append(Self.magic)
         writer.append(Self.version)

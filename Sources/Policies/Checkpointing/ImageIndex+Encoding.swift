@@ -15,9 +15,9 @@ package enum ImageIndexError: Error, Sendable, Equatable, CustomStringConvertibl
 
     package var description: String {
         switch self {
-        case .wrongMagicNumber(let what): "the \(what) does not begin as Godwit's do"
-        case .truncated(let what): "the \(what) ends before what it announces"
-        case .checksumMismatch(let what): "the \(what) does not have the checksum that was written with it"
+        case .wrongMagicNumber(let what): "the \(what) has the wrong magic number"
+        case .truncated(let what): "the \(what) is truncated"
+        case .checksumMismatch(let what): "the \(what) does not match its checksum"
         case .futureVersion(let found):
             "format version \(found) is newer than \(ImageIndex.formatVersion), the newest that this release reads; "
                 + "upgrade this node's agent"
@@ -146,7 +146,7 @@ extension ImageIndex {
         guard version >= 3 || !index.needsVersion3 else {
             throw .invalid(
                 place: "index",
-                problem: "stored bytes are described twice or in parts, which version \(version) cannot say"
+                problem: "format version \(version) does not support shared extents or composed regions"
             )
         }
         return index
@@ -162,7 +162,7 @@ extension ImageIndex {
         let region: UInt32 = try reader.integer()
         let page: UInt32 = try reader.integer()
         guard region == UInt32(regionBytes), page == UInt32(pageBytes) else {
-            throw .invalid(place: "index", problem: "regions of \(region) and pages of \(page) bytes")
+            throw .invalid(place: "index", problem: "unsupported region size \(region) or page size \(page)")
         }
         let incarnation: UInt32 = try reader.integer()
         let generation: UInt32 = try reader.integer()
@@ -199,7 +199,7 @@ extension ImageIndex {
     private static func decodeSources(_ reader: inout ByteReader) throws(ImageIndexError) -> [DataSource] {
         let count: UInt16 = try reader.integer()
         guard (1...sourceLimit).contains(Int(count)) else {
-            throw .invalid(place: "index", problem: "\(count) earlier generations")
+            throw .invalid(place: "index", problem: "invalid source count \(count)")
         }
         var sources: [DataSource] = []
         for _ in 0..<count {
@@ -266,7 +266,7 @@ extension ImageIndex {
     ) throws(ImageIndexError) -> [RegionPart] {
         let count: UInt8 = try reader.integer()
         guard (1...RegionPart.limit).contains(Int(count)) else {
-            throw .invalid(place: place(), problem: "\(count) parts")
+            throw .invalid(place: place(), problem: "invalid part count \(count)")
         }
         var parts: [RegionPart] = []
         parts.reserveCapacity(Int(count))
@@ -297,13 +297,13 @@ extension ImageIndex {
     /// The first inconsistency, or nil if the index is valid.
     package func problem() -> ImageIndexError? {
         guard (1...DataFileHeader.jobByteLimit).contains(job.rawValue.utf8.count) else {
-            return .invalid(place: "index", problem: "a job's identity of \(job.rawValue.utf8.count) bytes")
+            return .invalid(place: "index", problem: "invalid job ID length \(job.rawValue.utf8.count)")
         }
         guard [ledger, frozen, total].allSatisfy({ $0 >= .zero && $0 <= Self.durationLimit }) else {
-            return .invalid(place: "index", problem: "a duration below zero, or of centuries")
+            return .invalid(place: "index", problem: "a duration is out of range")
         }
         guard taken.rawValue.magnitude <= 1 << 62 else {
-            return .invalid(place: "index", problem: "a moment that is centuries away")
+            return .invalid(place: "index", problem: "the timestamp is out of range")
         }
         var folders: Set<String> = []
         var previous: String?
@@ -311,7 +311,7 @@ extension ImageIndex {
         for file in files {
             bytes += min(file.size, Self.byteLimit)
             guard bytes <= Self.byteLimit else {
-                return .invalid(place: file.name, problem: "more bytes than there are")
+                return .invalid(place: file.name, problem: "the total size exceeds the limit")
             }
             if let problem = file.problem(after: previous, folders: folders, isSealed: isSealed) { return problem }
             if file.kind == .folder { folders.insert(file.name) }
@@ -327,22 +327,22 @@ extension ImageIndex {
     /// them.
     private func sourceProblem() -> ImageIndexError? {
         func invalid(_ problem: String) -> ImageIndexError { .invalid(place: "index", problem: problem) }
-        guard sources.count <= Self.sourceLimit else { return invalid("\(sources.count) earlier generations") }
+        guard sources.count <= Self.sourceLimit else { return invalid("invalid source count \(sources.count)") }
         var previous: CheckpointGeneration?
         for source in sources {
             guard source.generation < generation, previous.map({ $0 < source.generation }) ?? true else {
                 return invalid(
-                    "it shares data with generation \(source.generation), out of order or not an earlier one"
+                    "source generation \(source.generation) is out of order, or not older than this checkpoint"
                 )
             }
             guard source.salt.count == DataSource.saltByteCount, (source.key != 0) == isSealed,
                 (UInt64(DataFileHeader.length)...Self.byteLimit).contains(source.dataLength)
-            else { return invalid("the data of generation \(source.generation) cannot be as it says") }
+            else { return invalid("the data of generation \(source.generation) has an invalid length, key or salt") }
             previous = source.generation
         }
         for extent in files.lazy.flatMap(\.regions).flatMap(\.extents) where extent.source != 0 {
             guard Int(extent.source) <= sources.count else {
-                return invalid("a region refers to data that no generation has")
+                return invalid("a region refers to an unknown source")
             }
             let (end, overflow) = extent.offset.addingReportingOverflow(UInt64(extent.length))
             guard !overflow, extent.offset >= UInt64(DataFileHeader.length),
@@ -362,10 +362,10 @@ extension ImageIndex {
         var last: StoredExtent?
         for extent in extents where extent != last {
             guard extent.offset == expectedOffset else {
-                return .invalid(place: "index", problem: "data from byte \(expectedOffset) on is described twice or not at all")
+                return .invalid(place: "index", problem: "extents overlap or leave a gap at byte \(expectedOffset)")
             }
             let (end, overflow) = expectedOffset.addingReportingOverflow(UInt64(extent.length))
-            guard !overflow else { return .invalid(place: "index", problem: "a stored offset beyond all files") }
+            guard !overflow else { return .invalid(place: "index", problem: "a stored offset overflows") }
             expectedOffset = end
             last = extent
         }
@@ -379,16 +379,16 @@ extension ImageIndex {
 extension ImageFile {
     fileprivate func problem(after previous: String?, folders: Set<String>, isSealed: Bool) -> ImageIndexError? {
         guard Self.isValidName(name) else {
-            return .invalid(place: "index", problem: "a file name that leaves its folder or has an impossible length")
+            return .invalid(place: "index", problem: "a file name escapes its folder or has an invalid length")
         }
         if let previous, !previous.utf8.lexicographicallyPrecedes(name.utf8) {
-            return .invalid(place: name, problem: "files are not in the order of their names, or one is there twice")
+            return .invalid(place: name, problem: "file names are unsorted or duplicated")
         }
         if let slash = name.lastIndex(of: "/"), !folders.contains(String(name[..<slash])) {
             return .invalid(place: name, problem: "its folder is not in the index")
         }
-        guard mode <= 0o7777 else { return .invalid(place: name, problem: "a mode of \(mode)") }
-        guard size <= ImageIndex.byteLimit else { return .invalid(place: name, problem: "a size of \(size) bytes") }
+        guard mode <= 0o7777 else { return .invalid(place: name, problem: "invalid mode \(mode)") }
+        guard size <= ImageIndex.byteLimit else { return .invalid(place: name, problem: "invalid size \(size)") }
         if kind == .folder {
             let isEmpty = size == 0 && regions.isEmpty
             return isEmpty ? nil : .invalid(place: name, problem: "a folder with content")
@@ -409,28 +409,28 @@ extension ImageFile {
 
 extension ImageRegion {
     fileprivate func problem(isSealed: Bool) -> String? {
-        guard rawOffset % UInt64(ImageIndex.regionBytes) == 0 else { return "it does not begin where regions begin" }
-        guard parts.isEmpty || encoding == .composed else { return "parts where there can be none" }
+        guard rawOffset % UInt64(ImageIndex.regionBytes) == 0 else { return "its offset is not aligned" }
+        guard parts.isEmpty || encoding == .composed else { return "it has parts but is not composed" }
         let storesNothing = storedLength == 0 && storedOffset == 0 && checksum == 0 && source == 0
         if encoding == .zero {
-            return storesNothing && pages == 0 && contentHash == nil ? nil : "zeros with stored bytes"
+            return storesNothing && pages == 0 && contentHash == nil ? nil : "a zero region has stored bytes"
         }
-        guard rawLength <= UInt64(ImageIndex.regionBytes) else { return "\(rawLength) bytes in one region" }
+        guard rawLength <= UInt64(ImageIndex.regionBytes) else { return "invalid region length \(rawLength)" }
         let pageCount = (rawLength + UInt64(ImageIndex.pageBytes) - 1) / UInt64(ImageIndex.pageBytes)
-        guard pages != 0, pageCount == 64 || pages >> pageCount == 0 else { return "pages beyond its end, or none" }
+        guard pages != 0, pageCount == 64 || pages >> pageCount == 0 else { return "invalid page bitmap" }
         guard encoding == .composed else { return extent?.problem(isSealed: isSealed) }
         guard storesNothing, rawLength % UInt64(ImageIndex.pageBytes) == 0, (1...RegionPart.limit).contains(parts.count) else {
-            return "it is composed of \(parts.count) parts, with bytes of its own or a page that is not whole"
+            return "a composed region has its own data, a partial page or an invalid part count (\(parts.count))"
         }
         var covered: UInt64 = 0
         for part in parts {
             if let problem = part.extent.problem(isSealed: isSealed) { return problem }
             guard part.pages != 0, part.pages & covered == 0, part.taken & ~part.extent.allPages == 0,
                 part.taken.nonzeroBitCount == part.pages.nonzeroBitCount
-            else { return "its parts do not fit together" }
+            else { return "its parts overlap or have invalid page bitmaps" }
             covered |= part.pages
         }
-        return covered == pages ? nil : "its parts are not its pages"
+        return covered == pages ? nil : "its parts do not match its page bitmap"
     }
 }
 
@@ -438,12 +438,12 @@ extension StoredExtent {
     fileprivate func problem(isSealed: Bool) -> String? {
         let content = Int64(length) - Int64(isSealed ? ImageIndex.sealBytes : 0)
         guard contentLength > 0, Int(contentLength) <= ImageIndex.regionBytes else {
-            return "\(contentLength) bytes in one piece"
+            return "invalid extent length \(contentLength)"
         }
         switch encoding {
         case .raw where content == Int64(contentLength): return nil
         case .lz4 where content > 0 && content < Int64(contentLength): return nil
-        default: return "\(length) stored bytes for \(contentLength)"
+        default: return "stored length \(length) does not fit content length \(contentLength)"
         }
     }
 }

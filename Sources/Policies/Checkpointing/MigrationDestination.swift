@@ -204,7 +204,7 @@ package struct MigrationDestinationOperation: Sendable {
             finish(.failed(reason: reason))
         case (.stopping, .stopped):
             effects.append(.removeWorkFiles)
-            finish(.failed(reason: reason.isEmpty ? "the job is not this node's any more" : reason))
+            finish(.failed(reason: reason.isEmpty ? "the job no longer belongs to this node" : reason))
         case (.fetching, .sourceLost): abort("the source was lost before all data had arrived", now: now)
         case (.fetching, .withdrawn(let cause)), (.awaiting, .withdrawn(let cause)), (.restoring, .withdrawn(let cause)):
             abort(cause, now: now)
@@ -230,7 +230,7 @@ package struct MigrationDestinationOperation: Sendable {
             } else {
                 self.deadline = isHandedOver ? lastProgress + limits.stall : nil
             }
-        case .restoring: abort("CRIU did not end within its limit", now: now)
+        case .restoring: abort("CRIU timed out", now: now)
         case .connecting:
             if attempts == 0 { skipBufferedPackets("the source did not answer within \(limits.fetchPackets.text)") }
             connect(now: now)
@@ -276,7 +276,7 @@ package struct MigrationDestinationOperation: Sendable {
     private mutating func connect(now: ContinuousClock.Instant) {
         attempts += 1
         guard attempts <= 5 else {
-            effects.append(.warn("Nothing reaches the container's address; look at the bridge (`godwitd doctor`)."))
+            effects.append(.warn("The container's address is unreachable; check the bridge (`godwitd doctor`)."))
             return enter(.announcing, until: nil, [.announce])
         }
         deadline = now + limits.connectAttempt

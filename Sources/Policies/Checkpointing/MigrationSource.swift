@@ -258,7 +258,7 @@ package struct MigrationSourceOperation: Sendable {
     package mutating func tick(now: ContinuousClock.Instant) {
         guard let deadline, now >= deadline else { return }
         switch phase {
-        case .preparing, .freezing, .dumping, .capturingLayer: undo("it did not end within its limit", now: now)
+        case .preparing, .freezing, .dumping, .capturingLayer: undo("it timed out", now: now)
         case .thawing, .releasing: retry(now: now)
         case .handingOver:
             // Only warn: thawing now could run the job twice.

@@ -48,14 +48,14 @@ package struct OpenFiles: Sendable {
     package init(_ bytes: [UInt8]) throws(CRIUImageError) {
         self.bytes = bytes
         guard bytes.count >= 8, word(at: 0) == CRIUImage.commonMagic, word(at: 4) == Self.magic else {
-            throw CRIUImageError(place: "files.img", problem: "its magic numbers are not those of such a file")
+            throw CRIUImageError(place: "files.img", problem: "wrong magic number")
         }
         var position = 8
         while position < bytes.count {
-            guard bytes.count - position >= 4 else { throw problem("it ends within the length of an entry") }
+            guard bytes.count - position >= 4 else { throw problem("the entry's length prefix is truncated") }
             let length = Int(word(at: position))
             position += 4
-            guard length <= bytes.count - position else { throw problem("it ends within an entry") }
+            guard length <= bytes.count - position else { throw problem("the entry is truncated") }
             entries.append(try fields(in: position..<position + length))
             position += length
         }
@@ -84,10 +84,10 @@ package struct OpenFiles: Sendable {
                 length = Int(clamping: try readVarint(&position, before: range.upperBound))
                 field.content = position..<position
             case .fixed32: length = 4
-            case nil: throw problem("a field of the unknown kind \(key & 7)")
+            case nil: throw problem("unknown protobuf wire type \(key & 7)")
             }
             guard length <= range.upperBound - position else {
-                throw problem("a field that is longer than its entry")
+                throw problem("a field is longer than its entry")
             }
             position += length
             field.content = field.content.lowerBound..<position
@@ -107,7 +107,7 @@ package struct OpenFiles: Sendable {
             if byte < 0x80 { return value }
             shift += 7
         }
-        throw problem("a number that does not end")
+        throw problem("a varint is unterminated")
     }
 
     /// The nested messages with a given field number, each as its fields by number.

@@ -98,7 +98,7 @@ package struct PageMap: Sendable, Equatable {
     ) throws(CRIUImageError) -> PageMap {
         var image = try CRIUImage(name: name, bytes, magic: CRIUImage.pageMapMagic)
         guard let head = try image.next(), let pages = head[1], pages <= UInt64(UInt32.max) else {
-            throw image.error("no number of a file of pages")
+            throw image.error("the pages file ID is missing")
         }
         var map = PageMap(pagesFile: "pages-\(pages).img", runs: [])
         var offset: UInt64 = 0
@@ -112,12 +112,12 @@ package struct PageMap: Sendable, Equatable {
             if entry[Field.inParent] == 1 { flags.insert(.parent) }
             guard let address = entry[Field.address], let count = entry[Field.pageCount] ?? entry[Field.legacyPageCount]
             else {
-                throw image.error("no address, or no number of pages")
+                throw image.error("the address or page count is missing")
             }
-            guard !flags.contains(.parent) else { throw image.error("pages that are in an earlier dump") }
-            guard count > 0, count <= pageLimit - total else { throw image.error("\(count) pages") }
+            guard !flags.contains(.parent) else { throw image.error("pages in an earlier dump are not supported") }
+            guard count > 0, count <= pageLimit - total else { throw image.error("invalid page count \(count)") }
             guard address % page == 0, address >= end, address <= UInt64.max - count * page else {
-                throw image.error("pages at \(address), which no page or an earlier entry has")
+                throw image.error("address \(address) is unaligned, out of range or overlaps an earlier entry")
             }
             map.runs.append(Run(address: address, pageCount: count, flags: flags, offset: offset, pageBytes: page))
             total += count
@@ -152,14 +152,14 @@ package struct DumpedMemory: Sendable, Equatable {
         }
         var image = try CRIUImage(name: "inventory.img", inventory, magic: CRIUImage.inventoryMagic)
         guard let version = try image.next()?[1], Self.knownVersions.contains(version) else {
-            throw image.error("a version of CRIU's images that this release does not know")
+            throw image.error("unsupported CRIU image version")
         }
         var mapsByPagesFile: [String: String] = [:]
         for name in files.keys.sorted() where name != "inventory.img" {
             guard let bytes = files[name] else { continue }
             let map = try PageMap.decode(name: name, bytes, pageBytes: UInt64(pageBytes))
             if let other = mapsByPagesFile.updateValue(name, forKey: map.pagesFile) {
-                throw CRIUImageError(place: name, problem: "it has its pages in \(map.pagesFile), as \(other) has")
+                throw CRIUImageError(place: name, problem: "\(map.pagesFile) is also used by \(other)")
             }
             guard sizes[map.pagesFile] == map.fileLength else {
                 let found = sizes[map.pagesFile].map { "\($0) bytes" } ?? "not there"

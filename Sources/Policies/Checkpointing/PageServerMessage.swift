@@ -101,10 +101,10 @@ package struct PageServerMessage: Sendable, Equatable {
             // Every page size is a multiple of this one.
             let page: UInt64 = 4096
             guard (1...pageLimit).contains(message.pageCount) else {
-                throw refuse("\(message.pageCount) pages, where 1 to \(pageLimit) can be")
+                throw refuse("page count \(message.pageCount) is not between 1 and \(pageLimit)")
             }
             guard message.address % page == 0, message.address <= UInt64.max - message.pageCount * page else {
-                throw refuse("pages at address \(message.address), where none can be")
+                throw refuse("address \(message.address) is unaligned or out of range")
             }
         case .open, .openAnswered, .parent, .close, .forceClose: break
         }

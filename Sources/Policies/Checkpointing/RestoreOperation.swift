@@ -232,7 +232,7 @@ package struct RestoreOperation: Sendable {
             stepFailed(.unavailable(reason: "extracting the images took too long; is the disk busy?"), now: now)
         case .restoring:
             // A timeout may only mean a busy machine, so it never causes a fallback to an older generation.
-            let reason = "CRIU did not end within its limit; is the machine busy?"
+            let reason = "CRIU timed out; is the machine busy?"
             let isLast = attempt >= limits.attemptsPerGeneration
             stepFailed(isLast ? .unavailable(reason: reason) : .refused(reason: reason), now: now)
         case .cleaningUp(let next, let attempts):
@@ -240,7 +240,7 @@ package struct RestoreOperation: Sendable {
             effects.append(.cleanUp)
             if attempts == 2 {
                 effects.append(
-                    .warn("What a failed restore of job \(request.job) left could not be deleted in 2 attempts.")
+                    .warn("Cleanup after the failed restore of job \(request.job) did not finish in 2 attempts.")
                 )
             }
             self.deadline = now + limits.cleanupAttempt

@@ -74,11 +74,11 @@ package struct TarHeader: Sendable, Equatable {
             throw TarError("a header in it is damaged")
         }
         guard block[156] == UInt8(ascii: "0") || block[156] == 0 else {
-            throw TarError("there is something in it that is not a file")
+            throw TarError("it has an entry that is not a regular file")
         }
         let name = block[..<100].prefix { $0 != 0 }
         guard !name.isEmpty, block[345] == 0, let text = String(validating: name, as: UTF8.self) else {
-            throw TarError("a name in it cannot be read")
+            throw TarError("it has an invalid file name")
         }
         let size: UInt64?
         if block[124] == 0x80 {
@@ -88,7 +88,7 @@ package struct TarHeader: Sendable, Equatable {
         } else {
             size = octal(block[124..<136])
         }
-        guard let size, let modified = octal(block[136..<148]) else { throw TarError("a size in it cannot be read") }
+        guard let size, let modified = octal(block[136..<148]) else { throw TarError("it has an invalid file size or time") }
         return TarHeader(name: text, size: size, modified: modified)
     }
 

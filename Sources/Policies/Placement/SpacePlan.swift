@@ -43,7 +43,7 @@ package struct SpacePlan: Sendable {
                 generation: entry.generation,
                 node: node,
                 reason:
-                    "checkpoints take \(used) on node \(node), which keeps \(bound) of them (checkpoints.spaceLimit).",
+                    "checkpoints take \(used) on node \(node), whose limit is \(bound) (checkpoints.spaceLimit).",
                 time: now
             )
             commands.append(.checkpoint(.releaseCheckpoint(release)))

@@ -353,7 +353,7 @@ extension NodeFeature {
         switch self {
         case .containers: "run containers"
         case .cgroups: "use cgroups"
-        case .userIDs: "run a job as another `user` than root"
+        case .userIDs: "run a job as a non-root `user`"
         case .isolation: "isolate a job, as `privacy` demands"
         case .checkpoints: "checkpoint or restore a job without `checkpoint.portable`"
         case .portableCheckpoints: "run a job with `checkpoint.portable`"

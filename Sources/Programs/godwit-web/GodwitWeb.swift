@@ -137,7 +137,7 @@ struct GodwitWeb: AsyncParsableCommand {
                 agents: agents
             )
             cluster.revocations = .forServer(in: cluster.cluster)
-            if cluster.revocations == nil { report("revoked agents are not noticed; set $STATE_DIRECTORY to a folder") }
+            if cluster.revocations == nil { report("agent certificates are not checked for revocation; set $STATE_DIRECTORY to a folder") }
             settings = WebSettings(audience: .everybody(at: try .init(url)), cluster: cluster, pages: try pageFolder())
         } else {
             let load: @Sendable () throws -> Credentials = { [identity, agent] in

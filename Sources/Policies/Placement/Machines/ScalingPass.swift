@@ -225,7 +225,7 @@ struct ScalingPass {
     /// Whether a draining machine can stop without losing anything; records the obstacle if not.
     private mutating func mayStop(_ record: MachineRecord) -> Bool {
         func blocked(_ condition: String) -> Bool {
-            blockedStops.append("Machine \(record.name) is stopped when \(condition).")
+            blockedStops.append("Machine \(record.name) will be stopped when \(condition).")
             return false
         }
         if let job = state.jobsLeft(on: record.name).first {

@@ -18,7 +18,7 @@ struct AccessImageAdd: GodwitCommand {
         commandName: "add",
         abstract: "Allow images from a registry, or from a path on the nodes.",
         discussion: """
-            Once there is a rule, all other images and all uploaded ones are refused, also to administrators. The \
+            Once there is a rule, all other images and all uploaded ones are refused, even for administrators. The \
             most specific rule applies. See operating/trusted-images.md in the manual. Requires the admin role. \
             JSON: AccessReply.
 

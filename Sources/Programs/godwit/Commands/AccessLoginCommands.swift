@@ -39,13 +39,13 @@ struct AccessLoginSet: GodwitCommand {
         abstract: "Add a provider, or change the settings that are given.",
         discussion: """
             Register Godwit at the provider as a public client with the redirect address http://127.0.0.1/callback. \
-            Nobody gets in until a group is mapped. 'none' removes a file, a claim or a range.
+            Nobody can log in until a group is mapped. 'none' removes a file, a claim or a range.
 
               godwit access login set lab --issuer https://sso.example.org/realms/lab --client-id godwit
             """
     )
 
-    @Argument(help: "The provider's name, which ends the names of its users: up to 16 of a-z, 0-9 and -.")
+    @Argument(help: "The provider's name, used as the suffix of user names: up to 16 characters of a-z, 0-9 and -.")
     var name: String
 
     @Option(help: ArgumentHelp("The issuer, exactly as the provider writes it.", valueName: "url"))
@@ -55,7 +55,7 @@ struct AccessLoginSet: GodwitCommand {
     var clientID: String?
 
     @Option(
-        help: ArgumentHelp("Scopes beside openid, separated by spaces. Initially 'profile email'.", valueName: "scopes")
+        help: ArgumentHelp("Scopes besides openid, separated by spaces. Initially 'profile email'.", valueName: "scopes")
     )
     var scopes: String?
 
@@ -141,8 +141,8 @@ struct AccessLoginMap: GodwitCommand {
         commandName: "map",
         abstract: "Give the members of a group a role, and an account or a quota.",
         discussion: """
-            Replaces the group's mapping. Of several groups the highest role counts. With a quota, the first login \
-            creates an account of the user's own.
+            Replaces the group's mapping. A user in several groups gets the highest role. With a quota, the first login \
+            creates a personal account.
 
               godwit access login map lab /physics --account physics
               godwit access login map lab /students --cpus 8 --memory 32GiB
@@ -165,16 +165,16 @@ struct AccessLoginMap: GodwitCommand {
     @Option(help: ArgumentHelp("The primary group of their Unix users.", valueName: "gid"))
     var unixGroup: UInt32?
 
-    @Option(help: ArgumentHelp("Each one's quota of vCPUs.", valueName: "vcpus"), transform: parseVCPUs)
+    @Option(help: ArgumentHelp("Per-user quota of vCPUs.", valueName: "vcpus"), transform: parseVCPUs)
     var cpus: Double?
 
-    @Option(help: ArgumentHelp("Each one's quota of memory.", valueName: "amount"), transform: parseMemory)
+    @Option(help: ArgumentHelp("Per-user quota of memory.", valueName: "amount"), transform: parseMemory)
     var memory: ByteCount?
 
-    @Option(help: ArgumentHelp("Each one's quota of GPUs.", valueName: "count"))
+    @Option(help: ArgumentHelp("Per-user quota of GPUs.", valueName: "count"))
     var gpus: UInt32?
 
-    @Option(help: ArgumentHelp("Each one's quota of running jobs.", valueName: "count"))
+    @Option(help: ArgumentHelp("Per-user quota of running jobs.", valueName: "count"))
     var jobs: UInt32?
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

@@ -10,7 +10,7 @@ struct AccessOwnersGroup: ParsableCommand {
         abstract: "Set who may bring nodes of their own.",
         discussion: """
             An owned node, such as an agent on an HPC login node, runs only its owner's jobs. It never votes, and gets \
-            nothing of other users' work. Initially nobody may bring one.
+            no data of other users' jobs. Initially nobody may bring one.
             """,
         subcommands: [AccessOwnerAdd.self, AccessOwnerRemove.self]
     )
@@ -53,7 +53,7 @@ struct AccessOwnerAdd: GodwitCommand {
     )
     var account: String?
 
-    @Option(help: ArgumentHelp("The most nodes of one user, up to 768.", valueName: "count"))
+    @Option(help: ArgumentHelp("Maximum nodes per user, up to 768.", valueName: "count"))
     var limit: UInt32 = 100
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

@@ -39,7 +39,7 @@ struct ClusterBackup: GodwitCommand {
     @Flag(help: "Replace the file if it exists.")
     var force = false
 
-    @Flag(help: "Leave out the usage and provenance records, and the audit log but for its newest entries.")
+    @Flag(help: "Leave out the usage and provenance records, and all but the newest audit log entries.")
     var withoutRecords = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

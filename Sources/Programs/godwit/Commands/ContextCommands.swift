@@ -11,7 +11,7 @@ extension CommandContext {
     /// The user's saved contexts, each an identity with agent addresses, as in a kubeconfig.
     func contexts() throws -> Contexts {
         guard let contexts = Contexts(environment: environment) else {
-            throw CommandFailure(.usage, "HOME is not set, so there is no default place; name the file or folder")
+            throw CommandFailure(.usage, "HOME is not set, so there is no default location; name the file or folder")
         }
         return contexts
     }

@@ -25,7 +25,7 @@ struct DatasetSourceOptions: ParsableArguments {
     var allowWithdrawn = false
 
     func validate() throws {
-        guard isLabel(name) else { throw ValidationError("The name of a data set has 1 to 63 of a-z, 0-9 and -") }
+        guard isLabel(name) else { throw ValidationError("The name of a data set has 1 to 63 characters of a-z, 0-9 and -") }
         let isBucket = source?.contains("://") == true
         if isBucket, source.flatMap(S3Location.init(text:)) == nil {
             throw ValidationError("Write a folder, or s3://BUCKET/PREFIX")
@@ -33,7 +33,7 @@ struct DatasetSourceOptions: ParsableArguments {
         // The message must not repeat the value, which may be the secret itself.
         guard isBucket == (login != nil), login.map(SecretUse.isName) ?? true else {
             throw ValidationError(
-                "An s3:// source goes with --login and the name of a secret; 'godwit secret set' stores one"
+                "An s3:// source needs --login with the name of a secret; 'godwit secret set' stores one"
             )
         }
         if shared, source?.hasPrefix("/") != true { throw ValidationError("--shared needs the folder's absolute path") }
