@@ -83,12 +83,12 @@ package actor ArchiveUploads {
     private struct Upload {
         var archive: any IncomingArchive
         var received: UInt64 = 0
-        var touched: ContinuousClock.Instant
+        var lastUse: ContinuousClock.Instant
         var isBusy = false
     }
     private var uploads: [Key: Upload] = [:]
     /// The number of uploads whose archive is still being opened.
-    private var beginning = 0
+    private var openingCount = 0
     private var sweep: Task<Void, Never>?
     private let timeout: Duration
     private let begin: @Sendable () async throws -> any IncomingArchive
@@ -111,7 +111,7 @@ package actor ArchiveUploads {
     }
 
     private func sweepNow() -> Bool {
-        uploads = uploads.filter { $0.value.isBusy || $0.value.touched + timeout > .now }
+        uploads = uploads.filter { $0.value.isBusy || $0.value.lastUse + timeout > .now }
         if uploads.isEmpty { sweep = nil }
         return !uploads.isEmpty
     }
@@ -134,13 +134,13 @@ package actor ArchiveUploads {
             guard offset == 0 else {
                 throw RPCFailure(.notFound, "nothing of this upload is here; begin it again, on one connection")
             }
-            guard uploads.count + beginning < Self.limit else {
+            guard uploads.count + openingCount < Self.limit else {
                 throw RPCFailure(.exhausted, "\(Self.limit) checkpoints are being imported already; try again")
             }
-            beginning += 1
-            defer { beginning -= 1 }
+            openingCount += 1
+            defer { openingCount -= 1 }
             let archive = try await begin()
-            uploads[key] = Upload(archive: archive, touched: .now)
+            uploads[key] = Upload(archive: archive, lastUse: .now)
             sweepLater()
         }
         guard let upload = uploads[key], !upload.isBusy, upload.received == offset else {
@@ -157,7 +157,7 @@ package actor ArchiveUploads {
             uploads[key] = nil
             return (received, upload.archive)
         }
-        uploads[key] = Upload(archive: upload.archive, received: received, touched: .now)
+        uploads[key] = Upload(archive: upload.archive, received: received, lastUse: .now)
         return (received, nil)
     }
 }

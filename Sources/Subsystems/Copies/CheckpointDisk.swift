@@ -24,8 +24,8 @@ package final class CheckpointDisk: Sendable {
     package func absence() -> String? {
         lock.withLock { _ in
             do throws(SystemError) {
-                if let known = try name(at: outerMarker) {
-                    if try name(at: innerMarker) == known { return nil }
+                if let expectedID = try name(at: outerMarker) {
+                    if try name(at: innerMarker) == expectedID { return nil }
                     guard try FileSystem.list(folder).contains(where: { $0 == ".new" || hasCheckpoints($0) }) else {
                         return "\(folder) does not hold this node's checkpoints: mount the disk that does. "
                             + "If they are permanently lost, confirm that with `touch \(confirmationPath)`."

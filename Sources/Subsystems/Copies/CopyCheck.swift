@@ -27,7 +27,7 @@ package struct CopyCheck: Sendable, Equatable {
 // A holder verifies its copy when a user asks, or when another node has received damaged data from it.
 extension CopyKeeper {
     /// The interval between progress messages.
-    private static var noticePeriod: Duration { .milliseconds(250) }
+    private static var progressInterval: Duration { .milliseconds(250) }
 
     /// Verifies a copy and handles any damage; `sink` gets periodic progress and then the result.
     ///
@@ -56,7 +56,7 @@ extension CopyKeeper {
     }
 
     private static func tick() async throws -> CopyCheck? {
-        try await Task.sleep(for: noticePeriod)
+        try await Task.sleep(for: progressInterval)
         return nil
     }
 

@@ -40,9 +40,9 @@ package struct CheckpointKeyController: LeaderController {
         at time: Timestamp,
         secret: (Int) throws -> [UInt8]
     ) throws -> [LeaderStep] {
-        let sending = try state.keyring.map { try GossipKeyring.decode($0.secret.bytes.span).sendingNumber }
+        let primaryKeyNumber = try state.keyring.map { try GossipKeyring.decode($0.secret.bytes.span).sendingNumber }
         // A single node has no gossip key yet, so use the number that its first one will have.
-        let gossipKey = sending ?? GossipKeyring.firstNumber
+        let gossipKey = primaryKeyNumber ?? GossipKeyring.firstNumber
         var steps: [LeaderStep] = []
         // Once secrets are encrypted in the state, the controller of `Secrets` creates the keys.
         if !state.sealsSecrets, let number = state.nextCheckpointKey(gossipKey: gossipKey) {
@@ -56,8 +56,8 @@ package struct CheckpointKeyController: LeaderController {
                 )
             )
         }
-        let surplus = state.surplusCheckpointKeys(at: time)
-        if !surplus.isEmpty { steps.append(.propose(.trust(.dropCheckpointKeys(numbers: surplus, time: time)))) }
+        let unusedKeys = state.surplusCheckpointKeys(at: time)
+        if !unusedKeys.isEmpty { steps.append(.propose(.trust(.dropCheckpointKeys(numbers: unusedKeys, time: time)))) }
         return steps
     }
 }

@@ -23,19 +23,19 @@ actor CopyFetch {
     private let metrics: CopyMetrics?
     private let link: any PeerLink
     private let onCorruptSource: @Sendable (NodeID, String) async -> Void
-    private let wakes = OperationEvents<Bool>()
+    private let wakeups = OperationEvents<Bool>()
     /// The transfer that began while the checkpoint was being written; nil once it is taken over.
     private var earlyTransfer: Task<EarlyCopy?, Never>?
     /// The bytes that the early transfer has written, until the index shows whether they are usable.
-    private var early: UInt64 = 0
+    private var earlyByteCount: UInt64 = 0
 
     private var incoming: (any IncomingCopy)?
     private var index: [UInt8] = []
     private var indexLength: UInt64 = 0
     private var offset: UInt64 = 0
-    private var step: Task<Void, Never>?
+    private var currentTask: Task<Void, Never>?
     /// Whether the copy reuses the data of earlier generations on this node.
-    private var shares = true
+    private var reusesLocalData = true
     private var outcome: CopyTransferOutcome?
 
     /// `raw` is the catalog's uncompressed size, and `onCorruptSource` is called for a holder that sends wrong data.
@@ -74,9 +74,9 @@ actor CopyFetch {
 
     /// Runs the transfer to its end.
     func run() async -> CopyTransferOutcome {
-        await takeOver()
+        await adoptEarlyTransfer()
         await withTaskCancellationHandler {
-            await wakes.drive(deadline: { await self.core.deadline }) { event in
+            await wakeups.drive(deadline: { await self.core.deadline }) { event in
                 await self.advance(isTimer: event == nil)
             }
         } onCancel: {
@@ -86,20 +86,20 @@ actor CopyFetch {
     }
 
     /// Stops the early transfer, and continues from the data that it has received.
-    private func takeOver() async {
+    private func adoptEarlyTransfer() async {
         guard let earlyTransfer else { return }
         self.earlyTransfer = nil
         earlyTransfer.cancel()
         guard let copy = await earlyTransfer.value, !core.isFinished else { return }
         incoming = copy.incoming
-        early = copy.byteCount
+        earlyByteCount = copy.byteCount
         core = CopyTransfer(sources: sources, early: (copy.source, copy.byteCount), limits: limits, now: .now)
     }
 
     /// Passes an event to the state machine at once, so that none is lost, and wakes the loop that runs the effects.
     private func receive(_ event: CopyTransferEvent) {
         core.receive(event, now: .now)
-        wakes.send(true)
+        wakeups.send(true)
     }
 
     private func advance(isTimer: Bool) async -> Bool {
@@ -113,22 +113,22 @@ actor CopyFetch {
 
     private func carryOut(_ effect: CopyTransferEffect) async {
         switch effect {
-        case .request(let node, let offset, let number): ask(node, from: offset, number)
+        case .request(let node, let offset, let number): sendRequest(node, from: offset, number)
         case .cancelRequest:
-            step?.cancel()
-            await step?.value
-            step = nil
+            currentTask?.cancel()
+            await currentTask?.value
+            currentTask = nil
         case .discard:
             incoming = nil
             offset = 0
-            early = 0
+            earlyByteCount = 0
         case .store: store()
         case .reportCorrupt(let node, let reason): await onCorruptSource(node, reason)
         case .finished(let end): outcome = end
         }
     }
 
-    private func ask(_ node: NodeID, from offset: UInt64, _ number: Int) {
+    private func sendRequest(_ node: NodeID, from offset: UInt64, _ number: Int) {
         index = []
         indexLength = 0
         self.offset = offset
@@ -139,10 +139,10 @@ actor CopyFetch {
             offset: offset,
             isUrgent: isUrgent
         )
-        step = Task(name: "copy.fetch") {
+        currentTask = Task(name: "copy.fetch") {
             do {
-                request.held = try await opened().held
-                try await link.fetchCopy(request, from: node) { piece in try await self.take(piece, number) }
+                request.held = try await openCopy().held
+                try await link.fetchCopy(request, from: node) { piece in try await self.handlePiece(piece, number) }
                 receive(.ended(number: number))
             } catch let failure as RPCFailure where failure.code == .notFound {
                 receive(.corrupt(reason: failure.message, number: number))
@@ -156,7 +156,7 @@ actor CopyFetch {
         }
     }
 
-    private func take(_ piece: CopyPiece, _ number: Int) async throws {
+    private func handlePiece(_ piece: CopyPiece, _ number: Int) async throws {
         try Task.checkCancellation()
         metrics?.received.increment(by: piece.index.count + piece.data.count)
         if !piece.index.isEmpty {
@@ -172,14 +172,14 @@ actor CopyFetch {
                 throw CopyProblem.damaged(reason: "its index is longer than it says")
             }
             if UInt64(index.count) == indexLength {
-                let copy = try await opened()
+                let copy = try await openCopy()
                 let dataLength = try await copy.begin(index: index, seal: seal)
                 metrics?.spared.increment(by: Int64(clamping: copy.spared))
-                guard offset == 0 || early == 0 || copy.kept == early else {
+                guard offset == 0 || earlyByteCount == 0 || copy.kept == earlyByteCount else {
                     receive(.prefixUnusable(number: number))
                     throw CancellationError()
                 }
-                early = 0
+                earlyByteCount = 0
                 receive(.begun(dataLength: dataLength, number: number))
             }
         }
@@ -190,22 +190,22 @@ actor CopyFetch {
         receive(.received(byteCount: piece.data.count, number: number))
     }
 
-    private func opened() async throws -> any IncomingCopy {
+    private func openCopy() async throws -> any IncomingCopy {
         if let incoming { return incoming }
-        let made = try await images.incoming(job: job, generation: generation, sharing: shares)
-        incoming = made
-        return made
+        let newCopy = try await images.incoming(job: job, generation: generation, sharing: reusesLocalData)
+        incoming = newCopy
+        return newCopy
     }
 
     private func store() {
-        step = Task(name: "copy.store") {
+        currentTask = Task(name: "copy.store") {
             do {
                 guard let incoming else { throw CopyProblem.unavailable(reason: "nothing came") }
                 _ = try await incoming.finish()
                 receive(.stored)
             } catch CopyProblem.damaged(let reason) {
-                if shares, incoming?.held.isEmpty == false {
-                    shares = false
+                if reusesLocalData, incoming?.held.isEmpty == false {
+                    reusesLocalData = false
                     return receive(.reusedDataCorrupt)
                 }
                 receive(.rejected(reason: reason))

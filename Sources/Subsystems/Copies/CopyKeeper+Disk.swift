@@ -23,19 +23,19 @@ extension CopyKeeper {
     ///
     /// It acts only on a difference that two consecutive sweeps have found, so operations in progress can finish.
     func sweep() async {
-        let stored: [CheckpointRecord]
-        do { stored = try await images.catalog() } catch {
+        let storedRecords: [CheckpointRecord]
+        do { storedRecords = try await images.catalog() } catch {
             logger.warning("checkpoint.catalog.failed", metadata: ["error": "\(error)"])
             return
         }
         let isFull = await images.isNearlyFull()
         full.withLock { $0 = isFull }
-        await deleteStrays(among: stored)
+        await deleteStrays(among: storedRecords)
         let state = await replica.state
         guard state.keepsCopies, await images.absence() == nil else { return }
-        let here = Set(stored.map { Key(job: $0.job, generation: $0.generation) })
-        scrub.update(here.map { "\($0.job)/\($0.generation)" }, now: .now)
-        await reportMissing(here, state)
+        let keysOnDisk = Set(storedRecords.map { Key(job: $0.job, generation: $0.generation) })
+        scrub.update(keysOnDisk.map { "\($0.job)/\($0.generation)" }, now: .now)
+        await reportMissing(keysOnDisk, state)
         await freeSpace(state)
     }
 
@@ -46,10 +46,10 @@ extension CopyKeeper {
         for command in plan { await propose(command) }
     }
 
-    private func deleteStrays(among stored: [CheckpointRecord]) async {
-        let deleted = await checkpoints(.deleted, among: stored) ?? []
-        let found = Set(deleted.map { Key(job: $0.job, generation: $0.generation) })
-        for key in found.intersection(strays).sorted(by: { ($0.job, $0.generation) < ($1.job, $1.generation) }) {
+    private func deleteStrays(among storedRecords: [CheckpointRecord]) async {
+        let deleted = await checkpoints(.deleted, among: storedRecords) ?? []
+        let candidates = Set(deleted.map { Key(job: $0.job, generation: $0.generation) })
+        for key in candidates.intersection(strays).sorted(by: { ($0.job, $0.generation) < ($1.job, $1.generation) }) {
             logger.info(
                 "checkpoint.stray.removed",
                 metadata: ["job": "\(key.job)", "generation": "\(key.generation)"]
@@ -58,25 +58,25 @@ extension CopyKeeper {
                 try await images.remove(job: key.job, generation: key.generation)
             }
         }
-        strays = found
+        strays = candidates
     }
 
-    private func reportMissing(_ here: Set<Key>, _ state: ClusterState) async {
-        var found: Set<Key> = []
+    private func reportMissing(_ keysOnDisk: Set<Key>, _ state: ClusterState) async {
+        var candidates: Set<Key> = []
         for job in state.jobs(in: .checkpointed) {
             for entry in job.catalog
             where entry.state == .complete && entry.copies != nil && entry.holders.contains(node) {
                 let key = Key(job: job.id, generation: entry.generation)
-                if !here.contains(key) { found.insert(key) }
+                if !keysOnDisk.contains(key) { candidates.insert(key) }
             }
         }
         let reason = "Its files are gone from the store."
-        for key in found.intersection(missing).sorted(by: { ($0.job, $0.generation) < ($1.job, $1.generation) }) {
+        for key in candidates.intersection(missing).sorted(by: { ($0.job, $0.generation) < ($1.job, $1.generation) }) {
             await propose(
                 .copy(.copyDamaged(job: key.job, generation: key.generation, node: node, reason: reason, time: now()))
             )
         }
-        missing = found
+        missing = candidates
     }
 
     // MARK: Scrubbing

@@ -27,8 +27,8 @@ extension CopyKeeper {
                 }
                 if request.isGrowing { return }
             }
-            let keepers = job?.checkpoint(request.generation).map { $0.holders + $0.wantedCopies } ?? []
-            if !state.mayUse(.attributedCommands) || keepers.contains(caller) || job?.isHeld(by: caller) == true {
+            let allowedNodes = job?.checkpoint(request.generation).map { $0.holders + $0.wantedCopies } ?? []
+            if !state.mayUse(.attributedCommands) || allowedNodes.contains(caller) || job?.isHeld(by: caller) == true {
                 return
             }
             let clones = state.activeJobs(on: caller).lazy.filter { $0.node == caller }

@@ -21,7 +21,7 @@ extension CopyKeeper {
     /// The stored checkpoints with this verdict; nil while the disk is unmounted or the local replica lags.
     func checkpoints(_ verdict: DataVerdict, among stored: [CheckpointRecord]) async -> [CheckpointRecord]? {
         guard await images.absence() == nil else { return nil }
-        do { try await unknownJobs.update(checkpointed: Set(stored.map(\.job))) } catch { logNotes(error) }
+        do { try await unknownJobs.update(checkpointed: Set(stored.map(\.job))) } catch { logSaveFailure(error) }
         guard let unknown = await unknownJobs.all else { return nil }
         let state = await replica.state
         return stored.filter { record in
@@ -31,12 +31,12 @@ extension CopyKeeper {
     }
 
     func noteTitles(of changed: [JobID], in state: ClusterState) async {
-        let held = changed.compactMap { state.job($0) }.filter { $0.catalog.contains { $0.holders.contains(node) } }
-        guard !held.isEmpty else { return }
-        do { try await unknownJobs.noteTitles(of: held) } catch { logNotes(error) }
+        let jobsWithCopies = changed.compactMap { state.job($0) }.filter { $0.catalog.contains { $0.holders.contains(node) } }
+        guard !jobsWithCopies.isEmpty else { return }
+        do { try await unknownJobs.noteTitles(of: jobsWithCopies) } catch { logSaveFailure(error) }
     }
 
-    private func logNotes(_ error: any Error) {
+    private func logSaveFailure(_ error: any Error) {
         logger.warning("unknown.notes.failed", metadata: ["error": "\(error)"])
     }
 
@@ -44,9 +44,9 @@ extension CopyKeeper {
     func conflict(with key: Key) async -> String? {
         guard let entry = await replica.state.job(key.job)?.checkpoint(key.generation), !entry.holders.contains(node),
             await images.contains(job: key.job, generation: key.generation),
-            let own = try? await images.catalog().first(where: { $0.job == key.job && $0.generation == key.generation }
+            let localRecord = try? await images.catalog().first(where: { $0.job == key.job && $0.generation == key.generation }
             ),
-            own.seal != nil, own.seal != entry.seal
+            localRecord.seal != nil, localRecord.seal != entry.seal
         else { return nil }
         return "Node \(node) has an unknown checkpoint with that number. An administrator deletes it with `godwit "
             + "cluster unknown delete checkpoint/\(key.job)`."

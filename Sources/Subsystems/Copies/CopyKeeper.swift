@@ -157,28 +157,28 @@ package actor CopyKeeper: CopySource, Service {
     /// Reconciles only if a changed job concerns copies on this node, since most changes do not.
     private func reconcile(after changed: [JobID]) async {
         let state = await replica.state
-        let isAsked = changed.contains { id in
+        let concernsThisNode = changed.contains { id in
             fetches.keys.contains { $0.job == id }
                 || state.job(id)?.catalog.contains { $0.wantedCopies.contains(node) } == true
         }
-        if isAsked { await reconcile() }
+        if concernsThisNode { await reconcile() }
         await noteTitles(of: changed, in: state)
     }
 
     /// Starts fetching the copies assigned to this node, and cancels fetches that are no longer wanted.
     func reconcile() async {
         let state = await replica.state
-        var wanted: [(job: JobRecord, entry: CatalogEntry)] = []
+        var assignedCopies: [(job: JobRecord, entry: CatalogEntry)] = []
         for job in state.hasActiveJobsAndCheckpoints ? state.activeJobs : [] where job.role.ownsCheckpointFiles {
             for entry in job.catalog where entry.state == .complete && entry.wantedCopies.contains(node) {
-                wanted.append((job, entry))
+                assignedCopies.append((job, entry))
             }
         }
-        let keys = Set(wanted.map { Key(job: $0.job.id, generation: $0.entry.generation) })
+        let keys = Set(assignedCopies.map { Key(job: $0.job.id, generation: $0.entry.generation) })
         early.dropUnclaimed(except: keys)
         retries.keep(only: keys)
         for (key, running) in fetches where !running.isUrgent && !keys.contains(key) { await running.fetch.cancel() }
-        for (job, entry) in wanted {
+        for (job, entry) in assignedCopies {
             let key = Key(job: job.id, generation: entry.generation)
             guard fetches.count(where: { !$0.value.isUrgent }) < settings.fetchLimit else { return }
             guard retries.mayTry(key, now: .now) else { continue }

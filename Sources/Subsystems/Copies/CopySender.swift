@@ -53,7 +53,7 @@ package final class CopySender: Sendable {
 
     private let images: any CheckpointStore
     private let rate: Mutex<ByteRate>
-    private let open = Mutex<(next: UInt64, transfers: [Transfer])>((0, []))
+    private let active = Mutex<(next: UInt64, transfers: [Transfer])>((0, []))
     private let metrics: CopyMetrics?
     private let now: @Sendable () -> ContinuousClock.Instant
     private let sleep: @Sendable (Duration) async throws -> Void
@@ -67,7 +67,7 @@ package final class CopySender: Sendable {
     /// Bandwidth that has been unused for this long goes to transfers of lower priority.
     private static let idleTime: Duration = .milliseconds(10)
     /// The longest that a transfer yields for one message, so that its receiver does not time out.
-    private static let timeout: Duration = .seconds(2)
+    private static let maximumYield: Duration = .seconds(2)
 
     /// `bytesPerSecond` limits all background transfers together; 0 means unlimited.
     package init(
@@ -88,16 +88,16 @@ package final class CopySender: Sendable {
     ///
     /// - Throws: `RPCFailure`; `notFound` if this node does not have the requested checkpoint.
     func send(_ request: CopyRequest, _ sink: (CopyPiece) async throws -> Void) async throws {
-        let transfer = open.withLock { open -> Transfer? in
-            guard open.transfers.count < Self.limit else { return nil }
-            open.next += 1
+        let transfer = active.withLock { active -> Transfer? in
+            guard active.transfers.count < Self.limit else { return nil }
+            active.next += 1
             let transfer = Transfer(
-                number: open.next,
+                number: active.next,
                 job: request.job,
                 generation: request.generation,
                 offset: request.offset
             )
-            open.transfers.append(transfer)
+            active.transfers.append(transfer)
             return transfer
         }
         guard let transfer else {
@@ -107,7 +107,7 @@ package final class CopySender: Sendable {
                 wasNotBegun: true
             )
         }
-        defer { open.withLock { $0.transfers.removeAll { $0.number == transfer.number } } }
+        defer { active.withLock { $0.transfers.removeAll { $0.number == transfer.number } } }
         if request.isGrowing { return try await sendGrowing(request, transfer, sink) }
         let copy: any OutgoingCopy
         do {
@@ -168,24 +168,24 @@ package final class CopySender: Sendable {
             offset += UInt64(bytes.count)
             if !request.isUrgent { try await yieldBandwidth(of: transfer.number) }
             try await send(CopyPiece(data: bytes), request, sink)
-            note(offset, of: transfer.number)
+            recordProgress(offset, of: transfer.number)
         }
     }
 
-    private func note(_ offset: UInt64, of number: UInt64) {
-        open.withLock { open in
-            guard let index = open.transfers.firstIndex(where: { $0.number == number }) else { return }
-            open.transfers[index].offset = offset
+    private func recordProgress(_ offset: UInt64, of number: UInt64) {
+        active.withLock { active in
+            guard let index = active.transfers.firstIndex(where: { $0.number == number }) else { return }
+            active.transfers[index].offset = offset
         }
     }
 
     /// Waits while a more advanced transfer of the same checkpoint uses the bandwidth.
     private func yieldBandwidth(of number: UInt64) async throws {
-        let end = now() + Self.timeout
+        let end = now() + Self.maximumYield
         while now() < end {
-            let isFirst = open.withLock { open in
-                guard let own = open.transfers.first(where: { $0.number == number }) else { return true }
-                return !open.transfers.contains { $0.goes(before: own) }
+            let isFirst = active.withLock { active in
+                guard let thisTransfer = active.transfers.first(where: { $0.number == number }) else { return true }
+                return !active.transfers.contains { $0.goes(before: thisTransfer) }
             }
             if isFirst { return }
             let pause = rate.withLock { $0.timeUntilIdle(for: Self.idleTime, now: now()) }

@@ -79,13 +79,13 @@ final class EarlyCopies: Sendable {
     /// Deletes the early copies that were not claimed in time.
     func dropUnclaimed(except wanted: Set<JobGeneration>) {
         let now = clock()
-        let late = transfers.withLock { transfers in
-            let late = transfers.filter { !wanted.contains($0.key) && $0.value.end <= now }
-            for key in late.keys { transfers[key] = nil }
-            return late
+        let expiredTransfers = transfers.withLock { transfers in
+            let expiredTransfers = transfers.filter { !wanted.contains($0.key) && $0.value.end <= now }
+            for key in expiredTransfers.keys { transfers[key] = nil }
+            return expiredTransfers
         }
         // A transfer that is still running has a sender that no longer responds.
-        for transfer in late.values { transfer.task.cancel() }
+        for transfer in expiredTransfers.values { transfer.task.cancel() }
     }
 
     /// Cancels all transfers.

@@ -15,9 +15,9 @@ struct KeyLender: Sendable {
     /// Loads the unencrypted keys into the keychain, and only the numbers of the encrypted ones.
     func refresh() async {
         let keys = await known()
-        let plain = keys.filter { $0.shares == nil }.map { ($0.number, $0.secret.bytes) }
-        let sealed = keys.filter { $0.shares != nil }.map(\.number)
-        keychain.replace(with: Dictionary(plain) { first, _ in first }, withheld: Set(sealed))
+        let plainKeys = keys.filter { $0.shares == nil }.map { ($0.number, $0.secret.bytes) }
+        let encryptedKeyNumbers = keys.filter { $0.shares != nil }.map(\.number)
+        keychain.replace(with: Dictionary(plainKeys) { first, _ in first }, withheld: Set(encryptedKeyNumbers))
     }
 
     /// Runs `body` with a job's key in the keychain; an unavailable key is not reported as damage.
@@ -28,8 +28,8 @@ struct KeyLender: Sendable {
         }
         await refresh()
         guard let key else { return try await body() }
-        let lent = CheckpointKeychain.Key(number: key.number, bytes: key.secret.bytes, isPerJob: key.isPerJob == true)
-        return try await keychain.lending(lent, to: job, body)
+        let jobKey = CheckpointKeychain.Key(number: key.number, bytes: key.secret.bytes, isPerJob: key.isPerJob == true)
+        return try await keychain.lending(jobKey, to: job, body)
     }
 }
 

@@ -22,7 +22,7 @@ package struct OperationEvents<Event: Sendable>: Sendable {
             for await event in stream { merge.yield(event) }
         }
         var timer: Task<Void, Never>?
-        func arm() async {
+        func resetTimer() async {
             timer?.cancel()
             guard let deadline = await deadline() else { return }
             timer = Task(name: "operation.deadline") {
@@ -30,13 +30,13 @@ package struct OperationEvents<Event: Sendable>: Sendable {
                 merge.yield(nil)
             }
         }
-        var isOver = await body(nil)
-        if !isOver {
-            await arm()
+        var isFinished = await body(nil)
+        if !isFinished {
+            await resetTimer()
             for await event in merged {
-                isOver = await body(event)
-                if isOver { break }
-                await arm()
+                isFinished = await body(event)
+                if isFinished { break }
+                await resetTimer()
             }
         }
         timer?.cancel()

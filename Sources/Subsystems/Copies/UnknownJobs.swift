@@ -48,7 +48,7 @@ package actor UnknownJobs {
     /// Nothing may be deleted while this is nil.
     package var all: Set<JobID>? {
         get async {
-            guard await replica.isCurrent(on: node), await stateName == notes.state, hasCompared else { return nil }
+            guard await replica.isCurrent(on: node), await stateID == notes.state, hasCompared else { return nil }
             return notes.unknown
         }
     }
@@ -59,7 +59,7 @@ package actor UnknownJobs {
     /// Identifies this node's state by its lineage and Raft member ID.
     ///
     /// The member ID changes with each new database. A user-owned node has none, and uses 0.
-    private var stateName: String {
+    private var stateID: String {
         get async { await "\(replica.isView ? 0 : replica.member.rawValue)/\(replica.state.lineage)" }
     }
 
@@ -68,40 +68,40 @@ package actor UnknownJobs {
     /// `checkpointed` holds the jobs that have checkpoints on this node.
     func update(checkpointed: Set<JobID>) async throws {
         guard await replica.isCurrent(on: node) else { return }
-        let name = await stateName
-        var found: Set<JobID>?
+        let name = await stateID
+        var unknownIDs: Set<JobID>?
         // The database of a single node may have been replaced by an older copy.
         if await replica.isAlone && !hasCompared || name != notes.state {
             guard try await replica.archiveGaps().isEmpty else { return }
-            let onDisk = checkpointed.union(try await jobsWithLogs())
+            let jobsOnDisk = checkpointed.union(try await jobsWithLogs())
             let state = await replica.state
-            let absent = onDisk.filter { state.job($0) == nil }
-            found = Set(try await replica.forgotten(among: absent.sorted()))
+            let jobsWithoutRecord = jobsOnDisk.filter { state.job($0) == nil }
+            unknownIDs = Set(try await replica.forgotten(among: jobsWithoutRecord.sorted()))
             // The partial state of a user-owned node also lacks live jobs.
-            if await replica.isView { found?.formUnion(absent.intersection(checkpointed)) }
+            if await replica.isView { unknownIDs?.formUnion(jobsWithoutRecord.intersection(checkpointed)) }
         }
         let state = await replica.state
-        var new = notes
-        new.state = name
-        new.unknown = (found ?? notes.unknown).filter { state.job($0) == nil }
-        new.titles = notes.titles.filter { checkpointed.contains($0.key) || state.job($0.key)?.state.isFinal == false }
-        try save(new)
+        var newNotes = notes
+        newNotes.state = name
+        newNotes.unknown = (unknownIDs ?? notes.unknown).filter { state.job($0) == nil }
+        newNotes.titles = notes.titles.filter { checkpointed.contains($0.key) || state.job($0.key)?.state.isFinal == false }
+        try save(newNotes)
         hasCompared = true
         try noteTitles(of: checkpointed.compactMap { state.job($0) })
     }
 
     func noteTitles(of jobs: [JobRecord]) throws {
-        var new = notes
-        for job in jobs where new.titles[job.id] == nil {
-            new.titles[job.id] = Title(name: job.specification.name, user: job.submitter)
+        var newNotes = notes
+        for job in jobs where newNotes.titles[job.id] == nil {
+            newNotes.titles[job.id] = Title(name: job.specification.name, user: job.submitter)
         }
-        try save(new)
+        try save(newNotes)
     }
 
-    private func save(_ new: Notes) throws {
-        guard new != notes else { return }
-        if let path { try FileSystem.writeAtomically([UInt8](JSONEncoder().encode(new)), to: path, mode: 0o600) }
-        notes = new
+    private func save(_ newNotes: Notes) throws {
+        guard newNotes != notes else { return }
+        if let path { try FileSystem.writeAtomically([UInt8](JSONEncoder().encode(newNotes)), to: path, mode: 0o600) }
+        notes = newNotes
     }
 }
 

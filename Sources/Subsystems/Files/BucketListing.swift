@@ -35,10 +35,10 @@ package struct BucketListing: Sendable {
         bucket.key = ""
         let storage = storage
         let query = query
-        let answer = try await storage.send(through: http, TransferRetries(pauses: [.milliseconds(500)])) {
+        let response = try await storage.send(through: http, TransferRetries(pauses: [.milliseconds(500)])) {
             storage.request("GET", bucket, query: query)
         }
-        guard let root = XMLElement.parse(answer.body), root.name == "ListBucketResult" else {
+        guard let root = XMLElement.parse(response.body), root.name == "ListBucketResult" else {
             throw FileProblem(
                 "the server's answer is no listing of S3; check AWS_ENDPOINT_URL in the secret of `login`"
             )
@@ -68,9 +68,9 @@ package struct BucketListing: Sendable {
 
     /// Returns the sorted paths of the objects that were stored since a time and that a local folder lacks.
     func leftovers(beside folder: String, since: Timestamp, through http: any HTTPClient) async throws -> [String] {
-        let own = try await tryOnThread { Set(try FileSystem.tree(at: folder).map(\.path)) }
-        let stored = try await modificationTimes(through: http) ?? [:]
-        return stored.filter { !own.contains($0.key) && $0.value + Self.timeResolution >= since }.keys.sorted()
+        let localPaths = try await tryOnThread { Set(try FileSystem.tree(at: folder).map(\.path)) }
+        let objectTimes = try await modificationTimes(through: http) ?? [:]
+        return objectTimes.filter { !localPaths.contains($0.key) && $0.value + Self.timeResolution >= since }.keys.sorted()
     }
 
     private func object(from element: XMLElement, isEncoded: Bool) -> SourceObject? {

@@ -14,7 +14,7 @@ struct Download: Sendable {
     let retries: TransferRetries
 
     /// The state of receiving one response body.
-    private struct Reception {
+    private struct BodyState {
         var writer: PartWriter?
         var total: Int64?
         var failure: (any Error)?
@@ -35,10 +35,10 @@ struct Download: Sendable {
             if let expected, store.entry(expected, of: owner).hasContent { return expected }
             let request = try await request()
             return try await retries.run(reached: { entry.partSize }) {
-                let known = (entry[note: "known"] ?? "").split(separator: "\n").map(String.init)
-                let isKnown = expected == nil && known.count == 2 && store.entry(known[0], of: owner).hasContent
-                guard try await ask(request, into: entry, unless: isKnown ? known[1] : nil, progress) else {
-                    return known[0]
+                let cachedFields = (entry[note: "known"] ?? "").split(separator: "\n").map(String.init)
+                let isCached = expected == nil && cachedFields.count == 2 && store.entry(cachedFields[0], of: owner).hasContent
+                guard try await download(request, into: entry, cachedVersion: isCached ? cachedFields[1] : nil, progress) else {
+                    return cachedFields[0]
                 }
                 let digest: String
                 do { digest = try await store.commit(entry, of: owner, expecting: expected) } catch let problem
@@ -52,73 +52,73 @@ struct Download: Sendable {
         }
     }
 
-    /// Completes the entry's partial file; returns false if the server still has the version `unless`.
-    private func ask(
-        _ plain: HTTPRequest,
+    /// Completes the entry's partial file; returns false if the server still has the version `cachedVersion`.
+    private func download(
+        _ baseRequest: HTTPRequest,
         into entry: FileStore.Entry,
-        unless: String?,
+        cachedVersion: String?,
         isRedirected: Bool = false,
         _ progress: Progress
     ) async throws -> Bool {
-        var request = plain
+        var request = baseRequest
         // Resume only with a known ETag or date, or the remaining bytes could come from a different file.
         let version = entry[note: "version"] ?? ""
         let offset = version.isEmpty ? 0 : entry.partSize
         if offset > 0 {
             request.headers["Range"] = "bytes=\(offset)-"
             // S3 does not support If-Range.
-            request.headers[Self.isTag(version) ? "If-Match" : "If-Range"] = version
-        } else if let unless {
-            request.headers[Self.isTag(unless) ? "If-None-Match" : "If-Modified-Since"] = unless
+            request.headers[Self.isETag(version) ? "If-Match" : "If-Range"] = version
+        } else if let cachedVersion {
+            request.headers[Self.isETag(cachedVersion) ? "If-None-Match" : "If-Modified-Since"] = cachedVersion
         }
-        let reception = Shared(Reception())
+        let body = Shared(BodyState())
         request.sink = { head, bytes in
-            reception.value.withLock { reception in
+            body.value.withLock { body in
                 do {
-                    if reception.writer == nil { reception = try begin(head, into: entry, at: offset) }
-                    try reception.writer?.append(bytes)
-                    progress.note(reception.writer?.size ?? 0, of: reception.total)
-                } catch { reception.failure = error }
-                return reception.failure == nil
+                    if body.writer == nil { body = try begin(head, into: entry, at: offset) }
+                    try body.writer?.append(bytes)
+                    progress.note(body.writer?.size ?? 0, of: body.total)
+                } catch { body.failure = error }
+                return body.failure == nil
             }
         }
-        let answer: HTTPAnswer
-        do { answer = try await http.send(request) } catch {
+        let response: HTTPAnswer
+        do { response = try await http.send(request) } catch {
             try Task.checkCancellation()
-            throw reception.value.withLock(\.failure) ?? FileProblem(error)
+            throw body.value.withLock(\.failure) ?? FileProblem(error)
         }
-        if answer.status == 304, offset == 0, unless != nil { return false }
-        if offset > 0, [412, 416].contains(answer.status) {
+        if response.status == 304, offset == 0, cachedVersion != nil { return false }
+        if offset > 0, [412, 416].contains(response.status) {
             try FileSystem.removeAll(entry.part)
-            return try await ask(plain, into: entry, unless: nil, progress)
+            return try await download(baseRequest, into: entry, cachedVersion: nil, progress)
         }
-        if !isRedirected, let again = ObjectStorage.redirect(plain, after: answer) {
-            return try await ask(again, into: entry, unless: unless, isRedirected: true, progress)
+        if !isRedirected, let redirected = ObjectStorage.redirect(baseRequest, after: response) {
+            return try await download(redirected, into: entry, cachedVersion: cachedVersion, isRedirected: true, progress)
         }
-        guard answer.isSuccess else { throw FileProblem(answer) }
+        guard response.isSuccess else { throw FileProblem(response) }
         // The sink is never called for an empty file.
-        if reception.value.withLock(\.writer) == nil { _ = try begin(answer, into: entry, at: offset) }
+        if body.value.withLock(\.writer) == nil { _ = try begin(response, into: entry, at: offset) }
         return true
     }
 
-    private func begin(_ head: HTTPAnswer, into entry: FileStore.Entry, at offset: Int64) throws -> Reception {
+    private func begin(_ head: HTTPAnswer, into entry: FileStore.Entry, at offset: Int64) throws -> BodyState {
         let length = head.headers["content-length"].flatMap { Int64($0) }.map { min(max(0, $0), 1 << 60) }
         try store.requireSpace(for: length ?? 0, of: entry.owner)
         guard head.status == 206 else {
             let writer = try store.writer(to: entry, anew: true)
-            let tag = head.headers["etag"].flatMap { Self.isTag($0) ? $0 : nil }
+            let tag = head.headers["etag"].flatMap { Self.isETag($0) ? $0 : nil }
             try entry.set(note: "version", to: tag ?? head.headers["last-modified"] ?? "")
-            return Reception(writer: writer, total: length)
+            return BodyState(writer: writer, total: length)
         }
         guard offset > 0, head.headers["content-range"]?.hasPrefix("bytes \(offset)-") == true else {
             try FileSystem.removeAll(entry.part)
             throw FileProblem("the server sent another part than it was asked for", isTransient: true)
         }
-        return Reception(writer: try store.writer(to: entry), total: length.map { offset + $0 })
+        return BodyState(writer: try store.writer(to: entry), total: length.map { offset + $0 })
     }
 
     /// Whether a version is a strong ETag rather than a date.
-    private static func isTag(_ version: String) -> Bool { version.hasPrefix("\"") }
+    private static func isETag(_ version: String) -> Bool { version.hasPrefix("\"") }
 }
 
 /// A value that a thread of libcurl shares with a task.
@@ -132,11 +132,11 @@ extension FileProblem {
     init(_ error: HTTPError) { self.init(error.description, isTransient: error.kind == .uncertain) }
 
     /// Explains an error response, with the remedy.
-    init(_ answer: HTTPAnswer) {
-        let name = answer.element("Code") ?? ""
+    init(_ response: HTTPAnswer) {
+        let name = response.element("Code") ?? ""
         let code = name.isEmpty ? "" : " (\(name.prefix(60)))"
         let remedy =
-            switch (answer.status, name) {
+            switch (response.status, name) {
             case (_, "NoSuchBucket"): "; check the name of the bucket"
             case (_, "RequestTimeTooSkewed"): "; set the clock of the node"
             case (301, "PermanentRedirect"), (_, "AuthorizationHeaderMalformed"):
@@ -146,9 +146,9 @@ extension FileProblem {
             default: ""
             }
         let isTransient =
-            [408, 429].contains(answer.status) || answer.status >= 500 && answer.status != 501 || answer.isSuccess
+            [408, 429].contains(response.status) || response.status >= 500 && response.status != 501 || response.isSuccess
             || ObjectStorage.transientCodes.contains(name)
-        self.init("the server answered with status \(answer.status)\(code)\(remedy)", isTransient: isTransient)
+        self.init("the server answered with status \(response.status)\(code)\(remedy)", isTransient: isTransient)
     }
 }
 

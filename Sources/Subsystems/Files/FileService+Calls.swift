@@ -175,12 +175,12 @@ extension FileService {
         let specification = try await retryingDuringElections { try await secrets.specification(of: job) }
         let folder = "\(try requireNodeFiles().callsFolder)/\(id)/result"
         if try ![Marker.storing, .stored].contains(where: { try FileSystem.exists(path(of: $0, for: id)) }) {
-            try await collectAnswers(for: job, specification, in: folder)
+            try await collectResponses(for: job, specification, in: folder)
         }
         return try await storeResult(folder, of: job, specification)
     }
 
-    private func collectAnswers(for job: JobRecord, _ specification: JobSpecification, in folder: String) async throws {
+    private func collectResponses(for job: JobRecord, _ specification: JobSpecification, in folder: String) async throws {
         guard let function = specification.function else { return }
         let inputs = try await inputs(of: job, specification)
         try FileSystem.createFolder(folder, mode: 0o700)
@@ -190,7 +190,7 @@ extension FileService {
         let path = function.servicePath + (query.isEmpty ? "" : function.servicePath.contains("?") ? "&" : "?") + query
         for (number, input) in zip(1..., inputs.isEmpty ? [nil] : inputs as [LocalInput?]) {
             let part = "\(folder).part"
-            let type = try await post(input, to: path, for: job, answerAt: part)
+            let type = try await post(input, to: path, for: job, savingTo: part)
             var name = inputs.count > 1 ? "result-\(number)" : "result"
             // With flat results all calls share one folder, so name each result after its input.
             if function.results == .flat, specification.files.output != nil, let input { name = input.name }
@@ -207,7 +207,7 @@ extension FileService {
         _ input: LocalInput?,
         to path: String,
         for job: JobRecord,
-        answerAt part: String
+        savingTo part: String
     ) async throws -> String {
         let type = Shared("")
         let status = try await caller.send(job.id) { [self] endpoint in
@@ -227,11 +227,11 @@ extension FileService {
                 do { try writer.append(bytes) } catch { failure.value.withLock { $0 = error } }
                 return failure.value.withLock { $0 == nil }
             }
-            let answer: HTTPAnswer
-            do { answer = try await serviceHTTP.send(request) } catch { throw failure.value.withLock { $0 } ?? error }
-            let mediaType = answer.headers["content-type"]?.prefix { $0 != ";" && $0 != " " }.lowercased()
+            let response: HTTPAnswer
+            do { response = try await serviceHTTP.send(request) } catch { throw failure.value.withLock { $0 } ?? error }
+            let mediaType = response.headers["content-type"]?.prefix { $0 != ";" && $0 != " " }.lowercased()
             type.value.withLock { $0 = mediaType ?? "" }
-            return answer.status
+            return response.status
         }
         guard (200..<300).contains(status) else {
             let name = job.specification.function?.service ?? ""

@@ -12,13 +12,13 @@ package struct Bucket: Sendable {
     fileprivate let listing: BucketListing
     fileprivate let http: any HTTPClient
 
-    /// Calls `take` with each object, or with nil if its name is not UTF-8.
-    package func list(_ take: (SourceObject?) throws -> Void) async throws {
+    /// Calls `handle` with each object, or with nil if its name is not UTF-8.
+    package func list(_ handle: (SourceObject?) throws -> Void) async throws {
         var listing = listing
         // A server could send empty pages for ever.
         for _ in 0..<100_000 {
             guard let page = try await listing.next(through: http) else { return }
-            for object in page { try take(object) }
+            for object in page { try handle(object) }
         }
         throw FileProblem("the server's listing does not end")
     }
@@ -26,13 +26,13 @@ package struct Bucket: Sendable {
     /// Streams an object without retries.
     ///
     /// A missing object reads as empty. Errors never contain the object's name.
-    package func read(_ name: String, _ take: @escaping @Sendable ([UInt8]) throws -> Void) async throws {
+    package func read(_ name: String, _ handle: @escaping @Sendable ([UInt8]) throws -> Void) async throws {
         let failure = Shared<(any Error)?>(nil)
         do {
             _ = try await storage.sendOnce(through: http, accepting: [404]) {
                 var request = storage.request("GET", place.appending(name))
                 request.sink = { _, bytes in
-                    do { try take(bytes) } catch { failure.value.withLock { $0 = error } }
+                    do { try handle(bytes) } catch { failure.value.withLock { $0 = error } }
                     return failure.value.withLock { $0 == nil }
                 }
                 return request
@@ -56,7 +56,7 @@ extension FileService {
         let isIsolated = await replica.state.access.isEnforced(.privacy) && isConfined
         var account = isIsolated ? AccountID(rawValue: user.rawValue) : nil
         // A group account may have the user's name. Do not let a non-member reach that group's containers.
-        if let own = account, await !replica.state.shares.effectiveSettings(of: own).hasMember(user) {
+        if let personalAccount = account, await !replica.state.shares.effectiveSettings(of: personalAccount).hasMember(user) {
             account = ShareAccount.standard
         }
         return Bucket(
@@ -71,16 +71,16 @@ extension FileService {
     package func spaceCheck(in folder: String, of user: UserID) async -> @Sendable (DiskUse) throws -> Void {
         let isLimited = await replica.state.access.isEnforced(.privacy) && store.sharesDisk(with: folder)
         let share = isLimited ? await share(of: user) : nil
-        return { more in
+        return { additionalUse in
             let space = try FileSystem.space(at: folder)
-            let free = space.free - DiskUse(bytes: 0, files: more.files)
-            guard (space.free - space.reserve).covers(more) else {
+            let free = space.free - DiskUse(bytes: 0, files: additionalUse.files)
+            guard (space.free - space.reserve).covers(additionalUse) else {
                 throw FileProblem(
                     "\(space.available) and \(space.freeFiles) inodes are free in \(folder), too little for "
-                        + "\(ByteCount.bytes(more.bytes)) more; remove versions, or make room on that node"
+                        + "\(ByteCount.bytes(additionalUse.bytes)) more; remove versions, or make room on that node"
                 )
             }
-            if let refusal = share?.refusal(of: more.bytes, by: user, free: free) {
+            if let refusal = share?.refusal(of: additionalUse.bytes, by: user, free: free) {
                 throw FileProblem(refusal + ", and `godwit dataset remove` frees data sets")
             }
         }

@@ -120,9 +120,9 @@ extension FileService {
     ) async throws -> PreparedImage {
         guard let images = nodeFiles?.images, await replica.state.mayUse(.peerImages) else { throw notFound }
         // A cluster member unpacks as root, so it never takes an image from a user-owned node.
-        let isOwned = await replica.isView
-        let all = await neighbours(for: job).filter { isOwned || $0.record.owner == nil }
-        let trusted = all.filter { $0.votes || Self.maySupplyImage($0.record, to: job.specification) }
+        let isUserOwned = await replica.isView
+        let peers = await neighbours(for: job).filter { isUserOwned || $0.record.owner == nil }
+        let trustedPeers = peers.filter { $0.votes || Self.maySupplyImage($0.record, to: job.specification) }
         @Sendable func ask(_ step: WireImageOfferRequest.Step, of other: NodeID) async throws -> WireImageOfferReply {
             try await link.call(
                 .imageOffer,
@@ -134,25 +134,25 @@ extension FileService {
             )
         }
         var sources = [NodeID]()
-        var rest = trusted.prefix(Self.limits.asked).map(\.name)[...]
-        while sources.isEmpty, !rest.isEmpty {
-            sources = await holders(among: Array(rest.prefix(Self.limits.atOnce))) { _ = try await ask(.look, of: $0) }
-            rest = rest.dropFirst(Self.limits.atOnce)
+        var unqueriedNodes = trustedPeers.prefix(Self.limits.asked).map(\.name)[...]
+        while sources.isEmpty, !unqueriedNodes.isEmpty {
+            sources = await holders(among: Array(unqueriedNodes.prefix(Self.limits.atOnce))) { _ = try await ask(.look, of: $0) }
+            unqueriedNodes = unqueriedNodes.dropFirst(Self.limits.atOnce)
         }
         if case .registry = job.specification.image {
             // Other sites come first, because the nodes of this site probably cannot reach the registry either.
-            let others = trusted.reversed().filter(\.votes) + trusted.reversed().filter { !$0.votes }
+            let others = trustedPeers.reversed().filter(\.votes) + trustedPeers.reversed().filter { !$0.votes }
             sources = sources.prefix(2) + others.map(\.name).filter { !sources.contains($0) }
         }
         var failure = ""
         for source in sources.prefix(Self.limits.tries) {
             do {
-                let described = try JSONDecoder().decode(
+                let offeredImage = try JSONDecoder().decode(
                     PreparedImage.self,
                     from: try await ask(.prepare, of: source).description_p
                 )
-                guard described.key.origin == pinned?.key.origin ?? described.key.origin else { continue }
-                let image = try await images.take(described, from: source) {
+                guard offeredImage.key.origin == pinned?.key.origin ?? offeredImage.key.origin else { continue }
+                let image = try await images.take(offeredImage, from: source) {
                     let digest = try await ask(.pack, of: source).sha256
                     guard JobFiles.isDigest(digest) else { throw FileProblem("it names no digest") }
                     return try await Progress.reporting({
@@ -169,10 +169,10 @@ extension FileService {
             }
         }
         var notFound = notFound
-        if trusted.count < all.count {
+        if trustedPeers.count < peers.count {
             notFound.remedy +=
                 " Nodes that neither vote nor may run the job were not asked for it, since the job has environment variables, secrets, files or mounts."
-        } else if !all.isEmpty {
+        } else if !peers.isEmpty {
             notFound.remedy += " No other node could supply it."
         }
         notFound.remedy += failure
@@ -183,10 +183,10 @@ extension FileService {
     ///
     /// A tampered image could read all of the job's data.
     private static func maySupplyImage(_ other: NodeRecord, to job: JobSpecification) -> Bool {
-        let hasNothing =
+        let hasNoPrivateData =
             job.environment.isEmpty && job.mounts.isEmpty && job.container.nonDefaultCapabilities.isEmpty
             && job.files.inputs == nil && job.files.secrets == nil && !job.files.hasOutput && !job.needsHostAccess
-        return hasNothing && job.volumes.isEmpty && !job.usesDatasets
+        return hasNoPrivateData && job.volumes.isEmpty && !job.usesDatasets
             || UnschedulableReason.constraint(of: job, on: other) == nil
                 && !UnschedulableReason.isRefused(job, by: other)
     }

@@ -24,10 +24,10 @@ extension FileService {
 
     func listKept(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
         let viewer = await replica.visibility
-        let numbered = JobNumber(request.job) == nil ? nil : try? await replica.resolve(request.job).id.rawValue
+        let resolvedID = JobNumber(request.job) == nil ? nil : try? await replica.resolve(request.job).id.rawValue
         let order = WireKeptOutputOrder.with {
             let isOwnOnly = call.peer.right != .admin && viewer.sharedAccounts.isEmpty
-            $0.id = numbered ?? request.job
+            $0.id = resolvedID ?? request.job
             $0.user = isOwnOnly ? call.peer.commonName : ""
         }
         let state = await replica.state
@@ -38,37 +38,37 @@ extension FileService {
             guard let owner = other.owner, owner.user != user, call.peer.right != .admin else { return true }
             return owner.account.flatMap(state.shares.account)?.hasMember(user) == true
         }
-        var all = try await carryOut(order, on: node)
+        var mergedReply = try await carryOut(order, on: node)
         await withTaskGroup(of: WireKeptOutputReply.self) { group in
             for other in others {
-                let isKnownToKeep = other.labels.contains(NodeRecord.keptOutputLabel)
+                let hasOutputLabel = other.labels.contains(NodeRecord.keptOutputLabel)
                 // The label is set a few seconds after the output is kept, so unlabelled nodes are asked too.
-                guard isKnownToKeep || other.state == .active else { continue }
+                guard hasOutputLabel || other.state == .active else { continue }
                 group.addTask(name: "output.list") {
-                    let silence = "Node \(other.node) keeps output and does not answer; see `godwit node list`."
+                    let unreachableWarning = "Node \(other.node) keeps output and does not answer; see `godwit node list`."
                     return (try? await self.carryOut(order, on: other.node))
-                        ?? .with { $0.warnings = isKnownToKeep ? [silence] : [] }
+                        ?? .with { $0.warnings = hasOutputLabel ? [unreachableWarning] : [] }
                 }
             }
             for await reply in group {
-                all.outputs += reply.outputs
-                all.warnings += reply.warnings
+                mergedReply.outputs += reply.outputs
+                mergedReply.warnings += reply.warnings
             }
         }
         if !viewer.sharedAccounts.isEmpty {
-            var shown: [WireKeptOutput] = []
-            for kept in all.outputs {
+            var visibleOutputs: [WireKeptOutput] = []
+            for kept in mergedReply.outputs {
                 let job = try await replica.job(JobID(rawValue: kept.job))
-                if kept.user == call.peer.commonName || job.map(viewer.includes) == true { shown.append(kept) }
+                if kept.user == call.peer.commonName || job.map(viewer.includes) == true { visibleOutputs.append(kept) }
             }
-            all.outputs = shown
+            mergedReply.outputs = visibleOutputs
         }
-        return Self.bounded(all)
+        return Self.bounded(mergedReply)
     }
 
     func fetchKept(_ request: WireKeptOutputRequest, _ replies: Replies<WireKeptOutputPiece>) async throws {
         var sent: Set<String> = []
-        let outputs = try await named(by: request, replies.call).outputs
+        let outputs = try await findOutputs(by: request, replies.call).outputs
         for kept in outputs { try await requireResidency(of: kept, for: replies.call) }
         // Skip duplicates, since two nodes have the output while it is being moved.
         for kept in outputs where sent.insert(kept.id).inserted {
@@ -176,13 +176,13 @@ extension FileService {
     }
 
     /// Finds the kept output that a request names, and throws if there is none.
-    private func named(by request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
+    private func findOutputs(by request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
         guard !request.job.isEmpty else { throw RPCFailure(.invalid, "name a job; `godwit output list` shows them") }
         var found = try await listKept(request, call)
         // Prefer the caller's own job. Only administrators may do more than fetch another user's output.
-        let own = found.outputs.filter { $0.user == call.peer.commonName }
-        if await replica.visibility.isPrivate, !own.isEmpty || call.method != .keptFetch && call.peer.right != .admin {
-            found.outputs = own
+        let ownOutputs = found.outputs.filter { $0.user == call.peer.commonName }
+        if await replica.visibility.isPrivate, !ownOutputs.isEmpty || call.method != .keptFetch && call.peer.right != .admin {
+            found.outputs = ownOutputs
         }
         for kept in found.outputs where call.method != .keptDiscard {
             try await replica.requireDatasetAccess(toOutputOf: JobID(rawValue: kept.job), for: call.request, at: now())
@@ -203,7 +203,7 @@ extension FileService {
         verb: String,
         _ body: (inout WireKeptOutput) async throws -> String
     ) async throws -> WireKeptOutputReply {
-        var reply = try await named(by: request, call)
+        var reply = try await findOutputs(by: request, call)
         for (name, outputs) in Dictionary(grouping: reply.outputs, by: \.name) where Set(outputs.map(\.job)).count > 1 {
             throw RPCFailure(
                 .conflict,
@@ -220,14 +220,14 @@ extension FileService {
         }
         defer { busyOutputs.withLock { $0.subtract(ids) } }
         // The operation itself does not change the replicated state, so it needs its own audit entry.
-        if let act = AuditedOperation.present, let first = reply.outputs.first {
+        if let operation = AuditedOperation.present, let first = reply.outputs.first {
             let subject = AuditSubject.job(
                 id: JobID(rawValue: first.job),
                 name: first.name,
                 node: NodeID(rawValue: first.node)
             )
             let what = "Asked to \(verb) the kept output of '\(request.job.prefix(200))'."
-            let command = Command.attributed(.handedOn(act: act, subject: subject, what: what))
+            let command = Command.attributed(.handedOn(act: operation, subject: subject, what: what))
             if let refusal = try await replica.propose(command).refusal { throw refusal }
         }
         for index in reply.outputs.indices {

@@ -14,16 +14,16 @@ extension FileService {
             return nil
         }
         // A gang is retried as a whole, so its own record counts the attempts.
-        var retried = job
-        if let gang = job.gangID { retried = await replica.state.job(gang) ?? job }
-        guard retried.retriesUsed > 0, let since = retried.firstStarted else { return nil }
+        var retriedJob = job
+        if let gang = job.gangID { retriedJob = await replica.state.job(gang) ?? job }
+        guard retriedJob.retriesUsed > 0, let since = retriedJob.firstStarted else { return nil }
         let destination = output.destination.appending(job.outputSubfolders.joined(separator: "/"))
-        var found = (try? await leftovers(at: destination, beside: folder, since: since, for: job)) ?? []
+        var leftoverPaths = (try? await leftovers(at: destination, beside: folder, since: since, for: job)) ?? []
         // The other members of a gang store their output below the first member's.
-        let members = Set((0..<(job.specification.gang?.count ?? 0)).map(GangLaunch.hostname))
-        found.removeAll { members.contains(String($0.dropFirst().prefix { $0 != "/" })) }
-        guard let first = found.first else { return nil }
-        return "Its output is beside files that a failed attempt may have stored (\(found.count)), "
+        let memberFolders = Set((0..<(job.specification.gang?.count ?? 0)).map(GangLaunch.hostname))
+        leftoverPaths.removeAll { memberFolders.contains(String($0.dropFirst().prefix { $0 != "/" })) }
+        guard let first = leftoverPaths.first else { return nil }
+        return "Its output is beside files that a failed attempt may have stored (\(leftoverPaths.count)), "
             + "such as \(destination)\(first.prefix(200))."
     }
 

@@ -28,15 +28,15 @@ extension FileService {
             }
             // Once a quorum has the file, cancel the other copies. They resume when a job needs the file.
             defer { group.cancelAll() }
-            var missing = (voters.count + 1) / 2
+            var neededCopies = (voters.count + 1) / 2
             var reason = ""
-            while missing > 0, let result = await group.nextResult() {
+            while neededCopies > 0, let result = await group.nextResult() {
                 switch result {
-                case .success: missing -= 1
+                case .success: neededCopies -= 1
                 case .failure(let error): reason = (error as? RPCFailure)?.message ?? "\(error)"
                 }
             }
-            guard missing == 0 else { throw RPCFailure(.unavailable, "too few voters could store a copy: \(reason)") }
+            guard neededCopies == 0 else { throw RPCFailure(.unavailable, "too few voters could store a copy: \(reason)") }
         }
     }
 

@@ -38,10 +38,10 @@ private struct SiteStorageClient: HTTPClient {
     let networks: [IPv4Prefix]
 
     func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPAnswer {
-        let further = request.refusal
+        let otherFilter = request.refusal
         var request = request
         request.isDirect = true
-        request.refusal = { address, port in refusal(of: address) ?? further?(address, port) }
+        request.refusal = { address, port in refusal(of: address) ?? otherFilter?(address, port) }
         return try await client.send(request)
     }
 

@@ -99,24 +99,24 @@ extension FileService {
         let holders =
             others.filter { $0.name == job.node }
             + others.filter { $0.votes && $0.name != job.node && $0.record.admits(job) }
-        let pass: @Sendable (WireKeptOutputPiece) async throws -> Void = { piece in
+        let forward: @Sendable (WireKeptOutputPiece) async throws -> Void = { piece in
             hasBegun.value.withLock { $0 = true }
             try await emit(piece)
         }
         if let kept = nodeFiles?.keptOutputs, try FileSystem.exists(kept.folder(of: order.id)) {
-            return try await mappingErrors { try await kept.send(order, pass) }
+            return try await mappingErrors { try await kept.send(order, forward) }
         }
-        var isAway = await job.node.flatMap(replica.state.node)?.state == .lost
+        var isNodeUnreachable = await job.node.flatMap(replica.state.node)?.state == .lost
         for holder in holders {
-            do { return try await link.stream(.keptRead, order, from: holder.name, receive: pass) } catch let failure
+            do { return try await link.stream(.keptRead, order, from: holder.name, receive: forward) } catch let failure
                 as RPCFailure
                 where !hasBegun.value.withLock({ $0 })
             {
-                if holder.name == job.node, failure.code != .notFound { isAway = true }
+                if holder.name == job.node, failure.code != .notFound { isNodeUnreachable = true }
             }
         }
         let name = job.specification.name
-        guard !isAway else {
+        guard !isNodeUnreachable else {
             throw RPCFailure(.unavailable, "the node with the result of \(name) does not answer; try again later")
         }
         throw RPCFailure(

@@ -27,11 +27,11 @@ extension FileService {
     ///
     /// The share is measured only once, because a later measurement could not count half-written files.
     func spaceCheck(of user: UserID) -> @Sendable () async throws -> Void {
-        let known = Shared<StorageShare?>(nil)
+        let cachedShare = Shared<StorageShare?>(nil)
         return { [self] in
-            var share = known.value.withLock { $0 }
+            var share = cachedShare.value.withLock { $0 }
             if share == nil { share = await self.share(of: user) }
-            known.value.withLock { [share] in $0 = share }
+            cachedShare.value.withLock { [share] in $0 = share }
             try require(share, of: user)
         }
     }
@@ -82,7 +82,7 @@ extension FileService {
         }
         let stored = await DiskUse.of(paths)
         guard let space = store.space else { return nil }
-        let everything = DiskUse(bytes: space.total.rawValue, files: space.totalFiles) - space.free
-        return StorageShare(stored: stored ?? everything, free: space.free, reserve: space.reserve, at: .now)
+        let totalUse = DiskUse(bytes: space.total.rawValue, files: space.totalFiles) - space.free
+        return StorageShare(stored: stored ?? totalUse, free: space.free, reserve: space.reserve, at: .now)
     }
 }

@@ -45,7 +45,7 @@ extension FileService: JobSupplier {
     ) async throws -> (files: [ContainerFile], environment: [JobSpecification.EnvironmentVariable]) {
         let job = try await record(id)
         var environment = environment
-        var hidden = [ContainerFile]()
+        var secretFiles = [ContainerFile]()
         let names =
             (job.specification.files.secrets ?? []).map(\.name)
             + [job.specification.files.output?.login].compactMap(\.self)
@@ -53,7 +53,7 @@ extension FileService: JobSupplier {
         for use in job.specification.files.secrets ?? [] {
             let value = values[use.name] ?? []
             if let target = use.target {
-                hidden.append(ContainerFile(.bytes(value, mode: use.mode ?? 0o400), at: target))
+                secretFiles.append(ContainerFile(.bytes(value, mode: use.mode ?? 0o400), at: target))
             }
             guard let name = use.variable else { continue }
             guard let text = String(validating: value, as: UTF8.self), !value.contains(0) else {
@@ -79,7 +79,7 @@ extension FileService: JobSupplier {
         for input in try await inputs(of: job, where: { _ in true }) {
             for entry in try await expanded(input, of: job) { files.append(try await file(entry, of: job, variables)) }
         }
-        return (files + hidden, environment)
+        return (files + secretFiles, environment)
     }
 
     /// Fails the start of a job whose output could not be written to a place in storage.
@@ -129,12 +129,12 @@ extension FileService: JobSupplier {
     ) async throws -> [String] {
         let id = job.id
         let http = await http(storingFor: job)
-        let all = try await tryOnThread { try FileSystem.tree(at: folder) }
-        let files = all.filter { $0.status.kind == .file }
+        let entries = try await tryOnThread { try FileSystem.tree(at: folder) }
+        let files = entries.filter { $0.status.kind == .file }
         let total = files.reduce(0) { min($0 + min($1.status.size.rawValue, 1 << 60), 1 << 60) }
         // For a function call show only the bucket, because the path contains the input's name, which is private.
-        let shown = job.role.returnsResult ? "s3://\(place.bucket)" : "\(place)"
-        try await Progress.reporting({ await self.recordEvent(id, .storingOutput(in: shown, progress: $0)) }) {
+        let shownDestination = job.role.returnsResult ? "s3://\(place.bucket)" : "\(place)"
+        try await Progress.reporting({ await self.recordEvent(id, .storingOutput(in: shownDestination, progress: $0)) }) {
             progress in
             var done: Int64 = 0
             for file in files {
@@ -149,16 +149,16 @@ extension FileService: JobSupplier {
                 }
             }
         }
-        return all.filter { $0.status.kind == .symbolicLink }.map { String($0.path.dropFirst()) }
+        return entries.filter { $0.status.kind == .symbolicLink }.map { String($0.path.dropFirst()) }
     }
 
     /// Returns a job's inputs, decrypting their inline texts and URL queries only if some content is not cached.
     private func inputs(of job: JobRecord, where isWanted: (InputFile) -> Bool) async throws -> [InputFile] {
-        let stored = (job.specification.files.inputs ?? []).filter(isWanted)
-        let lacksSome = stored.contains { input in
+        let storedInputs = (job.specification.files.inputs ?? []).filter(isWanted)
+        let hasUncachedInput = storedInputs.contains { input in
             input.privatePart != nil && input.digest.map { store.entry($0, of: job.submitter).hasContent } != true
         }
-        guard job.hasSealedParts, lacksSome else { return stored }
+        guard job.hasSealedParts, hasUncachedInput else { return storedInputs }
         return (try await secrets.specification(of: job).files.inputs ?? []).filter(isWanted)
     }
 
@@ -172,7 +172,7 @@ extension FileService: JobSupplier {
         _ variables: [String: String]
     ) async throws -> ContainerFile {
         try await providing(input.target, to: job) { progress in
-            func written(_ bytes: [UInt8]) throws -> ContainerFile {
+            func inlineFile(_ bytes: [UInt8]) throws -> ContainerFile {
                 let text = input.isTemplate ? try InputFile.filled(bytes, with: variables) : bytes
                 return ContainerFile(.bytes(text, mode: input.isExecutable ? 0o755 : 0o644), at: input.target)
             }
@@ -180,7 +180,7 @@ extension FileService: JobSupplier {
             switch input.source {
             case .node(let path): return try await stageIn(path, at: input.target, for: job, progress)
             case .folder, .storageFolder: return ContainerFile(.folder, at: input.target)
-            case .text(let text): return try written(Array(text.utf8))
+            case .text(let text): return try inlineFile(Array(text.utf8))
             case .upload: entry = try await copy(input.digest ?? "", of: job, progress)
             case .url, .storage:
                 do { entry = try await download(input, of: job, progress) } catch let problem as FileProblem {
@@ -196,7 +196,7 @@ extension FileService: JobSupplier {
                 guard FileSystem.status(entry.content)?.size.rawValue ?? 0 <= InputFile.textLimit else {
                     throw FileProblem("a template has at most 64 KiB; leave `template` out")
                 }
-                return try written(FileSystem.read(entry.content))
+                return try inlineFile(FileSystem.read(entry.content))
             }
             var path = entry.content
             if input.unpacks { path = try await store.unpacked(entry) }

@@ -20,7 +20,7 @@ extension FileService {
 
     func receive(
         _ request: WireFileUploadRequest,
-        _ further: AsyncThrowingMapSequence<RPCIncoming, WireFileUploadRequest>,
+        _ laterRequests: AsyncThrowingMapSequence<RPCIncoming, WireFileUploadRequest>,
         _ replies: Replies<WireFileUploadReply>
     ) async throws {
         guard JobFiles.isDigest(request.sha256), let size = Int64(exactly: request.sizeBytes) else {
@@ -39,7 +39,7 @@ extension FileService {
                 guard !entry.hasContent else { return }
                 let writer = try store.writer(to: entry, anew: entry.partSize > size)
                 try await replies.send(.with { $0.offsetBytes = UInt64(writer.size) })
-                for try await piece in further {
+                for try await piece in laterRequests {
                     guard Int64(piece.data.count) <= size - writer.size else {
                         throw FileProblem("it has grown while it was sent")
                     }
@@ -132,21 +132,21 @@ extension FileService {
                 $0.job = job.id.rawValue
                 $0.sha256 = digest
             }
-            let near = await neighbours(for: job)
+            let peers = await neighbours(for: job)
             let site = await replica.state.node(node)?.site
             // Nodes of this site are cheapest, and every voter gets the file soon. A file that was uploaded to a
             // user-owned node exists only there at first.
-            let asked =
-                near.filter { $0.record.site == site && $0.record.owner == nil }.prefix(16).map(\.name)
-                + near.filter { $0.votes || $0.record.owner != nil }.map(\.name)
-            if let holder = await holders(among: asked, { _ = try await self.link.call(.fileFind, request, on: $0) })
+            let queriedNodes =
+                peers.filter { $0.record.site == site && $0.record.owner == nil }.prefix(16).map(\.name)
+                + peers.filter { $0.votes || $0.record.owner != nil }.map(\.name)
+            if let holder = await holders(among: queriedNodes, { _ = try await self.link.call(.fileFind, request, on: $0) })
                 .first
             {
                 return holder
             }
             throw FileProblem(
                 "no node that answers has what was sent; submit the job again from its machine",
-                isTransient: !asked.isEmpty
+                isTransient: !queriedNodes.isEmpty
             )
         }
     }

@@ -75,10 +75,10 @@ package final class FileService: Service {
             while (try? await replica.idleBackoff.wait(.seconds(2), minding: .jobs)) != nil {
                 let state = await replica.state
                 let isDue = nextCollection <= .now
-                let votes = await replica.votes(node) || state.isSingleNode
+                let isVoter = await replica.votes(node) || state.isSingleNode
                 // Resetting the watch rechecks all jobs, which also detects files deleted from the store.
-                if isDue || !votes { watch = UploadWatch() }
-                if votes { watch.retry(await copyUploads(of: watch.jobsToCheck(in: state, now: .now)), now: .now) }
+                if isDue || !isVoter { watch = UploadWatch() }
+                if isVoter { watch.retry(await copyUploads(of: watch.jobsToCheck(in: state, now: .now)), now: .now) }
                 guard isDue else { continue }
                 await collect(in: state)
                 await collectCalls()
@@ -100,27 +100,27 @@ package final class FileService: Service {
 
     /// Fetches the uploads of these jobs that this node lacks; returns the jobs for which that failed.
     private func copyUploads(of jobs: [JobRecord]) async -> [JobID] {
-        var isHere = [FileStore.Entry: Bool]()
-        var failed = [JobID]()
+        var isStored = [FileStore.Entry: Bool]()
+        var failedJobs = [JobID]()
         for job in jobs where !Task.isCancelled {
             for digest in job.specification.files.uploads {
                 let entry = store.entry(digest, of: job.submitter)
-                if isHere[entry] == nil {
+                if isStored[entry] == nil {
                     do {
                         if !entry.hasContent {
                             await limitStorage(of: job.submitter, isLimited: job.specification.isIsolated)
                             _ = try await copy(digest, of: job, Progress(), tries: TransferRetries(pauses: []))
                         }
-                        isHere[entry] = true
+                        isStored[entry] = true
                     } catch {
-                        isHere[entry] = false
+                        isStored[entry] = false
                         logger.warning("file.copy.failed", metadata: ["job": "\(job.id)", "error": "\(error)"])
                     }
                 }
-                if isHere[entry] == false { failed.append(job.id) }
+                if isStored[entry] == false { failedJobs.append(job.id) }
             }
         }
-        return failed
+        return failedJobs
     }
 
     func requireNodeFiles() throws -> NodeFiles {

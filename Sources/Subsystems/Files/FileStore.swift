@@ -136,18 +136,18 @@ package final class FileStore: Sendable {
                 try FileSystem.removeAll(entry.part)
                 throw FileProblem("its SHA-256 is \(digest), not \(expected ?? "")")
             }
-            let named = self.entry(digest, of: owner)
+            let finalEntry = self.entry(digest, of: owner)
             let file = try OwnedDescriptor(opening: entry.part, O_RDONLY)
             // Containers get hard links to this file, and so see its mode.
             _ = fchmod(file.rawValue, 0o644)
             try file.synchronize(path: entry.part)
-            try FileSystem.createFolder(named.path, mode: 0o700)
-            if named.hasContent {
+            try FileSystem.createFolder(finalEntry.path, mode: 0o700)
+            if finalEntry.hasContent {
                 try FileSystem.removeAll(entry.part)
             } else {
-                try FileSystem.move(entry.part, to: named.content)
+                try FileSystem.move(entry.part, to: finalEntry.content)
             }
-            touch(named)
+            touch(finalEntry)
             return digest
         }
     }
@@ -168,7 +168,7 @@ package final class FileStore: Sendable {
 
     /// Returns the path of an executable copy; a hard link would share the original's mode.
     func executable(_ entry: Entry) async throws -> String {
-        try await form("executable", of: entry) { path in
+        try await derivedFile("executable", of: entry) { path in
             try requireSpace(for: FileSystem.status(entry.content)?.size.rawValue ?? 0, of: entry.owner)
             try await tryOnThread {
                 try OwnedDescriptor(opening: entry.content, O_RDONLY).copy(
@@ -181,20 +181,20 @@ package final class FileStore: Sendable {
 
     /// Unpacks an archive once, and returns the world-readable folder.
     func unpacked(_ entry: Entry) async throws -> String {
-        try await form("unpacked", of: entry) { path in
+        try await derivedFile("unpacked", of: entry) { path in
             try requireSpace(for: FileSystem.status(entry.content)?.size.rawValue ?? 0, of: entry.owner)
             try await withSpaceCheck({ try self.requireSpace(for: 0, of: entry.owner) }) {
                 let result = try await Extractor(into: path, timeout: Self.timeLimit).unpackInput(
                     HeldFile(entry.content)
                 )
                 guard !result.isSuccess else { return }
-                let complaint = result.complaint.prefix { $0 != "\n" }.prefix(200)
-                throw FileProblem("it cannot be unpacked (\(complaint)); see that it is a whole tar or zip")
+                let errorLine = result.complaint.prefix { $0 != "\n" }.prefix(200)
+                throw FileProblem("it cannot be unpacked (\(errorLine)); see that it is a whole tar or zip")
             }
         }
     }
 
-    private func form(_ name: String, of entry: Entry, make: (String) async throws -> Void) async throws -> String {
+    private func derivedFile(_ name: String, of entry: Entry, make: (String) async throws -> Void) async throws -> String {
         try await withLock(entry) {
             let path = "\(entry.path)/\(name)"
             let draft = "\(entry.path)/draft"

@@ -30,8 +30,8 @@ struct ObjectStorage: Sendable {
         var values: [String: String] = [:]
         for line in ((try? TextDecoder.read(secret)) ?? "").split(separator: "\n") {
             let parts = line.trimmingPrefix("export ").split(separator: "=", maxSplits: 1)
-            let words = parts.map { String($0.filter { !$0.isWhitespace && !"\"'".contains($0) }) }
-            if words.count == 2 { values[words[0].uppercased()] = words[1] }
+            let fields = parts.map { String($0.filter { !$0.isWhitespace && !"\"'".contains($0) }) }
+            if fields.count == 2 { values[fields[0].uppercased()] = fields[1] }
         }
         region = values["AWS_REGION"] ?? values["AWS_DEFAULT_REGION"] ?? values["REGION"] ?? "us-east-1"
         let address = values["AWS_ENDPOINT_URL_S3"] ?? values["AWS_ENDPOINT_URL"] ?? values["ENDPOINT_URL"]
@@ -67,19 +67,19 @@ struct ObjectStorage: Sendable {
     /// Adapts a request to the region that an error response names; nil if it names no different region.
     ///
     /// Only AWS's own endpoints change with the region. A response can never redirect to an arbitrary host.
-    static func redirect(_ request: HTTPRequest, after answer: HTTPAnswer) -> HTTPRequest? {
-        guard [301, 302, 307, 400].contains(answer.status),
-            let old = request.signature?.scope.split(separator: ":").first,
-            let region = answer.headers["x-amz-bucket-region"] ?? answer.element("Region"), region != old,
+    static func redirect(_ request: HTTPRequest, after response: HTTPAnswer) -> HTTPRequest? {
+        guard [301, 302, 307, 400].contains(response.status),
+            let oldRegion = request.signature?.scope.split(separator: ":").first,
+            let region = response.headers["x-amz-bucket-region"] ?? response.element("Region"), region != oldRegion,
             isLabel(region.lowercased())
         else { return nil }
-        var again = request
-        again.signature?.scope = "\(region):s3"
-        for endpoint in [awsEndpoint(of: String(old)), "https://s3.amazonaws.com"]
+        var redirected = request
+        redirected.signature?.scope = "\(region):s3"
+        for endpoint in [awsEndpoint(of: String(oldRegion)), "https://s3.amazonaws.com"]
         where request.url.hasPrefix(endpoint + "/") {
-            again.url = awsEndpoint(of: region) + request.url.dropFirst(endpoint.count)
+            redirected.url = awsEndpoint(of: region) + request.url.dropFirst(endpoint.count)
         }
-        return again
+        return redirected
     }
 
     /// Sends a request with retries; `make` is called for each attempt, since a body can be read only once.
@@ -98,7 +98,7 @@ struct ObjectStorage: Sendable {
         accepting statuses: [Int],
         _ make: () throws -> HTTPRequest
     ) async throws -> HTTPAnswer {
-        func ask(_ request: HTTPRequest) async throws -> HTTPAnswer {
+        func perform(_ request: HTTPRequest) async throws -> HTTPAnswer {
             try await WritePermit.current?.require()
             do throws(HTTPError) { return try await http.send(request) } catch {
                 try Task.checkCancellation()
@@ -106,16 +106,16 @@ struct ObjectStorage: Sendable {
             }
         }
         let request = try make()
-        var answer = try await ask(request)
-        if Self.redirect(request, after: answer) != nil {
-            redirection.value.withLock { [answer] in $0 = answer }
-            answer = try await ask(make())
+        var response = try await perform(request)
+        if Self.redirect(request, after: response) != nil {
+            redirection.value.withLock { [response] in $0 = response }
+            response = try await perform(make())
         }
         // Completing a multipart upload can fail with status 200 and an error in the body.
-        guard answer.isSuccess && answer.element("Code") == nil || statuses.contains(answer.status) else {
-            throw FileProblem(answer)
+        guard response.isSuccess && response.element("Code") == nil || statuses.contains(response.status) else {
+            throw FileProblem(response)
         }
-        return answer
+        return response
     }
 
     /// Throws unless objects can be written below a prefix.
@@ -124,8 +124,8 @@ struct ObjectStorage: Sendable {
     func probe(_ prefix: S3Location, through http: any HTTPClient, _ retries: TransferRetries) async throws {
         let place = prefix.appending(JobOutput.streamNames.output)
         // Storage without multipart uploads may still take small files.
-        let answer = try await send(through: http, retries, accepting: [405, 501]) { post(place, "uploads=", "") }
-        if let id = answer.element("UploadId") {
+        let response = try await send(through: http, retries, accepting: [405, 501]) { post(place, "uploads=", "") }
+        if let id = response.element("UploadId") {
             await abort("uploadId=" + percentEncoded(id), at: place, through: http)
         }
     }
@@ -140,13 +140,13 @@ struct ObjectStorage: Sendable {
     /// Aborts a multipart upload even after cancellation, because the storage bills for abandoned parts.
     private func abort(_ upload: String, at place: S3Location, through http: any HTTPClient) async {
         let request = request("DELETE", place, query: upload)
-        let sending = Task(name: "storage.abort") { _ = try? await http.send(request) }
-        let limit = Task(name: "storage.abort.limit") {
+        let abortTask = Task(name: "storage.abort") { _ = try? await http.send(request) }
+        let timer = Task(name: "storage.abort.limit") {
             try await Task.sleep(for: .seconds(5))
-            sending.cancel()
+            abortTask.cancel()
         }
-        await sending.value
-        limit.cancel()
+        await abortTask.value
+        timer.cancel()
     }
 
     /// Stores a file; the object appears whole or not at all.
@@ -159,14 +159,14 @@ struct ObjectStorage: Sendable {
     ) async throws {
         func put(_ part: Range<Int64>, query: String = "") async throws -> HTTPAnswer {
             let checksum = try await tryOnThread { try Self.checksum(path, part) }
-            let answer = try await send(through: http, retries) {
+            let response = try await send(through: http, retries) {
                 var request = request("PUT", place, query: query)
                 request.source = try Self.source(path, part)
                 request.headers["Content-MD5"] = checksum
                 return request
             }
             sent(part.upperBound - part.lowerBound)
-            return answer
+            return response
         }
         func post(_ query: String, _ body: String) async throws -> HTTPAnswer {
             try await send(through: http, retries) { self.post(place, query, body) }
@@ -183,8 +183,8 @@ struct ObjectStorage: Sendable {
         do {
             var parts = ""
             for (number, start) in zip(1..., stride(from: 0, to: size, by: Int(length))) {
-                let answer = try await put(start..<min(start + length, size), query: "partNumber=\(number)&\(upload)")
-                let tag = answer.headers["etag"] ?? ""
+                let response = try await put(start..<min(start + length, size), query: "partNumber=\(number)&\(upload)")
+                let tag = response.headers["etag"] ?? ""
                 parts += "<Part><PartNumber>\(number)</PartNumber><ETag>\(tag)</ETag></Part>"
             }
             _ = try await post(upload, "<CompleteMultipartUpload>\(parts)</CompleteMultipartUpload>")
@@ -223,21 +223,21 @@ struct ObjectStorage: Sendable {
 /// Reads a byte range of a file in chunks.
 final class PartReader: Sendable {
     private let file: OwnedDescriptor
-    private let left: Mutex<Int64>
+    private let remainingBytes: Mutex<Int64>
 
     init(_ path: String, _ part: Range<Int64>) throws {
         file = try OwnedDescriptor(opening: path, O_RDONLY | O_NOFOLLOW)
-        left = Mutex(part.upperBound - part.lowerBound)
+        remainingBytes = Mutex(part.upperBound - part.lowerBound)
         try file.seek(to: part.lowerBound)
     }
 
-    var isAtEnd: Bool { left.withLock { $0 == 0 } }
+    var isAtEnd: Bool { remainingBytes.withLock { $0 == 0 } }
 
     /// Returns the next chunk, which is empty at the end of the range.
     func read(upTo count: Int) throws -> [UInt8] {
-        try left.withLock { left in
-            let bytes = left == 0 ? [] : try file.read(upTo: Int(min(Int64(count), left)))
-            left -= Int64(bytes.count)
+        try remainingBytes.withLock { remainingBytes in
+            let bytes = remainingBytes == 0 ? [] : try file.read(upTo: Int(min(Int64(count), remainingBytes)))
+            remainingBytes -= Int64(bytes.count)
             return bytes
         }
     }

@@ -27,31 +27,31 @@ struct RegistryProbe: Sendable {
         var request = HTTPRequest("HEAD", "https://\(name.host)/v2/\(name.repository)/manifests/\(name.version)")
         request.headers["Accept"] = Self.manifestTypes.joined(separator: ", ")
         request.caFile = files(in: "certs.d/\(name.domain)").first { $0.hasSuffix(".crt") }
-        guard var answer = try? await http.send(request) else { return .unknown }
-        if answer.status == 401, let challenge = answer.headers["www-authenticate"] {
+        guard var response = try? await http.send(request) else { return .unknown }
+        if response.status == 401, let challenge = response.headers["www-authenticate"] {
             let login = logins.flatMap { Self.login(in: $0, for: name.domain) }.map { "Basic \($0)" }
-            if var asking = Self.tokenRequest(for: challenge, repository: name.repository) {
-                asking.headers["Authorization"] = login
-                asking.caFile = request.caFile
-                guard let grant = try? await http.send(asking) else { return .unknown }
+            if var authRequest = Self.tokenRequest(for: challenge, repository: name.repository) {
+                authRequest.headers["Authorization"] = login
+                authRequest.caFile = request.caFile
+                guard let grant = try? await http.send(authRequest) else { return .unknown }
                 guard let token = Self.token(in: grant) else { return Self.verdict(on: grant) }
                 request.headers["Authorization"] = "Bearer \(token)"
             } else {
                 guard let login, challenge.lowercased().hasPrefix("basic") else { return .unknown }
                 request.headers["Authorization"] = login
             }
-            guard let second = try? await http.send(request) else { return .unknown }
-            answer = second
+            guard let retryResponse = try? await http.send(request) else { return .unknown }
+            response = retryResponse
         }
-        guard answer.status == 200, let digest = answer.headers["docker-content-digest"],
+        guard response.status == 200, let digest = response.headers["docker-content-digest"],
             digest.hasPrefix("sha256:"), digest.utf8.count == 71, digest.dropFirst(7).allSatisfy(\.isHexDigit)
-        else { return Self.verdict(on: answer) }
+        else { return Self.verdict(on: response) }
         return .digest(digest)
     }
 
-    private static func verdict(on answer: HTTPAnswer) -> ImageAccess.DigestAnswer {
+    private static func verdict(on response: HTTPAnswer) -> ImageAccess.DigestAnswer {
         // Status 501 only means that the registry does not support HEAD.
-        answer.status == 429 || answer.status >= 500 && answer.status != 501 ? .unavailable : .unknown
+        response.status == 429 || response.status >= 500 && response.status != 501 ? .unavailable : .unknown
     }
 
     // MARK: The node's configuration
@@ -65,10 +65,10 @@ struct RegistryProbe: Sendable {
     /// Whether the node's configuration may mirror, rename or block this registry, which only skopeo can handle.
     private func isConfigured(_ domain: String) -> Bool {
         let paths = folders.map { $0 + "/registries.conf" } + files(in: "registries.conf.d")
-        let named = ["CONTAINERS_REGISTRIES_CONF", "REGISTRIES_CONFIG_PATH"].compactMap(
+        let overridePaths = ["CONTAINERS_REGISTRIES_CONF", "REGISTRIES_CONFIG_PATH"].compactMap(
             ProcessRunner.environmentVariable
         )
-        return (paths + named).compactMap { try? FileSystem.readText($0) }.flatMap { $0.split(separator: "\n") }
+        return (paths + overridePaths).compactMap { try? FileSystem.readText($0) }.flatMap { $0.split(separator: "\n") }
             .map { $0.drop(while: \.isWhitespace) }
             .contains { line in
                 ["prefix", "location", "registries"].contains(where: line.hasPrefix)
@@ -100,14 +100,14 @@ struct RegistryProbe: Sendable {
         return HTTPRequest("GET", realm + (realm.contains("?") ? "&" : "?") + query.joined(separator: "&"))
     }
 
-    private static func token(in answer: HTTPAnswer) -> String? {
+    private static func token(in response: HTTPAnswer) -> String? {
         struct Grant: Decodable {
             let token: String?
             let accessToken: String?
         }
         let decoder = JSONDecoder()
         decoder.keyDecodingStrategy = .convertFromSnakeCase
-        guard answer.isSuccess, let grant = try? decoder.decode(Grant.self, from: Data(answer.body)) else { return nil }
+        guard response.isSuccess, let grant = try? decoder.decode(Grant.self, from: Data(response.body)) else { return nil }
         return grant.token ?? grant.accessToken
     }
 }

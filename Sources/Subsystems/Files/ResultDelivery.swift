@@ -11,7 +11,7 @@ import Replication
 /// It deletes nothing that may belong to another input or function, and warns instead. No warning names a file.
 struct ResultDelivery {
     /// The modification times of a result's files, by relative path with a leading slash.
-    private typealias Content = [String: Timestamp]
+    private typealias FileTimes = [String: Timestamp]
 
     let files: FileService
     let call: JobRecord
@@ -24,7 +24,7 @@ struct ResultDelivery {
 
     /// Stores the result, and returns warnings for the call.
     func store(at destination: JobOutput.Destination, modified: Timestamp?) async throws -> [String] {
-        let own = try await tryOnThread { [folder] in
+        let newFiles = try await tryOnThread { [folder] in
             // The program has removed or replaced its output folder.
             if FileSystem.status(folder)?.kind != .folder {
                 try FileSystem.removeAll(folder)
@@ -33,23 +33,23 @@ struct ResultDelivery {
             return Self.content(try FileSystem.tree(at: folder))
         }
         let place = specification.files.output?.paths.isEmpty == false ? "`output.paths`" : "$TMP_OUTPUT_DIR"
-        let lack = own.isEmpty ? ["It has no result, because it wrote no file to \(place)."] : []
+        let emptyWarning = newFiles.isEmpty ? ["It has no result, because it wrote no file to \(place)."] : []
         switch destination {
-        case .folder(let path): return try await lack + store(own, inFolder: path, modified: modified)
-        case .storage(let bucket): return try await lack + store(own, inBucket: bucket.appending(name))
+        case .folder(let path): return try await emptyWarning + store(newFiles, inFolder: path, modified: modified)
+        case .storage(let bucket): return try await emptyWarning + store(newFiles, inBucket: bucket.appending(name))
         case .dataset: throw FileProblem("the result of a call cannot become a data set")
         }
     }
 
-    private func store(_ own: Content, inFolder path: String, modified: Timestamp?) async throws -> [String] {
+    private func store(_ newFiles: FileTimes, inFolder path: String, modified: Timestamp?) async throws -> [String] {
         let userFiles = try files.requireNodeFiles().userFiles
         let context = await files.replica.state.securityContext(of: call)
-        let earlier =
+        let existingFiles =
             name.isEmpty ? [:] : try? await Self.content(userFiles.content(of: name, in: path, under: context))
-        let others = earlier?.filter { own[$0.key] == nil }
-        let obstacle = await obstacle(toDeleting: others)
+        let staleFiles = existingFiles?.filter { newFiles[$0.key] == nil }
+        let obstacle = await obstacle(toDeleting: staleFiles)
         // A repeated delivery keeps the files, because new ones would trigger a downstream function again.
-        let isRepeated = others?.isEmpty == true && earlier?.values.contains { $0 == modified } == true
+        let isRepeated = staleFiles?.isEmpty == true && existingFiles?.values.contains { $0 == modified } == true
         let overwritten = try await userFiles.deliver(
             folder,
             to: path,
@@ -59,10 +59,10 @@ struct ResultDelivery {
             asWhole: obstacle == nil && !isRepeated,
             under: context
         )
-        return warnings(obstacle, overwritten: overwritten, others: others)
+        return warnings(obstacle, overwritten: overwritten, staleFiles: staleFiles)
     }
 
-    private func store(_ own: Content, inBucket place: S3Location) async throws -> [String] {
+    private func store(_ newFiles: FileTimes, inBucket place: S3Location) async throws -> [String] {
         let login = specification.files.output?.login ?? ""
         let secret = try await files.retryingDuringElections { try await files.secret(login, of: call) }
         let storage = try ObjectStorage(secret: secret, named: login)
@@ -72,32 +72,32 @@ struct ResultDelivery {
                 storage.request(method, place.appending(String(path.unicodeScalars.dropFirst())))
             }.isSuccess
         }
-        var earlier: Content? = [:]
+        var existingFiles: FileTimes? = [:]
         if name.isEmpty {
             // Check each file with HEAD, because all results share this prefix and a listing would be long.
-            for path in own.keys where try await send("HEAD", path, accepting: [400, 403, 404, 405, 501]) {
-                earlier?[path] = .epoch
+            for path in newFiles.keys where try await send("HEAD", path, accepting: [400, 403, 404, 405, 501]) {
+                existingFiles?[path] = .epoch
             }
         } else {
-            earlier = try? await BucketListing(of: place, secret: secret, named: login).modificationTimes(through: http)
+            existingFiles = try? await BucketListing(of: place, secret: secret, named: login).modificationTimes(through: http)
         }
         let links = try await files.upload(folder, to: place, in: storage, for: call)
-        let others = earlier?.filter { own[$0.key] == nil }
-        var obstacle = await obstacle(toDeleting: others)
-        for path in (others ?? [:]).keys where obstacle == nil {
+        let staleFiles = existingFiles?.filter { newFiles[$0.key] == nil }
+        var obstacle = await obstacle(toDeleting: staleFiles)
+        for path in (staleFiles ?? [:]).keys where obstacle == nil {
             if try await !send("DELETE", path, accepting: [403]) { obstacle = "its key may not delete objects" }
         }
-        return warnings(obstacle, overwritten: own.keys.count { earlier?[$0] != nil }, others: others)
+        return warnings(obstacle, overwritten: newFiles.keys.count { existingFiles?[$0] != nil }, staleFiles: staleFiles)
             + (links.isEmpty ? [] : ["Storage cannot hold links; \(links.count) are left out."])
     }
 
     /// The reason that old files must not be deleted from the result's folder; nil if only this input uses the folder.
     ///
-    /// `others` are the files in the folder that the new result lacks.
-    private func obstacle(toDeleting others: Content?) async -> String? {
+    /// `staleFiles` are the files in the folder that the new result lacks.
+    private func obstacle(toDeleting staleFiles: FileTimes?) async -> String? {
         guard !name.isEmpty else { return "with `results: flat`, all inputs share one folder" }
         guard specification.function?.batchFiles == 1 else { return "batches with the same first file share a folder" }
-        guard let others else { return "its folder cannot be listed" }
+        guard let staleFiles else { return "its folder cannot be listed" }
         let state = await files.replica.state
         guard await !files.replica.isView, let function = call.parent.flatMap(state.job) else {
             return "its node does not know whether other functions use that folder"
@@ -107,10 +107,10 @@ struct ResultDelivery {
             $0.id != function.id && $0.specification.files.output?.destination.overlaps(place) == true
         }
         guard !isShared else { return "another function has the same `output.to`" }
-        guard others.values.allSatisfy({ $0 + BucketListing.timeResolution >= function.submitted }) else {
+        guard staleFiles.values.allSatisfy({ $0 + BucketListing.timeResolution >= function.submitted }) else {
             return "its folder has files that are older than the function"
         }
-        if !others.isEmpty, (try? await hasInputsBelow()) != false { return "other inputs may have results below it" }
+        if !staleFiles.isEmpty, (try? await hasInputsBelow()) != false { return "other inputs may have results below it" }
         return nil
     }
 
@@ -126,16 +126,16 @@ struct ResultDelivery {
         return try await listing.next(through: files.http(for: call))?.isEmpty == false
     }
 
-    private func warnings(_ obstacle: String?, overwritten: Int, others: Content?) -> [String] {
+    private func warnings(_ obstacle: String?, overwritten: Int, staleFiles: FileTimes?) -> [String] {
         guard let obstacle else { return [] }
-        guard let others else { return ["Files of an earlier result may remain: \(obstacle)."] }
+        guard let staleFiles else { return ["Files of an earlier result may remain: \(obstacle)."] }
         let effects =
             (overwritten > 0 ? ["overwrote existing files (\(overwritten))"] : [])
-            + (others.isEmpty ? [] : ["is stored beside other files (\(others.count))"])
+            + (staleFiles.isEmpty ? [] : ["is stored beside other files (\(staleFiles.count))"])
         return effects.isEmpty ? [] : ["Its result \(effects.joined(separator: " and ")): \(obstacle)."]
     }
 
-    private static func content(_ entries: [FileSystem.TreeEntry]) -> Content {
-        Content(entries.filter { $0.status.kind != .folder }.map { ($0.path, $0.status.modified) }) { $1 }
+    private static func content(_ entries: [FileSystem.TreeEntry]) -> FileTimes {
+        FileTimes(entries.filter { $0.status.kind != .folder }.map { ($0.path, $0.status.modified) }) { $1 }
     }
 }

@@ -13,29 +13,29 @@ struct StorageShare: Sendable {
     let floor: DiskUse
     /// The space that the user could still use at the time of the measurement.
     private let headroom: DiskUse
-    private let measured: ContinuousClock.Instant
+    private let measuredAt: ContinuousClock.Instant
 
     init(stored: DiskUse, free: DiskUse, reserve: DiskUse, at time: ContinuousClock.Instant) {
         floor = reserve + (stored + free - reserve) / 4
         headroom = free - floor
-        measured = time
+        measuredAt = time
     }
 
     /// Whether the measurement is still usable: it is recent, and at most half of the headroom is used up.
     func isCurrent(free: DiskUse, at time: ContinuousClock.Instant) -> Bool {
-        time - measured < Self.lifetime && headroom.covers(.zero) && (free - floor).covers(headroom / 2)
+        time - measuredAt < Self.lifetime && headroom.covers(.zero) && (free - floor).covers(headroom / 2)
     }
 
     /// The error message if the user may not store `byteCount` more bytes; otherwise nil.
     func refusal(of byteCount: Int64, by user: UserID, free: DiskUse) -> String? {
-        let left = free - floor
-        guard byteCount > left.bytes || left.files < 0 else { return nil }
-        let lack =
-            left.files < 0
+        let remaining = free - floor
+        guard byteCount > remaining.bytes || remaining.files < 0 else { return nil }
+        let problem =
+            remaining.files < 0
             ? "has too many files on this node"
-            : left.bytes > 0
-                ? "may store only \(ByteCount.bytes(left.bytes)) more on this node" : "stores too much on this node"
-        return "\(user) \(lack); a user may take three quarters of the disk that others leave. Cancel jobs, or discard "
+            : remaining.bytes > 0
+                ? "may store only \(ByteCount.bytes(remaining.bytes)) more on this node" : "stores too much on this node"
+        return "\(user) \(problem); a user may take three quarters of the disk that others leave. Cancel jobs, or discard "
             + "kept output (`godwit output list`); files that no job needs are freed after an hour"
     }
 }

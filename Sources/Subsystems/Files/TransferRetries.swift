@@ -9,15 +9,15 @@ package struct TransferRetries: Sendable {
 
     /// Runs `body` until it succeeds or the attempts are used up; `reached` returns the bytes transferred so far.
     package func run<Value>(reached: () -> Int64 = { 0 }, _ body: () async throws -> Value) async throws -> Value {
-        var left = pauses[...]
-        var furthest = reached()
+        var remainingPauses = pauses[...]
+        var furthestOffset = reached()
         for _ in 0..<1000 {
             do { return try await body() } catch let problem as FileProblem where problem.isTransient {
-                if reached() > furthest {
-                    left = pauses[...]
-                    furthest = reached()
+                if reached() > furthestOffset {
+                    remainingPauses = pauses[...]
+                    furthestOffset = reached()
                 }
-                guard let pause = left.popFirst() else { throw FileProblem("\(problem) (\(pauses.count + 1) tries)") }
+                guard let pause = remainingPauses.popFirst() else { throw FileProblem("\(problem) (\(pauses.count + 1) tries)") }
                 try await Task.sleep(for: pause)
             }
         }

@@ -5,8 +5,8 @@ import ClusterState
 struct UploadWatch {
     private static let retryPause = Duration.seconds(60)
 
-    private var seen: ClusterState?
-    private var failed: Set<JobID> = []
+    private var previousState: ClusterState?
+    private var failedJobs: Set<JobID> = []
     private var nextRetry: ContinuousClock.Instant?
 
     /// Returns the jobs whose uploads must be checked.
@@ -14,23 +14,23 @@ struct UploadWatch {
     /// The first call returns all jobs with files. Later calls return new jobs, and failed ones that are due for a
     /// retry.
     mutating func jobsToCheck(in state: ClusterState, now: ContinuousClock.Instant) -> [JobRecord] {
-        defer { seen = state }
-        guard let seen else { return Array(state.jobs(in: .needingFiles)) }
-        var due: Set<JobID> = []
+        defer { previousState = state }
+        guard let previousState else { return Array(state.jobs(in: .needingFiles)) }
+        var dueJobs: Set<JobID> = []
         if let nextRetry, nextRetry <= now {
-            due = failed
-            failed = []
+            dueJobs = failedJobs
+            failedJobs = []
             self.nextRetry = nil
         }
         guard state.count(of: .needingFiles) > 0 else { return [] }
-        due.formUnion(state.changedJobs(since: seen).filter { seen.job($0)?.needsFiles != true })
-        return due.sorted().compactMap { state.job($0) }.filter(\.needsFiles)
+        dueJobs.formUnion(state.changedJobs(since: previousState).filter { previousState.job($0)?.needsFiles != true })
+        return dueJobs.sorted().compactMap { state.job($0) }.filter(\.needsFiles)
     }
 
     /// Schedules these jobs for another check within a minute.
     mutating func retry(_ jobs: [JobID], now: ContinuousClock.Instant) {
         guard !jobs.isEmpty else { return }
-        failed.formUnion(jobs)
+        failedJobs.formUnion(jobs)
         nextRetry = nextRetry ?? now + Self.retryPause
     }
 }

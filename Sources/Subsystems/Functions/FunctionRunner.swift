@@ -78,7 +78,7 @@ actor FunctionRunner {
         hasEvent = false
         isListing = true
         let began = ContinuousClock.now
-        let before = report.listingError
+        let previousError = report.listingError
         do {
             let (listing, summary) = try await dependencies.listing(of: function, trigger)
             planner.receive(listing)
@@ -97,18 +97,18 @@ actor FunctionRunner {
         }
         let duration = began.duration(to: .now)
         let hasFailed = report.listingError != nil
-        if hasFailed != (before != nil) { await note(report.listingError, of: trigger) }
+        if hasFailed != (previousError != nil) { await recordOutage(report.listingError, of: trigger) }
         // Pause so that listing takes at most half of the time, however many events arrive.
         try? await Task.sleep(for: hasFailed ? min(trigger.interval, Self.failurePause) : min(duration, .seconds(10)))
         isListing = false
         calls.wake()
-        let regular = max(trigger.interval, min(duration * 4, .seconds(60)))
+        let regularInterval = max(trigger.interval, min(duration * 4, .seconds(60)))
         return hasFailed
-            ? min(trigger.interval, Self.outageInterval) : min(regular, report.summary.settlesIn ?? regular)
+            ? min(trigger.interval, Self.outageInterval) : min(regularInterval, report.summary.settlesIn ?? regularInterval)
     }
 
     /// Adds the beginning or the end of an outage to the function's history.
-    private func note(_ error: String?, of trigger: FunctionTrigger) async {
+    private func recordOutage(_ error: String?, of trigger: FunctionTrigger) async {
         let event =
             error.map {
                 JobEvent(.warned, reason: Reason(.triggerFailing), "\(trigger.source) cannot be listed: \($0)")
@@ -121,11 +121,11 @@ actor FunctionRunner {
 
     // MARK: Calling
 
-    private func makeCalls(of listed: JobRecord) async -> Duration? {
+    private func makeCalls(of originalRecord: JobRecord) async -> Duration? {
         let state = await dependencies.replica.state
         let now = dependencies.now()
         // Stop if the function was updated: the backlog belongs to this version, and the new one gets its own runner.
-        guard let function = state.job(id), function.function?.version == listed.function?.version,
+        guard let function = state.job(id), function.function?.version == originalRecord.function?.version,
             let settings = function.specification.function
         else { return nil }
         // Drop the backlog after a pause, since users pause a function to remove files from its source.

@@ -54,7 +54,7 @@ package actor FunctionService: Service {
                 await self.reconcile()
                 return nil
             }
-            await hub.follow("functions", changed: { await self.note($0) }) {
+            await hub.follow("functions", changed: { await self.handleChanges($0) }) {
                 await self.followLeadership()
                 try? await self.dependencies.replica.idleBackoff.wait(.milliseconds(500), minding: .cluster)
             }
@@ -86,7 +86,7 @@ package actor FunctionService: Service {
         if await dependencies.replica.leadingTerm != term { passes.wake() }
     }
 
-    private func note(_ changed: [JobID]) async {
+    private func handleChanges(_ changed: [JobID]) async {
         guard await dependencies.replica.leadingTerm != nil else { return }
         let state = await dependencies.replica.state
         guard state.count(of: .functions) > 0 || !slots.isEmpty else { return }
@@ -106,17 +106,17 @@ package actor FunctionService: Service {
     }
 
     private func reconcile() async {
-        let leading = await dependencies.replica.leadingTerm
+        let leadingTerm = await dependencies.replica.leadingTerm
         let state = await dependencies.replica.state
-        for (id, slot) in slots where leading != term || state.job(id).flatMap(Self.version) != slot.version {
+        for (id, slot) in slots where leadingTerm != term || state.job(id).flatMap(Self.version) != slot.version {
             slot.task.cancel()
             slots[id] = nil
         }
-        term = leading
-        guard let leading else { return }
+        term = leadingTerm
+        guard let leadingTerm else { return }
         for function in state.jobs(in: .functions) where slots[function.id] == nil {
             guard let version = Self.version(of: function) else { continue }
-            let runner = FunctionRunner(of: function.id, in: leading, dependencies)
+            let runner = FunctionRunner(of: function.id, in: leadingTerm, dependencies)
             let task = Task(name: "function") { await runner.run(function) }
             slots[function.id] = Slot(runner: runner, version: version, task: task)
         }

@@ -85,8 +85,8 @@ final class GossipPort: GossipLink {
             address,
             datagramByteLimit: datagramByteLimit + GossipSeal.overheadByteCount + GossipSeal.poolTagByteCount,
             eventLoop: eventLoop,
-            reportError: { sentence, count in
-                logger.warning("gossip.socket.failed", metadata: ["reason": "\(sentence)", "count": "\(count)"])
+            reportError: { message, count in
+                logger.warning("gossip.socket.failed", metadata: ["reason": "\(message)", "count": "\(count)"])
             },
             receive: { bytes, source in
                 // Malformed packets go to the common pool, which counts them.

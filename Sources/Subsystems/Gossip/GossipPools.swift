@@ -25,9 +25,9 @@ actor GossipPools {
     /// The delay before a node leaves a pool, and before it takes over from its site's missing gateway.
     static let gracePeriod: Duration = .seconds(5)
     /// The interval between searches for cluster nodes that are missing from a pool.
-    private static let seekPeriod: Duration = .seconds(60)
+    private static let rejoinPeriod: Duration = .seconds(60)
     /// The interval at which changes are copied between pools.
-    private static let carryPeriod: TimeAmount = .milliseconds(100)
+    private static let bridgePeriod: TimeAmount = .milliseconds(100)
 
     /// The settings that all pools share.
     struct Base: Sendable {
@@ -50,7 +50,7 @@ actor GossipPools {
         let shell: MembershipShell
         var settings: MembershipConfiguration
         var leavingSince: ContinuousClock.Instant?
-        var joining: Task<Void, Never>?
+        var joinTask: Task<Void, Never>?
         /// When the pool last searched for missing members.
         var lastSearch = ContinuousClock.now
     }
@@ -66,8 +66,8 @@ actor GossipPools {
     private var facts: NodeFactsSummary?
     private var withoutGatewaySince: ContinuousClock.Instant?
     private var withGatewaySince: ContinuousClock.Instant?
-    private var standsIn = false
-    private var carrying: RepeatedTask?
+    private var isActingGateway = false
+    private var bridgeTimer: RepeatedTask?
     private var isClosed = false
 
     init(
@@ -98,10 +98,10 @@ actor GossipPools {
         guard !isClosed else { return }
         let plan = plan.value(of: nodes) { [own = base.own] in PoolPlan(own: own, nodes: $0.map(\.plan)) }
         let now = ContinuousClock.now
-        standsIn = await mustStandIn(plan, nodes, now)
-        var wanted: Set<PoolName> = [plan.home]
-        if plan.isGateway || standsIn { wanted.insert(.common) }
-        for name in wanted.sorted() {
+        isActingGateway = await mustStandIn(plan, nodes, now)
+        var wantedPools: Set<PoolName> = [plan.home]
+        if plan.isGateway || isActingGateway { wantedPools.insert(.common) }
+        for name in wantedPools.sorted() {
             let settings = configuration(of: name, plan)
             if pools[name] == nil {
                 try await open(name, settings, nodes, plan)
@@ -110,12 +110,12 @@ actor GossipPools {
                 pools[name]?.settings = settings
             }
             pools[name]?.leavingSince = nil
-            await seek(name, nodes, plan, now)
+            await contactMissingMembers(name, nodes, plan, now)
         }
-        let existing = Set(plan.members.keys)
+        let plannedPools = Set(plan.members.keys)
         for (name, pool) in pools {
-            if wanted.contains(name) {
-                await pool.shell.keep(pools: existing)
+            if wantedPools.contains(name) {
+                await pool.shell.keep(pools: plannedPools)
                 continue
             }
             // Other nodes learn of the new plan later, and must still see this node here until then.
@@ -138,7 +138,7 @@ actor GossipPools {
     private func mustStandIn(_ plan: PoolPlan, _ nodes: [GossipNode], _ now: ContinuousClock.Instant) async -> Bool {
         guard plan.home != .common, !plan.isGateway, let home = pools[plan.home]?.shell else { return false }
         let gateways = Set(nodes.filter(\.plan.isGateway).map(\.plan.node))
-        guard await home.state == .running else { return standsIn }
+        guard await home.state == .running else { return isActingGateway }
         if plan.mustStandIn(own: MemberKey(base.own.node), view: await home.members, gateways: gateways) {
             withGatewaySince = nil
             withoutGatewaySince = withoutGatewaySince ?? now
@@ -147,11 +147,11 @@ actor GossipPools {
             withGatewaySince = withGatewaySince ?? now
         }
         if let since = withoutGatewaySince, now - since >= Self.gracePeriod {
-            if !standsIn { logger.notice("gossip.standsIn", metadata: ["pool": "\(plan.home)"]) }
+            if !isActingGateway { logger.notice("gossip.standsIn", metadata: ["pool": "\(plan.home)"]) }
             return true
         }
         if let since = withGatewaySince, now - since >= Self.gracePeriod { return false }
-        return standsIn
+        return isActingGateway
     }
 
     private func open(
@@ -187,7 +187,7 @@ actor GossipPools {
         if let facts { await shell.setFacts(facts) }
         let seeds = seeds(of: name, nodes, plan, besides: [])
         let logger = logger
-        pools[name]?.joining = Task(name: "gossip.join \(name)") {
+        pools[name]?.joinTask = Task(name: "gossip.join \(name)") {
             while !Task.isCancelled {
                 do {
                     try await shell.join(seeds: seeds)
@@ -213,21 +213,21 @@ actor GossipPools {
     }
 
     /// Contacts cluster members that the pool lacks, as after a partition that outlasted the records of dead members.
-    private func seek(_ name: PoolName, _ nodes: [GossipNode], _ plan: PoolPlan, _ now: ContinuousClock.Instant) async {
-        guard let pool = pools[name], now - pool.lastSearch >= Self.seekPeriod else { return }
+    private func contactMissingMembers(_ name: PoolName, _ nodes: [GossipNode], _ plan: PoolPlan, _ now: ContinuousClock.Instant) async {
+        guard let pool = pools[name], now - pool.lastSearch >= Self.rejoinPeriod else { return }
         pools[name]?.lastSearch = now
         guard await pool.shell.state == .running else { return }
         let known = Set(await pool.shell.members.map(\.node))
         let seeds = seeds(of: name, nodes, plan, besides: known)
         guard !seeds.isEmpty else { return }
         let shell = pool.shell
-        pools[name]?.joining?.cancel()
-        pools[name]?.joining = Task(name: "gossip.seek \(name)") { _ = try? await shell.join(seeds: seeds) }
+        pools[name]?.joinTask?.cancel()
+        pools[name]?.joinTask = Task(name: "gossip.seek \(name)") { _ = try? await shell.join(seeds: seeds) }
     }
 
     private func leave(_ name: PoolName) async {
         guard let pool = pools.removeValue(forKey: name) else { return }
-        pool.joining?.cancel()
+        pool.joinTask?.cancel()
         await pool.shell.leave()
         await pool.shell.close()
     }
@@ -236,18 +236,18 @@ actor GossipPools {
 
     private func setBridging(_ isBridging: Bool) async {
         for pool in pools.values { await pool.shell.setBridging(isBridging) }
-        guard isBridging != (carrying != nil), !isClosed else { return }
-        carrying?.cancel()
-        carrying = nil
+        guard isBridging != (bridgeTimer != nil), !isClosed else { return }
+        bridgeTimer?.cancel()
+        bridgeTimer = nil
         guard isBridging else { return }
-        carrying = eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: Self.carryPeriod) { [weak self] _ in
+        bridgeTimer = eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: Self.bridgePeriod) { [weak self] _ in
             guard let self else { return }
-            self.assumeIsolated { $0.carry() }
+            self.assumeIsolated { $0.bridgeChanges() }
         }
     }
 
     /// Copies each pool's changes to the others; all shells share this event loop, so it does not suspend.
-    private func carry() {
+    private func bridgeChanges() {
         let shells = pools.sorted { $0.key < $1.key }.map(\.value.shell)
         for shell in shells {
             let changes = shell.assumeIsolated { $0.takeChanges() }
@@ -295,13 +295,13 @@ actor GossipPools {
 
     /// Leaves all pools gracefully, and returns when the others know or the timeout has passed.
     func leave() async {
-        carrying?.cancel()
-        carrying = nil
+        bridgeTimer?.cancel()
+        bridgeTimer = nil
         // The site's pool first, so that the gateways can still relay the news.
         for pool in pools.sorted(by: { $0.key > $1.key }) {
-            pool.value.joining?.cancel()
+            pool.value.joinTask?.cancel()
             await pool.value.shell.leave()
-            if pools.count > 1 { carry() }
+            if pools.count > 1 { bridgeChanges() }
         }
     }
 
@@ -309,10 +309,10 @@ actor GossipPools {
     func close() async {
         guard !isClosed else { return }
         isClosed = true
-        carrying?.cancel()
-        carrying = nil
+        bridgeTimer?.cancel()
+        bridgeTimer = nil
         for pool in pools.values {
-            pool.joining?.cancel()
+            pool.joinTask?.cancel()
             await pool.shell.close()
         }
         pools = [:]

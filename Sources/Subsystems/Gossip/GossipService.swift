@@ -35,14 +35,14 @@ package final class GossipService: Service, GossipStreams {
     private struct State {
         var address: PeerAddress?
         /// The address at which the pools were opened.
-        var opened: PeerAddress?
+        var boundAddress: PeerAddress?
         var endpoint: MemberEndpoint?
         var pools: GossipPools?
         var hasLeft = false
         /// Numeric addresses of the nodes' names, so that a name is looked up once.
         var resolved: [String: MemberEndpoint] = [:]
         /// The node list last given to the pools, cached with the records that it was built from.
-        var followed: (records: [NodeRecord], nodes: [GossipNode], isComplete: Bool)?
+        var cachedNodes: (records: [NodeRecord], nodes: [GossipNode], isComplete: Bool)?
     }
 
     private let state = Mutex(State())
@@ -117,10 +117,10 @@ package final class GossipService: Service, GossipStreams {
             var version: UInt64 = 0
             var oneSite = Memoized<NodeRecord, Bool>()
             while !Task.isCancelled {
-                if let stale = self.state.withLock({ $0.opened == $0.address ? nil : $0.pools.take() }) {
+                if let stalePools = self.state.withLock({ $0.boundAddress == $0.address ? nil : $0.pools.take() }) {
                     // The socket is bound to the old address. Wait a second, so that the new incarnation (the time in
                     // seconds) is higher.
-                    await stale.close()
+                    await stalePools.close()
                     try? await Task.sleep(for: .seconds(1))
                     version = 0
                 }
@@ -153,7 +153,7 @@ package final class GossipService: Service, GossipStreams {
         // This node's endpoint in the pool depends on its position in the list.
         guard relayed == nil || cluster.node(facts.node) != nil else { return }
         // This runs twice a second, so the result is cached unless a name could not be resolved.
-        let known = state.withLock { $0.followed }.flatMap { $0.records == records && $0.isComplete ? $0.nodes : nil }
+        let known = state.withLock { $0.cachedNodes }.flatMap { $0.records == records && $0.isComplete ? $0.nodes : nil }
         var nodes = known ?? []
         if known == nil {
             for record in records where record.state != .left {
@@ -162,9 +162,9 @@ package final class GossipService: Service, GossipStreams {
                 nodes.append(GossipNode(plan: plan, endpoint: record.state.isLive ? await endpoint(of: record) : nil))
             }
             await relayed?.follow(entries(records))
-            let expected = records.count { $0.state.isLive }
-            let isComplete = nodes.count { $0.endpoint != nil } == expected
-            state.withLock { $0.followed = (records, nodes, isComplete) }
+            let liveCount = records.count { $0.state.isLive }
+            let isComplete = nodes.count { $0.endpoint != nil } == liveCount
+            state.withLock { $0.cachedNodes = (records, nodes, isComplete) }
         }
         do { try await pools.follow(nodes) } catch {
             logger.warning("gossip.failed", metadata: ["error": "\(error)"])
@@ -210,7 +210,7 @@ package final class GossipService: Service, GossipStreams {
             logger: logger
         )
         let now = now
-        let made = GossipPools(
+        let newPools = GossipPools(
             GossipPools.Base(
                 own: PoolPlan.Node(node: facts.node, site: facts.site, isGateway: facts.role == .gateway),
                 cluster: facts.cluster,
@@ -231,11 +231,11 @@ package final class GossipService: Service, GossipStreams {
             logger: logger
         )
         let hasLeft = state.withLock { state in
-            if !state.hasLeft { (state.pools, state.endpoint, state.opened) = (made, gossipPort.endpoint, address) }
-            state.followed = nil
+            if !state.hasLeft { (state.pools, state.endpoint, state.boundAddress) = (newPools, gossipPort.endpoint, address) }
+            state.cachedNodes = nil
             return state.hasLeft
         }
-        if hasLeft { await made.close() }
+        if hasLeft { await newPools.close() }
     }
 
     /// A node's numeric address; nil while its host name cannot be resolved.
@@ -267,13 +267,13 @@ package final class GossipService: Service, GossipStreams {
     @concurrent func exchange(request: [UInt8], node: NodeID?, endpoint: MemberEndpoint) async throws -> [UInt8] {
         // SWIM knows only the address of a seed, so look up its name in the cluster's node list.
         let isCommon = PoolName.opening(request).tag == 0
-        var asked = node ?? (isCommon ? relayed?.node(at: endpoint) : nil)
-        if asked == nil {
+        var peer = node ?? (isCommon ? relayed?.node(at: endpoint) : nil)
+        if peer == nil {
             for record in await replica.state.members where await self.endpoint(of: record) == endpoint {
-                if isCommon || record.site == facts.site { asked = record.node }
+                if isCommon || record.site == facts.site { peer = record.node }
             }
         }
-        guard let asked else { throw RPCFailure(.notFound, "no node of the cluster is at \(endpoint)") }
-        return [UInt8](try await peers.call(.gossipExchange, .with { $0.state = Data(request) }, on: asked).state)
+        guard let peer else { throw RPCFailure(.notFound, "no node of the cluster is at \(endpoint)") }
+        return [UInt8](try await peers.call(.gossipExchange, .with { $0.state = Data(request) }, on: peer).state)
     }
 }

@@ -14,7 +14,7 @@ struct KeyringController: LeaderController {
     /// The delay between two steps of a rotation.
     ///
     /// By then every agent has the keyring, or is disconnected and will get it before it gossips again.
-    private let keyringPause: Duration = .seconds(10)
+    private let stepDelay: Duration = .seconds(10)
     /// How long a revoked node may still receive log entries, which could contain a new key.
     private let revocationDelay: Duration = .seconds(3)
 
@@ -24,30 +24,30 @@ struct KeyringController: LeaderController {
             let keyring = try next(view.state.keyring, view.state.revocations, now: view.now, secret: view.secret)
         else { return [] }
         let version = (view.state.keyring?.version ?? 0) + 1
-        let stored = StoredKeyring(version: version, secret: SecretBytes(keyring.encoded()), time: view.now)
+        let storedKeyring = StoredKeyring(version: version, secret: SecretBytes(keyring.encoded()), time: view.now)
         let metadata: Logger.Metadata = ["version": "\(version)", "keys": "\(keyring.keyNumbers.count)"]
-        return [.propose(.trust(.setKeyring(stored)), notice: "keyring.changed", metadata: metadata)]
+        return [.propose(.trust(.setKeyring(storedKeyring)), notice: "keyring.changed", metadata: metadata)]
     }
 
     /// The keyring after the next step; nil when none is due.
     func next(
-        _ stored: StoredKeyring?,
+        _ storedKeyring: StoredKeyring?,
         _ revocations: [ClusterState::Revocation],
         now: Timestamp,
         secret: (Int) throws -> [UInt8]
     ) throws -> GossipKeyring? {
-        guard let stored else { return GossipKeyring(key: try secret(GossipKeyring.keyByteCount)) }
-        var keyring = try GossipKeyring.decode(stored.secret.bytes.span)
+        guard let storedKeyring else { return GossipKeyring(key: try secret(GossipKeyring.keyByteCount)) }
+        var keyring = try GossipKeyring.decode(storedKeyring.secret.bytes.span)
         let isRotating = keyring.keyNumbers.count > 1
-        if isRotating, now - stored.time < keyringPause { return nil }
+        if isRotating, now - storedKeyring.time < stepDelay { return nil }
         // A node that was revoked since the last step knows every key, even a new one, so the rotation restarts.
-        let isKnownOutside = revocations.contains { revocation in
-            let shutOut = revocation.time + revocationDelay
-            return stored.time < shutOut && shutOut <= now && Self.mayBeOfNode(revocation.subject)
+        let isCompromised = revocations.contains { revocation in
+            let revocationEffective = revocation.time + revocationDelay
+            return storedKeyring.time < revocationEffective && revocationEffective <= now && Self.mayConcernNode(revocation.subject)
         }
-        if isKnownOutside {
-            let kept = [keyring.sendingNumber, try keyring.addNext(secret(GossipKeyring.keyByteCount))]
-            for number in keyring.keyNumbers where !kept.contains(number) { try keyring.remove(number) }
+        if isCompromised {
+            let keptNumbers = [keyring.sendingNumber, try keyring.addNext(secret(GossipKeyring.keyByteCount))]
+            for number in keyring.keyNumbers where !keptNumbers.contains(number) { try keyring.remove(number) }
             return keyring
         }
         guard isRotating else { return nil }
@@ -63,7 +63,7 @@ struct KeyringController: LeaderController {
     /// Whether a revocation may concern a node.
     ///
     /// A serial number counts, because it may belong to a user, a node or an intermediate CA.
-    private static func mayBeOfNode(_ subject: ClusterState::Revocation.Subject) -> Bool {
+    private static func mayConcernNode(_ subject: ClusterState::Revocation.Subject) -> Bool {
         guard case .identity(let uri) = subject else { return true }
         return PeerIdentity.node(inURI: uri) != nil || subject.authority != nil
     }

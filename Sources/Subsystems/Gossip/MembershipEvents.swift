@@ -8,7 +8,7 @@ import Synchronization
 /// read the member list.
 final class MembershipEvents: Sendable {
     private struct State {
-        var readers: [UInt64: AsyncStream<MembershipEvent>.Continuation] = [:]
+        var subscribers: [UInt64: AsyncStream<MembershipEvent>.Continuation] = [:]
         var next: UInt64 = 0
         var isFinished = false
     }
@@ -27,29 +27,29 @@ final class MembershipEvents: Sendable {
         let number: UInt64? = state.withLock { state in
             guard !state.isFinished else { return nil }
             state.next += 1
-            state.readers[state.next] = continuation
+            state.subscribers[state.next] = continuation
             return state.next
         }
         guard let number else {
             continuation.finish()
             return stream
         }
-        continuation.onTermination = { [weak self] _ in self?.state.withLock { $0.readers[number] = nil } }
+        continuation.onTermination = { [weak self] _ in self?.state.withLock { $0.subscribers[number] = nil } }
         return stream
     }
 
     func publish(_ event: MembershipEvent) {
         // Yield outside the lock, because a subscriber's termination handler takes it.
-        for reader in state.withLock({ Array($0.readers.values) }) {
-            if case .dropped = reader.yield(event) { dropped.increment() }
+        for subscriber in state.withLock({ Array($0.subscribers.values) }) {
+            if case .dropped = subscriber.yield(event) { dropped.increment() }
         }
     }
 
     func finish() {
-        let readers = state.withLock { state in
+        let subscribers = state.withLock { state in
             state.isFinished = true
-            return Array(state.readers.values)
+            return Array(state.subscribers.values)
         }
-        for reader in readers { reader.finish() }
+        for subscriber in subscribers { subscriber.finish() }
     }
 }

@@ -8,7 +8,7 @@ struct MembershipLog {
     private let logger: Logger
     private let pool: PoolName
     private var refusalLine = RateLimitedLine(period: .seconds(10))
-    private var standstillLine = RateLimitedLine(period: .seconds(10))
+    private var stallLine = RateLimitedLine(period: .seconds(10))
 
     init(_ logger: Logger, pool: PoolName) {
         self.logger = logger
@@ -70,7 +70,7 @@ struct MembershipLog {
         case .refutedAccusation(let incarnation):
             logger.notice("gossip.refuted", metadata: ["incarnation": "\(incarnation)"])
         case .stalled(let duration):
-            guard let count = standstillLine.count(at: now) else { return }
+            guard let count = stallLine.count(at: now) else { return }
             logger.warning(
                 "gossip.stoodStill",
                 metadata: [

@@ -53,13 +53,13 @@ actor MembershipShell {
     private var openStreams: [UInt64: (task: Task<Void, Never>, limit: Scheduled<Void>)] = [:]
     private var nextNumber: UInt64 = 0
     private var seeds: [MemberEndpoint] = []
-    private var joining: [UInt64: CheckedContinuation<Int, any Error>] = [:]
-    private var leaving: [UInt64: CheckedContinuation<Void, Never>] = [:]
-    private var pace = NodeFactsPace()
+    private var joinWaiters: [UInt64: CheckedContinuation<Int, any Error>] = [:]
+    private var leaveWaiters: [UInt64: CheckedContinuation<Void, Never>] = [:]
+    private var factsLimiter = NodeFactsPace()
     private var refusals: [String: UInt64] = [:]
     private var log: MembershipLog
-    private var counted: MembershipStatistics
-    private var countedAt: ContinuousClock.Instant?
+    private var publishedStatistics: MembershipStatistics
+    private var metricsPublishedAt: ContinuousClock.Instant?
 
     private static let origin = ContinuousClock().systemEpoch
 
@@ -92,7 +92,7 @@ actor MembershipShell {
             seed: settings.seed,
             now: Self.instant(eventLoop.now)
         )
-        counted = membership.statistics
+        publishedStatistics = membership.statistics
         seal = try GossipSeal(
             cluster: settings.cluster,
             pool: settings.pool.rawValue,
@@ -127,7 +127,7 @@ actor MembershipShell {
         link.start { [weak self] bytes, source in
             self?.assumeIsolated { $0.receive(bytes, from: source) }
         }
-        carryOut()
+        runEffects()
     }
 
     /// Joins the pool through these seed addresses, retrying as configured.
@@ -145,10 +145,10 @@ actor MembershipShell {
         return try await withTaskCancellationHandler {
             try await withCheckedThrowingContinuation { continuation in
                 guard !Task.isCancelled else { return continuation.resume(throwing: CancellationError()) }
-                joining[number] = continuation
+                joinWaiters[number] = continuation
                 self.seeds = seeds
                 membership.join(seeds: seeds, now: now)
-                carryOut()
+                runEffects()
             }
         } onCancel: {
             eventLoop.execute { self.assumeIsolated { $0.stopWaiting(number) } }
@@ -156,7 +156,7 @@ actor MembershipShell {
     }
 
     private func stopWaiting(_ number: UInt64) {
-        joining.removeValue(forKey: number)?.resume(throwing: CancellationError())
+        joinWaiters.removeValue(forKey: number)?.resume(throwing: CancellationError())
     }
 
     /// Leaves gracefully, and returns when all members know or the configured timeout has passed.
@@ -168,16 +168,16 @@ actor MembershipShell {
             self.assumeIsolated { $0.finishLeave() }
         }
         await withCheckedContinuation { continuation in
-            leaving[number] = continuation
+            leaveWaiters[number] = continuation
             membership.leave(now: now)
-            carryOut()
+            runEffects()
         }
         limit.cancel()
     }
 
     private func finishLeave() {
-        for continuation in leaving.values { continuation.resume() }
-        leaving = [:]
+        for continuation in leaveWaiters.values { continuation.resume() }
+        leaveWaiters = [:]
     }
 
     /// Ends everything: timers, streams, events and the link.
@@ -187,8 +187,8 @@ actor MembershipShell {
         timer?.task.cancel()
         timer = nil
         for stream in openStreams.values { stream.task.cancel() }
-        for continuation in joining.values { continuation.resume(throwing: MembershipShellError.ended) }
-        joining = [:]
+        for continuation in joinWaiters.values { continuation.resume(throwing: MembershipShellError.ended) }
+        joinWaiters = [:]
         finishLeave()
         publishMetrics()
         events.finish()
@@ -230,14 +230,14 @@ actor MembershipShell {
     /// - Throws: `DecodeError` for bytes that no shell writes; `MembershipShellError` when this node has left.
     func answerExchange(_ request: [UInt8]) throws -> [UInt8] {
         guard isOpen, !isClosed, membership.state != .left else { throw MembershipShellError.ended }
-        defer { carryOut() }
+        defer { runEffects() }
         return try membership.answerExchange(request.span, now: now)
     }
 
     /// Publishes this node's facts, at the rate that `NodeFactsPace` allows.
     func setFacts(_ facts: NodeFactsSummary) {
         let now = now
-        guard pace.mustPublish(facts, memberCount: membership.liveCount, now: now) else { return }
+        guard factsLimiter.mustPublish(facts, memberCount: membership.liveCount, now: now) else { return }
         let bytes = facts.encoded()
         if !membership.publish(facts: bytes, now: now) {
             logger.error(
@@ -245,14 +245,14 @@ actor MembershipShell {
                 metadata: ["bytes": "\(bytes.count)", "limit": "\(membership.configuration.factsByteLimit)"]
             )
         }
-        carryOut()
+        runEffects()
     }
 
     /// Takes up other settings, as for wide-area networks once a second site is there.
     /// - Throws: `MembershipConfigurationError` for a value out of its range.
     func adopt(_ configuration: MembershipConfiguration) throws {
         try membership.adopt(configuration.fitting(pool), now: now)
-        carryOut()
+        runEffects()
     }
 
     // MARK: Between the pools of one agent
@@ -273,7 +273,7 @@ actor MembershipShell {
     func tell(_ entries: [PoolEntry]) {
         guard isOpen, !isClosed, !entries.isEmpty else { return }
         membership.mergeBridged(entries, now: now)
-        carryOut()
+        runEffects()
     }
 
     /// Forgets the members of other pools, except for those of `pools`.
@@ -308,7 +308,7 @@ actor MembershipShell {
         do { try membership.receive(datagram.span, from: source, now: now) } catch {
             return refuse("malformed", source, "\(error): compare the versions of the agents")
         }
-        carryOut()
+        runEffects()
     }
 
     private func refuse(_ reason: String, _ source: MemberEndpoint, _ remedy: String) {
@@ -321,7 +321,7 @@ actor MembershipShell {
         timer = nil
         guard isOpen, !isClosed else { return }
         membership.tick(now: now)
-        carryOut()
+        runEffects()
     }
 
     /// Sets the timer to the membership's deadline; one that fires too early does no harm.
@@ -345,7 +345,7 @@ actor MembershipShell {
 
     // MARK: Out
 
-    private func carryOut() {
+    private func runEffects() {
         guard isOpen, !isClosed else { return }
         for effect in membership.drainEffects() {
             switch effect {
@@ -355,7 +355,7 @@ actor MembershipShell {
             case .report(let event): report(event)
             }
         }
-        if countedAt.map({ now - $0 >= .seconds(1) }) ?? true { publishMetrics() }
+        if metricsPublishedAt.map({ now - $0 >= .seconds(1) }) ?? true { publishMetrics() }
         schedule()
     }
 
@@ -375,7 +375,7 @@ actor MembershipShell {
         run { shell in
             do { try await shell.streams.probe(node: node, endpoint: endpoint) } catch { return }
             shell.membership.streamProbeSucceeded(number, now: shell.now)
-            shell.carryOut()
+            shell.runEffects()
         }
     }
 
@@ -396,7 +396,7 @@ actor MembershipShell {
                 )
                 shell.membership.exchangeFailed(number, now: shell.now)
             }
-            shell.carryOut()
+            shell.runEffects()
         }
         if !isRunning { membership.exchangeFailed(number, now: now) }
     }
@@ -419,12 +419,12 @@ actor MembershipShell {
         log.write(event, seeds: seeds, memberLimit: membership.configuration.memberLimit, at: now)
         switch event {
         case .joinSucceeded(let count):
-            for continuation in joining.values { continuation.resume(returning: count) }
-            joining = [:]
+            for continuation in joinWaiters.values { continuation.resume(returning: count) }
+            joinWaiters = [:]
         case .joinFailed(let attempts):
             let error = MembershipShellError.joinFailed(seeds: seeds, attempts: attempts)
-            for continuation in joining.values { continuation.resume(throwing: error) }
-            joining = [:]
+            for continuation in joinWaiters.values { continuation.resume(throwing: error) }
+            joinWaiters = [:]
         case .leaveFinished: finishLeave()
         default: break
         }
@@ -434,9 +434,9 @@ actor MembershipShell {
     private func publishMetrics() {
         let membership = membership
         metrics.set { membership.count(of: $0) }
-        metrics.add(membership.statistics, since: counted)
-        counted = membership.statistics
-        countedAt = now
+        metrics.add(membership.statistics, since: publishedStatistics)
+        publishedStatistics = membership.statistics
+        metricsPublishedAt = now
     }
 }
 

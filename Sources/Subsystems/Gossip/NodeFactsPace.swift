@@ -18,29 +18,29 @@ struct NodeFactsPace: Sendable {
 
     private var published: NodeFactsSummary?
     private var publishedAt: ContinuousClock.Instant?
-    private var movedAt: ContinuousClock.Instant?
+    private var changedAt: ContinuousClock.Instant?
 
     /// Whether these facts must be sent now; if so, they are recorded as sent.
     mutating func mustPublish(_ facts: NodeFactsSummary, memberCount: Int, now: ContinuousClock.Instant) -> Bool {
         guard let published, let publishedAt else { return markPublished(facts, now) }
         guard !facts.differsBesideLoad(from: published) else { return markPublished(facts, now) }
-        let move = facts.largestMove(from: published)
-        let share = max(1, Double(memberCount) / 100)
-        guard move >= 0.2 else {
-            movedAt = nil
-            guard move >= Self.leastMove, now - publishedAt >= Self.smallMovePeriod * share else { return false }
+        let change = facts.largestMove(from: published)
+        let poolScale = max(1, Double(memberCount) / 100)
+        guard change >= 0.2 else {
+            changedAt = nil
+            guard change >= Self.leastMove, now - publishedAt >= Self.smallMovePeriod * poolScale else { return false }
             return markPublished(facts, now)
         }
-        let since = movedAt ?? now
-        movedAt = since
-        guard now - since >= Self.holding, now - publishedAt >= Self.loadPeriod * share else { return false }
+        let since = changedAt ?? now
+        changedAt = since
+        guard now - since >= Self.holding, now - publishedAt >= Self.loadPeriod * poolScale else { return false }
         return markPublished(facts, now)
     }
 
     private mutating func markPublished(_ facts: NodeFactsSummary, _ now: ContinuousClock.Instant) -> Bool {
         published = facts
         publishedAt = now
-        movedAt = nil
+        changedAt = nil
         return true
     }
 }
@@ -53,32 +53,32 @@ extension NodeFactsSummary {
     ///
     /// A change between idle and busy (the first or last container) counts as 1.
     func largestMove(from published: NodeFactsSummary) -> Double {
-        func part(_ new: Double, _ old: Double, of whole: Double) -> Double { whole > 0 ? abs(new - old) / whole : 0 }
+        func relativeChange(_ new: Double, _ old: Double, of capacity: Double) -> Double { capacity > 0 ? abs(new - old) / capacity : 0 }
         let vcpus = load.capacity.rawValue
-        var moves = [
-            part(load.allocated.rawValue, published.load.allocated.rawValue, of: vcpus),
-            part(load.used.rawValue, published.load.used.rawValue, of: vcpus),
-            part(
+        var changes = [
+            relativeChange(load.allocated.rawValue, published.load.allocated.rawValue, of: vcpus),
+            relativeChange(load.used.rawValue, published.load.used.rawValue, of: vcpus),
+            relativeChange(
                 Double(load.memoryUsed.rawValue),
                 Double(published.load.memoryUsed.rawValue),
                 of: Double(load.memoryTotal.rawValue)
             ),
-            part(
+            relativeChange(
                 Double(load.containerCount),
                 Double(published.load.containerCount),
                 of: Double(max(load.containerCount, published.load.containerCount))
             ),
         ]
         for (new, old) in zip(devices, published.devices) {
-            moves.append(part(new.utilization ?? -1, old.utilization ?? -1, of: 1))
-            moves.append(
-                part(
+            changes.append(relativeChange(new.utilization ?? -1, old.utilization ?? -1, of: 1))
+            changes.append(
+                relativeChange(
                     Double(new.memoryUsed.rawValue),
                     Double(old.memoryUsed.rawValue),
                     of: Double(new.memoryTotal.rawValue)
                 )
             )
         }
-        return moves.max() ?? 0
+        return changes.max() ?? 0
     }
 }

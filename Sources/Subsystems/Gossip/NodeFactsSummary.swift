@@ -117,13 +117,13 @@ package struct NodeFactsSummary: Sendable, Equatable {
         add(Tag.version, Self.text(version, Self.versionLimit))
         add(Tag.site, site.map { Self.text($0.rawValue, Self.siteLimit) } ?? [])
         add(Tag.role, role.map { [$0 == .worker ? 1 : 2] } ?? [])
-        var numbers: UInt64 = 0
+        var capabilityBits: UInt64 = 0
         for (number, name) in Self.capabilityNames.enumerated() where capabilities.contains(name) {
-            numbers |= 1 << UInt64(number)
+            capabilityBits |= 1 << UInt64(number)
         }
         var value: [UInt8] = []
-        value.appendInteger(numbers)
-        add(Tag.capabilities, numbers == 0 ? [] : value)
+        value.appendInteger(capabilityBits)
+        add(Tag.capabilities, capabilityBits == 0 ? [] : value)
         value = []
         for count in [load.capacity, load.allocated, load.used] { value.appendInteger(Self.thousandths(count)) }
         for count in [load.memoryTotal, load.memoryUsed] { value.appendInteger(Self.mebibytes(count)) }
@@ -175,12 +175,12 @@ package struct NodeFactsSummary: Sendable, Equatable {
             let tag = try bytes.readInteger(UInt8.self, at: &offset)
             let count = Int(try bytes.readInteger(UInt8.self, at: &offset))
             let value = try bytes.readBytes(count, at: &offset)
-            try facts.take(tag, value)
+            try facts.decodeField(tag, value)
         }
         return facts
     }
 
-    private mutating func take(_ tag: UInt8, _ value: [UInt8]) throws(DecodeError) {
+    private mutating func decodeField(_ tag: UInt8, _ value: [UInt8]) throws(DecodeError) {
         var offset = 0
         switch tag {
         case Tag.address: address = try Self.readText(value, "address")
@@ -191,8 +191,8 @@ package struct NodeFactsSummary: Sendable, Equatable {
             // A role of a newer release is read as nil.
             role = number == 1 ? .worker : number == 2 ? .gateway : nil
         case Tag.capabilities:
-            let numbers = try value.span.readInteger(UInt64.self, at: &offset)
-            for (number, name) in Self.capabilityNames.enumerated() where numbers >> UInt64(number) & 1 == 1 {
+            let capabilityBits = try value.span.readInteger(UInt64.self, at: &offset)
+            for (number, name) in Self.capabilityNames.enumerated() where capabilityBits >> UInt64(number) & 1 == 1 {
                 capabilities.insert(name)
             }
         case Tag.load:
@@ -208,17 +208,17 @@ package struct NodeFactsSummary: Sendable, Equatable {
         case Tag.deviceModel: deviceModel = try Self.readText(value, "model of a device")
         case Tag.devices:
             while offset < value.count {
-                let first = try value.span.readInteger(UInt8.self, at: &offset)
-                let part = try value.span.readInteger(UInt8.self, at: &offset)
+                let flags = try value.span.readInteger(UInt8.self, at: &offset)
+                let percent = try value.span.readInteger(UInt8.self, at: &offset)
                 let total = try value.span.readInteger(UInt32.self, at: &offset)
                 let used = try value.span.readInteger(UInt32.self, at: &offset)
                 devices.append(
                     Device(
-                        vendor: first & 0x7F == 2 ? .amd : .nvidia,
-                        utilization: part <= 100 ? Double(part) / 100 : nil,
+                        vendor: flags & 0x7F == 2 ? .amd : .nvidia,
+                        utilization: percent <= 100 ? Double(percent) / 100 : nil,
                         memoryTotal: .mebibytes(Int64(total)),
                         memoryUsed: .mebibytes(Int64(used)),
-                        hasProblem: first & 0x80 != 0
+                        hasProblem: flags & 0x80 != 0
                     )
                 )
             }

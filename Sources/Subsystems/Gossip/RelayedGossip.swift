@@ -39,14 +39,14 @@ final class RelayedGossip: Sendable {
 
     /// Rebuilds the address table from the members, which must be in the order in which they joined.
     func follow(_ entries: [Entry]) {
-        var new = Table(local: Set(entries.filter { $0.site == site }.compactMap(\.endpoint)))
+        var newTable = Table(local: Set(entries.filter { $0.site == site }.compactMap(\.endpoint)))
         for entry in entries {
             let alias = Self.alias(entry.node)
-            let free = entry.endpoint.flatMap { (new.nodes[$0]?.site ?? entry.site) == entry.site ? $0 : nil }
-            new.endpoints[entry.node] = free ?? alias
-            for endpoint in [alias, free ?? alias] { new.nodes[endpoint] = entry }
+            let uniqueEndpoint = entry.endpoint.flatMap { (newTable.nodes[$0]?.site ?? entry.site) == entry.site ? $0 : nil }
+            newTable.endpoints[entry.node] = uniqueEndpoint ?? alias
+            for endpoint in [alias, uniqueEndpoint ?? alias] { newTable.nodes[endpoint] = entry }
         }
-        table.withLock { $0 = new }
+        table.withLock { $0 = newTable }
     }
 
     /// A node's endpoint in the common pool.

@@ -29,7 +29,7 @@ package actor IngressService: Service, ProxyTrafficSource {
     /// The wake-ups that the proxy's threads send to this actor and to the traffic reporter.
     private final class Signals: Sendable {
         let news = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
-        let ends = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+        let proxyExits = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         /// Whether the last sample had no traffic; the reporter then sleeps until it is woken.
         let isQuiet = Atomic(true)
     }
@@ -55,7 +55,7 @@ package actor IngressService: Service, ProxyTrafficSource {
         news = signals.news.stream
         proxy = ProxyProcess(settings) { event in
             if event == .ended {
-                signals.ends.continuation.yield()
+                signals.proxyExits.continuation.yield()
             } else if signals.isQuiet.exchange(false, ordering: .relaxed) || event == .waiting {
                 signals.news.continuation.yield()
             }
@@ -75,7 +75,7 @@ package actor IngressService: Service, ProxyTrafficSource {
             await withDiscardingTaskGroup { tasks in
                 tasks.addTask(name: "ingress.follow") { await self.follow(subscription) }
                 tasks.addTask(name: "ingress.certificates") { await self.certificates.run { subscription.wake() } }
-                for await _ in self.signals.ends.stream {
+                for await _ in self.signals.proxyExits.stream {
                     await self.proxyEnded()
                     subscription.wake()
                 }
@@ -91,12 +91,12 @@ package actor IngressService: Service, ProxyTrafficSource {
         guard isEnabled else { return nil }
         // Set this before sampling, so that a request during the sample wakes the reporter.
         signals.isQuiet.store(true, ordering: .relaxed)
-        let before = configuration
+        let lastConfiguration = configuration
         guard let samples = await proxy.sample() else { return nil }
         var traffic: [JobID: ProxyTraffic] = [:]
         for service in await replica.state.services where !service.settings.routes.isEmpty {
             let sample = samples[service.record.id.rawValue] ?? PoolSample()
-            traffic[service.record.id] = ProxyTraffic(of: service, sample, told: before)
+            traffic[service.record.id] = ProxyTraffic(of: service, sample, told: lastConfiguration)
         }
         if traffic.values.contains(where: { $0.servers.values.contains { $0.requests > 0 } }) {
             signals.isQuiet.store(false, ordering: .relaxed)
@@ -142,14 +142,14 @@ package actor IngressService: Service, ProxyTrafficSource {
             _ = subscription.take()
             let state = await replica.state
             // The proxy sees the responses, so it serves a restricted service only within that service's sites.
-            let own = state.node(node)
-            let services = state.services.filter { $0.allowedSites == nil || own?.isInAllowedSites($0.allowedSites) == true }
-            let wanted = ProxyConfiguration(services, certificates: await certificates.want(services, state.secrets))
-            guard wanted != configuration || isRetryDue else { continue }
+            let localNode = state.node(node)
+            let services = state.services.filter { $0.allowedSites == nil || localNode?.isInAllowedSites($0.allowedSites) == true }
+            let newConfiguration = ProxyConfiguration(services, certificates: await certificates.want(services, state.secrets))
+            guard newConfiguration != configuration || isRetryDue else { continue }
             timer?.cancel()
-            configuration = wanted
+            configuration = newConfiguration
             isRetryDue = false
-            let result = await proxy.apply(wanted)
+            let result = await proxy.apply(newConfiguration)
             for problem in result.problems where !problemLines.contains(problem) {
                 logger.error("ingress.problem", metadata: ["reason": "\(problem)"])
             }

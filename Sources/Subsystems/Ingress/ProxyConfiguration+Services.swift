@@ -4,7 +4,7 @@ import JobModel
 
 extension ProxyConfiguration {
     /// Builds the proxy configuration for these services, with the certificates fetched so far, by host name.
-    init(_ services: [ServiceView], certificates fetched: [String: String]) {
+    init(_ services: [ServiceView], certificates pemByHost: [String: String]) {
         self.init()
         var ports = Set<Int>()
         for service in services {
@@ -30,7 +30,7 @@ extension ProxyConfiguration {
                 case .http(let host, let path, let certificate):
                     servesHTTP = true
                     routes.append(Route(host: host, path: path, owner: owner))
-                    if certificate != nil { certificates.updateValue(fetched[host], forKey: host) }
+                    if certificate != nil { certificates.updateValue(pemByHost[host], forKey: host) }
                 case .tcp(let port, let sendsProxyProtocol):
                     guard ports.insert(port).inserted else { continue }
                     pools.append(
@@ -53,19 +53,19 @@ extension ProxyTraffic {
         waiting = sample.waiting
         latencies = sample.latencies
         for instance in service.instances {
-            let seen = sample.servers[instance.id.rawValue] ?? PoolSample.Server()
+            let serverSample = sample.servers[instance.id.rawValue] ?? PoolSample.Server()
             let isRetiring = instance.instance?.retirement != nil && instance.state.mayHaveContainer
-            guard isRetiring || seen.inFlight + seen.requests + seen.errors > 0 else { continue }
+            guard isRetiring || serverSample.inFlight + serverSample.requests + serverSample.errors > 0 else { continue }
             var server = Server()
-            server.inFlight = seen.inFlight
+            server.inFlight = serverSample.inFlight
             server.isEnabled =
-                seen.isEnabled
+                serverSample.isEnabled
                 || told.pools.contains { pool in
                     pool.owner == service.record.id.rawValue
                         && pool.servers.contains { $0.isEnabled && $0.name == instance.id.rawValue }
                 }
-            server.requests = seen.requests
-            server.errors = seen.errors
+            server.requests = serverSample.requests
+            server.errors = serverSample.errors
             servers[instance.id] = server
         }
         if self == ProxyTraffic() { return nil }

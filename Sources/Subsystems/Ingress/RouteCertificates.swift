@@ -26,7 +26,7 @@ actor RouteCertificates {
     private let isEnabled: Bool
     private let now: @Sendable () -> Timestamp
     private let fetch: @Sendable (JobID, String) async throws -> (pem: String, notAfter: Timestamp)
-    private let passes = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+    private let wakeups = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
     private var entries: [String: Entry] = [:]
 
     init(
@@ -45,19 +45,19 @@ actor RouteCertificates {
     /// Records which certificates these services need, and returns those already fetched, by host name.
     func want(_ services: [ServiceView], _ secrets: SecretTable) -> [String: String] {
         guard isEnabled else { return [:] }
-        var wanted: [String: Entry] = [:]
+        var newEntries: [String: Entry] = [:]
         for service in services {
-            for case .http(let host, _, let certificate?) in service.settings.routes where wanted[host] == nil {
+            for case .http(let host, _, let certificate?) in service.settings.routes where newEntries[host] == nil {
                 var source = Source(service: service.record.id, certificate: certificate)
                 if case .secret(let name) = certificate {
                     source.secretChanged = secrets.secret(name, of: service.record.submitter)?.time
                 }
-                let known = entries[host]
-                wanted[host] = known?.source == source ? known : Entry(source: source, pem: known?.pem)
-                if known?.source != source { passes.continuation.yield() }
+                let oldEntry = entries[host]
+                newEntries[host] = oldEntry?.source == source ? oldEntry : Entry(source: source, pem: oldEntry?.pem)
+                if oldEntry?.source != source { wakeups.continuation.yield() }
             }
         }
-        entries = wanted
+        entries = newEntries
         return entries.compactMapValues(\.pem)
     }
 
@@ -65,7 +65,7 @@ actor RouteCertificates {
     func run(changed: @Sendable () -> Void) async {
         var timer: Task<Void, any Error>?
         defer { timer?.cancel() }
-        for await _ in passes.stream {
+        for await _ in wakeups.stream {
             timer?.cancel()
             let due = entries.filter { $0.value.due.map { $0 <= now() } ?? true }
             for (host, entry) in due where !Task.isCancelled { await refresh(host, from: entry.source) }
@@ -73,9 +73,9 @@ actor RouteCertificates {
             guard let next = entries.values.compactMap(\.due).min() else { continue }
             // Wake at least hourly, in case the wall clock is changed.
             let pause = min(next - now(), .seconds(3600))
-            timer = Task(name: "ingress.renewal") { [passes] in
+            timer = Task(name: "ingress.renewal") { [wakeups] in
                 try await Task.sleep(for: pause)
-                passes.continuation.yield()
+                wakeups.continuation.yield()
             }
         }
     }

@@ -4,11 +4,11 @@ import JobModel
 // The events that a node adds to a job's history.
 extension JobEvent {
     /// `outside` is a sentence on the load of other programs, with a leading space, or empty.
-    static func endedLate(by late: Duration, used: Duration, declared: Duration, outside: String) -> Self {
+    static func endedLate(by delay: Duration, used: Duration, declared: Duration, outside: String) -> Self {
         Self(
             .warned,
             code: "endedLate",
-            "The job ended \(late.text) after its deadline: it used \(used.inSeconds.text(decimals: 0)) s of CPU time, and "
+            "The job ended \(delay.text) after its deadline: it used \(used.inSeconds.text(decimals: 0)) s of CPU time, and "
                 + "\(declared.inSeconds.text(decimals: 0)) s were declared.\(outside)"
         )
     }
@@ -56,11 +56,11 @@ extension JobEvent {
     }
 
     static func memoryLimitRefused(_ refused: ByteCount, keeping limit: ByteCount?, _ problem: String) -> Self {
-        let kept = limit.map { "It keeps its memory limit of \($0)" } ?? "It still has no memory limit"
+        let limitText = limit.map { "It keeps its memory limit of \($0)" } ?? "It still has no memory limit"
         return Self(
             .warned,
             code: "limitNotApplied",
-            "\(kept): \(problem).",
+            "\(limitText): \(problem).",
             ["refusedMemoryBytes": Double(refused.rawValue), "memoryBytes": Double(limit?.rawValue ?? 0)]
         )
     }

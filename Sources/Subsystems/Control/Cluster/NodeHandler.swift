@@ -29,28 +29,28 @@ struct NodeHandler: Sendable {
     func nodeList(_ request: WireNodeListRequest, _ call: RPCCall) async throws -> WireNodeListReply {
         var reply = WireNodeListReply()
         reply.ageSeconds = await replica.age(on: node)
-        let own = await wireNode()
+        let localNode = await wireNode()
         let state = await replica.state
-        let gossiped = await gossipedFacts()
+        let factsByNode = await gossipedFacts()
         let viewer = await replica.visibility
         let records = state.nodes.filter { record in
             record.state != .left && record.owner.map { viewer.includes(owner: $0.user, account: $0.account) } != false
         }
-        let asked = records.filter { $0.state == .active && $0.node != node.node }.map(\.node).prefix(OtherNodes.limit)
-        let reports = await others?.asked(by: call)?.reports(of: Array(asked))
+        let queriedNodes = records.filter { $0.state == .active && $0.node != node.node }.map(\.node).prefix(OtherNodes.limit)
+        let reports = await others?.asked(by: call)?.reports(of: Array(queriedNodes))
         // A user-owned node that the leader refuses still answers requests but gets no lease, so show it as suspect.
-        var refused: Set<NodeID> = []
+        var refusedNodes: Set<NodeID> = []
         for record in records where record.owner != nil && record.state == .active {
-            if await liveness.leader?.isAsking(record.node) == false { refused.insert(record.node) }
+            if await liveness.leader?.isAsking(record.node) == false { refusedNodes.insert(record.node) }
         }
         reply.nodes =
             records.isEmpty
-            ? [own]
+            ? [localNode]
             : records.map { record in
-                if record.node == node.node { return own }
-                var wire = record.wire(state, gossiped[record.node], now: now())
-                guard let reports, asked.contains(record.node) else { return wire }
-                guard let report = reports[record.node]?.node, !refused.contains(record.node) else {
+                if record.node == node.node { return localNode }
+                var wire = record.wire(state, factsByNode[record.node], now: now())
+                guard let reports, queriedNodes.contains(record.node) else { return wire }
+                guard let report = reports[record.node]?.node, !refusedNodes.contains(record.node) else {
                     wire.markSuspect()
                     return wire
                 }
@@ -134,10 +134,10 @@ struct NodeHandler: Sendable {
 
     /// The facts that the other nodes have published by gossip.
     func gossipedFacts() async -> [NodeID: NodeFactsSummary] {
-        var gossiped: [NodeID: NodeFactsSummary] = [:]
+        var factsByNode: [NodeID: NodeFactsSummary] = [:]
         for member in await gossip?.members() ?? [] where !member.facts.bytes.isEmpty {
-            gossiped[member.node] = try? NodeFactsSummary.decode(member.facts.bytes.span)
+            factsByNode[member.node] = try? NodeFactsSummary.decode(member.facts.bytes.span)
         }
-        return gossiped
+        return factsByNode
     }
 }

@@ -21,7 +21,7 @@ package actor ResourceMonitor: Service {
     private var readingCount = 0
 
     /// A GPU scan occupies a thread, so a machine without GPUs is scanned only once in this many readings.
-    private static let readingsPerSearch = 12
+    private static let readingsPerGPUScan = 12
 
     /// Reads once, so that there is something to show from the start.
     package init(inventory: GPUInventory, period: Duration = .seconds(5)) async {
@@ -45,7 +45,7 @@ package actor ResourceMonitor: Service {
             reading.memoryUsed = memory.total - memory.available
         }
         defer { readingCount += 1 }
-        guard !reading.devices.isEmpty || readingCount.isMultiple(of: Self.readingsPerSearch) else { return }
+        guard !reading.devices.isEmpty || readingCount.isMultiple(of: Self.readingsPerGPUScan) else { return }
         if let devices = try? await inventory.devices() { reading.devices = devices }
     }
 }

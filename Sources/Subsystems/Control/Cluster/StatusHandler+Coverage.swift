@@ -15,12 +15,12 @@ extension StatusHandler {
 
     /// Warns if the caller's jobs are restricted to sites that have no voter to collect and keep their output.
     static func residencyWarnings(_ state: ClusterState, voters: [String], for viewer: Visibility) -> [String] {
-        let voting = Set(voters.compactMap { state.node(NodeID(rawValue: $0))?.site })
+        let voterSites = Set(voters.compactMap { state.node(NodeID(rawValue: $0))?.site })
         let restrictions = state.activeJobs.filter(viewer.includes).compactMap(\.specification.allowedSites)
-        let uncovered = Set(restrictions.filter { voting.isDisjoint(with: $0) }.joined()).sorted()
-        guard !uncovered.isEmpty else { return [] }
+        let sitesWithoutVoter = Set(restrictions.filter { voterSites.isDisjoint(with: $0) }.joined()).sorted()
+        guard !sitesWithoutVoter.isEmpty else { return [] }
         return [
-            "Jobs are restricted to \(uncovered.siteNames), where no node votes. Their logs and results are lost when "
+            "Jobs are restricted to \(sitesWithoutVoter.siteNames), where no node votes. Their logs and results are lost when "
                 + "an autoscaled machine stops. An administrator can name a voter there with `godwit access voters`."
         ]
     }

@@ -48,8 +48,8 @@ extension StatusHandler {
             if group.membership.isVoter(RaftMemberID(rawValue: record.member)) { return 0 }
             return record.role == .worker && !record.takesJobs ? 1 : 2
         }
-        let asked = nodes.sorted { (rank($0), $0.node) < (rank($1), $1.node) }.map(\.node)
-        var survey = Survey(answers: await others.statuses(of: asked))
+        let queriedNodes = nodes.sorted { (rank($0), $0.node) < (rank($1), $1.node) }.map(\.node)
+        var survey = Survey(answers: await others.statuses(of: queriedNodes))
         if let leader = group.leader, let name = state.node(withMember: leader.rawValue)?.node,
             let health = survey.answers[name]?.status?.health
         {
@@ -65,9 +65,9 @@ extension StatusHandler {
         health.answeredBy = node.node.rawValue
         health.voterCount = UInt32(group.membership.voters.count)
         health.learnerCount = UInt32(group.membership.learners.count)
-        let doubted = await liveness.gossip?.suspects() ?? []
+        let gossipSuspects = await liveness.gossip?.suspects() ?? []
         let unheard = Set(group.peers.filter { $0.contact.duration(to: moment) > .seconds(2) }.map(\.id))
-        let silent = group.membership.voters.filter { voter in
+        let silentVoters = group.membership.voters.filter { voter in
             guard voter != group.member else { return false }
             // Only the leader is in contact with every voter.
             if group.isLeader, unheard.contains(voter) { return true }
@@ -75,13 +75,13 @@ extension StatusHandler {
             guard let record = state.members.first(where: { $0.member == voter.rawValue }) else { return true }
             if record.state == .lost { return true }
             // For a voter outside the survey, gossip decides. A known leader proves that a quorum answers.
-            return survey.isSilent(record.node) ?? (group.leader == nil && doubted.contains(record.node))
+            return survey.isSilent(record.node) ?? (group.leader == nil && gossipSuspects.contains(record.node))
         }
-        health.silentVoters = silent.compactMap { replica.name(of: $0, on: node, state) }.sorted()
-        health.votersAnswering = health.voterCount - UInt32(min(silent.count, Int(health.voterCount)))
+        health.silentVoters = silentVoters.compactMap { replica.name(of: $0, on: node, state) }.sorted()
+        health.votersAnswering = health.voterCount - UInt32(min(silentVoters.count, Int(health.voterCount)))
         let nodes = state.members.filter { !state.isExpectedOffline($0.node) }
         for record in nodes where record.state == .active && record.node != node.node {
-            if survey.isSilent(record.node) ?? doubted.contains(record.node) {
+            if survey.isSilent(record.node) ?? gossipSuspects.contains(record.node) {
                 health.suspectNodes.append(record.node.rawValue)
             } else if await liveness.leader?.isAsking(record.node) == false {
                 health.suspectNodes.append(record.node.rawValue)
@@ -95,8 +95,8 @@ extension StatusHandler {
         health.drainingNodes = reachable.filter(\.isDraining).map(\.node.rawValue)
         health.cordonedNodes = reachable.filter { $0.isCordoned && !$0.isDraining }.map(\.node.rawValue)
         let candidates = (reachable + nodes.filter { $0.state == .joining }).filter { state.access.mayVote($0.node) }
-        let named = group.membership.voters.filter { state.node(withMember: $0.rawValue) != nil }
-        health.futureVoters = Self.futureVoters(candidates, Raft.Membership(voters: named))
+        let knownVoters = group.membership.voters.filter { state.node(withMember: $0.rawValue) != nil }
+        health.futureVoters = Self.futureVoters(candidates, Raft.Membership(voters: knownVoters))
         let unreachable = Set(health.suspectNodes + health.lostNodes)
         health.revokedNodes = nodes.filter { record in
             let identity = PeerIdentity.node(
@@ -117,9 +117,9 @@ extension StatusHandler {
         }
         // Report the partition timeout of the suspect nodes, whose jobs are at risk. Without a leader, report that of
         // this node's site.
-        let endangered = group.leader == nil ? [] : nodes.filter { suspects.contains($0.node.rawValue) }
+        let suspectRecords = group.leader == nil ? [] : nodes.filter { suspects.contains($0.node.rawValue) }
         let timeout =
-            endangered.map(state.timeout(supposedOf:)).max() ?? state.sites[node.site].partitionTimeout.shorter
+            suspectRecords.map(state.timeout(supposedOf:)).max() ?? state.sites[node.site].partitionTimeout.shorter
         health.partitionTimeoutSeconds = liveness.fencing.raised(to: timeout).partitionTimeout.inSeconds
         return health
     }
@@ -127,9 +127,9 @@ extension StatusHandler {
     /// The learners that can be promoted to voters once they have been reachable for long enough.
     static func futureVoters(_ reachable: [NodeRecord], _ membership: Raft.Membership) -> [String] {
         func isVoter(_ record: NodeRecord) -> Bool { membership.isVoter(RaftMemberID(rawValue: record.member)) }
-        let eligible = reachable.filter { $0.mayBecomeVoter(in: membership) }
-        guard VoterPlan.wantedCount(at: eligible.map(\.site)) > membership.voters.count else { return [] }
-        return eligible.filter { !isVoter($0) }.map(\.node.rawValue)
+        let eligibleNodes = reachable.filter { $0.mayBecomeVoter(in: membership) }
+        guard VoterPlan.wantedCount(at: eligibleNodes.map(\.site)) > membership.voters.count else { return [] }
+        return eligibleNodes.filter { !isVoter($0) }.map(\.node.rawValue)
     }
 
     /// The expired agent certificates.
@@ -140,11 +140,11 @@ extension StatusHandler {
             survey.answers[node]?.status?.health.expiringCertificates.first { $0.node == node.rawValue }
                 ?? .with { $0.node = node.rawValue }
         }
-        if let own = trust?.tls.certificate, own.renewal(at: now()) == .expired {
+        if let ownCertificate = trust?.tls.certificate, ownCertificate.renewal(at: now()) == .expired {
             expired.append(
                 .with {
                     $0.node = node.node.rawValue
-                    $0.notAfterUnixSeconds = own.notAfter.seconds
+                    $0.notAfterUnixSeconds = ownCertificate.notAfter.seconds
                 }
             )
         }

@@ -13,33 +13,33 @@ extension StatusHandler {
     private static let problemLimit = 50
 
     /// Combines this agent's problems with those of the surveyed agents: each once, critical ones first.
-    static func merge(_ own: [Problem], _ survey: Survey) -> [Problem] {
-        let expired = Set(survey.expired)
+    static func merge(_ localProblems: [Problem], _ survey: Survey) -> [Problem] {
+        let expiredNodes = Set(survey.expired)
         // An expired certificate is reported once, with its node and the remedy, and its consequences are not.
         func followsFromExpiry(_ problem: Problem) -> Bool {
-            !expired.isEmpty && problem.reason.names["cause"] == Reason.Code.certificateExpired.rawValue
+            !expiredNodes.isEmpty && problem.reason.names["cause"] == Reason.Code.certificateExpired.rawValue
         }
-        let own = own.filter { !followsFromExpiry($0) }
-        var relayed: [Problem] = []
+        let localProblems = localProblems.filter { !followsFromExpiry($0) }
+        var peerProblems: [Problem] = []
         for (node, answer) in survey.answers.sorted(by: { $0.key < $1.key }) {
             for var problem in answer.status?.reportedProblems ?? [] where !followsFromExpiry(problem) {
                 let code = problem.reason.code
                 // This agent finds blocked drains itself; only 0.4.0 agents report them to their peers.
                 if code == .drainBlocked { continue }
-                if expired.contains(node), [.ownCertificateExpiring, .peerRefused].contains(code) { continue }
+                if expiredNodes.contains(node), [.ownCertificateExpiring, .peerRefused].contains(code) { continue }
                 let isAboutReporter = problem.reason.node == node
-                if !isAboutReporter, own.contains(where: { $0.message == problem.message }) { continue }
+                if !isAboutReporter, localProblems.contains(where: { $0.message == problem.message }) { continue }
                 // A job's problem is the same whoever reports it.
                 let reporters = problem.reason.job != nil || code == .jobProblem ? [] : [node]
-                if let index = relayed.firstIndex(where: { $0.message == problem.message }) {
-                    relayed[index].reportedBy += reporters
+                if let index = peerProblems.firstIndex(where: { $0.message == problem.message }) {
+                    peerProblems[index].reportedBy += reporters
                 } else {
                     problem.reportedBy = reporters
-                    relayed.append(problem)
+                    peerProblems.append(problem)
                 }
             }
         }
-        let all = own + relayed
+        let all = localProblems + peerProblems
         let sorted = all.sorted { Health(of: [$0]).level > Health(of: [$1]).level }
         guard sorted.count > problemLimit else { return sorted }
         let rest = Reason(.moreProblems, numbers: ["problems": Double(sorted.count - problemLimit)])
@@ -48,18 +48,18 @@ extension StatusHandler {
 
     /// Reports too few voters compared with those that administrators named, counting learners soon to be promoted.
     static func tooFewVoters(_ state: ClusterState, _ reply: WireStatusReply, site: SiteID) -> Problem? {
-        let named = state.access.voters.sorted()
-        let wanted = VoterPlan.wantedCount(at: named.map { state.node($0)?.site ?? site })
-        let unavailable = named.filter {
+        let namedVoters = state.access.voters.sorted()
+        let wantedCount = VoterPlan.wantedCount(at: namedVoters.map { state.node($0)?.site ?? site })
+        let unavailableVoters = namedVoters.filter {
             state.node($0)?.state != .active || reply.health.suspectNodes.contains($0.rawValue)
         }
-        guard !reply.voters.isEmpty, reply.voters.count + reply.health.futureVoters.count < wanted, !unavailable.isEmpty
+        guard !reply.voters.isEmpty, reply.voters.count + reply.health.futureVoters.count < wantedCount, !unavailableVoters.isEmpty
         else { return nil }
         return Problem(
             Reason(
                 .tooFewVoters,
-                numbers: ["namedVoters": Double(named.count), "voters": Double(reply.voters.count)],
-                names: ["nodes": unavailable.map(\.rawValue).joined(separator: ",")]
+                numbers: ["namedVoters": Double(namedVoters.count), "voters": Double(reply.voters.count)],
+                names: ["nodes": unavailableVoters.map(\.rawValue).joined(separator: ",")]
             )
         )
     }
@@ -91,10 +91,10 @@ extension StatusHandler {
 
     /// The jobs that keep draining nodes from becoming empty.
     func drainProblems(_ state: ClusterState) -> [Problem] {
-        let draining = state.members.filter { $0.state.isLive && $0.isDraining }
-        guard !draining.isEmpty else { return [] }
+        let drainingNodes = state.members.filter { $0.state.isLive && $0.isDraining }
+        guard !drainingNodes.isEmpty else { return [] }
         let nodes = NodeView.all(of: state, suspects: [], now: now())
-        return draining.flatMap { record in
+        return drainingNodes.flatMap { record in
             state.jobsLeft(on: record.node).compactMap { job -> Problem? in
                 guard job.state == .running, job.migration == nil, job.request?.isEviction != true else { return nil }
                 // A service replaces an instance that cannot migrate, and reports a failed replacement itself.

@@ -33,33 +33,33 @@ struct StatusHandler: Sendable {
         let jobs =
             state.activeJobs.filter(\.role.countsAsJob)
             + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit)
-        var group = await replica.status
+        var raftStatus = await replica.status
         // Both queries run concurrently, so that an unreachable node costs only one timeout.
-        async let answers = self.survey(state, group, for: call)
+        async let answers = self.survey(state, raftStatus, for: call)
         let statuses = await summaries.statuses(of: jobs, for: call)
         let survey = await answers
         // Read again: the other voters may have answered during that timeout.
-        group = await replica.status
+        raftStatus = await replica.status
         var reply = WireStatusReply()
         reply.ageSeconds = age
         reply.cluster = node.cluster.rawValue
         reply.agentVersion = productVersion
-        reply.leader = replica.name(of: group.leader, on: node, state) ?? ""
-        reply.term = group.term.rawValue
+        reply.leader = replica.name(of: raftStatus.leader, on: node, state) ?? ""
+        reply.term = raftStatus.term.rawValue
         reply.nodeCount = UInt32(max(1, state.members.count { $0.state != .left }))
-        let held = await liveness.confirmedRunning(jobs)
-        reply.jobsRunning = UInt32(held.count)
-        reply.jobsUnknown = UInt32(jobs.count(where: \.state.mayHaveContainer) - held.count)
+        let runningJobs = await liveness.confirmedRunning(jobs)
+        reply.jobsRunning = UInt32(runningJobs.count)
+        reply.jobsUnknown = UInt32(jobs.count(where: \.state.mayHaveContainer) - runningJobs.count)
         reply.jobsQueued = UInt32(clamping: state.queuedJobCount)
         reply.jobsSuspended = UInt32(jobs.count { $0.state == .suspended })
         reply.jobsEnded = UInt32(JobState.allCases.filter(\.isFinal).map(state.jobCount).reduce(0, +))
         reply.jobsAtRisk = UInt32(jobs.count { !$0.state.isFinal && statuses[$0.id]?.condition == "atrisk" })
-        let live = state.members.filter(\.state.isLive)
+        let liveNodes = state.members.filter(\.state.isLive)
         reply.capacityVcpus =
-            live.isEmpty ? controller.settings.capacity.rawValue : live.reduce(0) { $0 + $1.vcpus.rawValue }
-        reply.allocatedVcpus = held.allocatedVCPUs(statuses)
-        if !group.isAlone { reply.health = await health(state, group, survey) }
-        reply.voters = group.membership.voters.compactMap { replica.name(of: $0, on: node, state) }.sorted()
+            liveNodes.isEmpty ? controller.settings.capacity.rawValue : liveNodes.reduce(0) { $0 + $1.vcpus.rawValue }
+        reply.allocatedVcpus = runningJobs.allocatedVCPUs(statuses)
+        if !raftStatus.isAlone { reply.health = await health(state, raftStatus, survey) }
+        reply.voters = raftStatus.membership.voters.compactMap { replica.name(of: $0, on: node, state) }.sorted()
         var problems = await agentProblems.all()
         // Only users get these problems. A calling agent derives them from its own replica.
         if call.peer.node == nil {
@@ -69,7 +69,7 @@ struct StatusHandler: Sendable {
         reply.report(state.problems(Self.merge(problems, survey), for: state.visibility(for: .present)), now: now())
         reply.warnings = Self.warnings(state, voters: reply.voters)
         reply.warnings += Self.checkpointWarnings(state) + Self.upgradeWarnings(state)
-        reply.warnings += Self.surveyWarnings(liveNodes: live.count)
+        reply.warnings += Self.surveyWarnings(liveNodes: liveNodes.count)
         reply.warnings += Self.residencyWarnings(state, voters: reply.voters, for: state.visibility(for: .present))
         reply.warnings += state.serviceWarnings
         if reply.leader == node.node.rawValue { reply.warnings += ScheduleController.warnings(state, on: node.node) }
@@ -81,20 +81,20 @@ struct StatusHandler: Sendable {
     /// Security settings that are not enforced, jobs without a network, and voters that administrators have not named.
     static func warnings(_ state: ClusterState, voters: [String]) -> [String] {
         var lines: [String] = []
-        let open = SecuritySetting.allCases.filter { !state.access.isEnforced($0) }
-        let relaxed = open.map { gate in
-            switch gate {
+        let unenforcedSettings = SecuritySetting.allCases.filter { !state.access.isEnforced($0) }
+        let risks = unenforcedSettings.map { setting in
+            switch setting {
             case .unsignedActs: "Any agent can act in a user's name."
             case .paths: "Any user who may submit jobs can become root on the nodes."
             case .privacy: "Every user can see the jobs and output of all others."
             }
         }
-        if !relaxed.isEmpty {
+        if !risks.isEmpty {
             let when =
-                state.objection(toVersion: open.map(\.since).max() ?? 0) == nil ? "" : " once all nodes are upgraded"
-            let command = open == [.privacy] ? "`godwit access enforce privacy`" : "`godwit access enforce`"
+                state.objection(toVersion: unenforcedSettings.map(\.since).max() ?? 0) == nil ? "" : " once all nodes are upgraded"
+            let command = unenforcedSettings == [.privacy] ? "`godwit access enforce privacy`" : "`godwit access enforce`"
             lines.append(
-                relaxed.joined(separator: " ") + " To prevent this, run \(command)\(when)."
+                risks.joined(separator: " ") + " To prevent this, run \(command)\(when)."
             )
         }
         if state.network.settings == nil, state.activeJobs.contains(where: \.specification.hasOnlyLoopback) {

@@ -192,21 +192,21 @@ struct UnknownDataHandler: Sendable {
                     + "cancel it, then name that job with --like"
             )
         }
-        let model = try await replica.resolve(like)
-        guard item.user.isEmpty || item.user == model.submitter.rawValue else {
+        let templateJob = try await replica.resolve(like)
+        guard item.user.isEmpty || item.user == templateJob.submitter.rawValue else {
             throw RPCFailure(.conflict, "\(item.id) holds memory of \(item.user); name a job of that user with --like")
         }
-        guard !model.hasRedactedEnvironment, !model.hasRedactedFields else {
-            throw RPCFailure(.conflict, "job \(model.id) is archived without its environment; submit it again")
+        guard !templateJob.hasRedactedEnvironment, !templateJob.hasRedactedFields else {
+            throw RPCFailure(.conflict, "job \(templateJob.id) is archived without its environment; submit it again")
         }
-        let specification = try await secrets.unsealed(model).standalone
+        let specification = try await secrets.unsealed(templateJob).standalone
         return try await secrets.sealed(
             Submission(
                 id: id,
                 specification: specification,
-                submitter: model.submitter,
+                submitter: templateJob.submitter,
                 time: now(),
-                account: model.account
+                account: templateJob.account
             )
         )
     }

@@ -37,7 +37,7 @@ struct CallHandler: Sendable {
         let given = request.idempotencyKey.isEmpty ? id.rawValue : request.idempotencyKey
         let key = JobTable.callKey(given, of: call.user, in: function.id)
         if let known = try await replica.job(submittedBy: function.submitter, withKey: key) {
-            try await requireRepetition(request, of: known, function)
+            try await requireSameRequest(request, of: known, function)
             return try await reply(about: known, after: request.waitSeconds, to: call)
         }
         try Self.check(request, against: function.specification)
@@ -60,7 +60,7 @@ struct CallHandler: Sendable {
     }
 
     /// Refuses a request that reuses an idempotency key with different files or parameters.
-    private func requireRepetition(
+    private func requireSameRequest(
         _ request: WireFunctionCallRequest,
         of known: JobRecord,
         _ function: JobRecord
@@ -80,10 +80,10 @@ struct CallHandler: Sendable {
         let settings = function.function ?? FunctionSettings()
         func failure(_ message: String) -> RPCFailure { RPCFailure(.invalid, "function '\(function.name)' \(message)") }
         let count = request.inputs.count
-        let most = settings.input == .none ? 0 : settings.batchFiles
+        let fileLimit = settings.input == .none ? 0 : settings.batchFiles
         guard count > 0 || settings.input != .required else { throw failure("needs a file") }
-        guard count <= most else {
-            throw failure("takes \(most == 0 ? "no file" : most == 1 ? "one file" : "at most \(most) files") in a call")
+        guard count <= fileLimit else {
+            throw failure("takes \(fileLimit == 0 ? "no file" : fileLimit == 1 ? "one file" : "at most \(fileLimit) files") in a call")
         }
         let names = settings.parameters.map(\.name)
         if let unknown = request.parameters.keys.filter({ !names.contains($0) }).min() {
@@ -148,7 +148,7 @@ struct CallHandler: Sendable {
         if let (name, index) = splitIndex(request.call) {
             id = try await replica.state.function(name, for: call).id.child(index)
         }
-        guard let record = try await replica.job(id), Self.shows(record, to: call, await replica.visibility) else {
+        guard let record = try await replica.job(id), Self.isVisible(record, to: call, await replica.visibility) else {
             throw RPCFailure(
                 .notFound,
                 "there is no call \(quoted(request.call)); `godwit function show NAME` lists the calls of a function"
@@ -160,22 +160,22 @@ struct CallHandler: Sendable {
     func list(_ request: WireFunctionCallListRequest, _ call: RPCCall) async throws -> WireFunctionCallListReply {
         let state = await replica.state
         let id = try state.function(request.function, for: call).id
-        let all =
+        let allCalls =
             request.onlyFailed
             ? state.callsForRetry(of: id)
             : Array(state.jobs(in: .children(of: id))) + state.jobs(in: .endedCalls(of: id))
         let viewer = await replica.visibility
-        let shown = all.filter { Self.shows($0, to: call, viewer) }
+        let visibleCalls = allCalls.filter { Self.isVisible($0, to: call, viewer) }
         var reply = WireFunctionCallListReply()
         var byteCount = 0
         var decrypts = true
-        reply.total = UInt32(shown.count)
-        let newest = shown.indices.sorted { shown[$0].index ?? 0 > shown[$1].index ?? 0 }
+        reply.total = UInt32(visibleCalls.count)
+        let newest = visibleCalls.indices.sorted { visibleCalls[$0].index ?? 0 > visibleCalls[$1].index ?? 0 }
         for position in newest.prefix(request.limit == 0 ? 100 : min(Int(request.limit), 1000)) {
             var opened: JobSpecification?
             // Stop decrypting after a failure: without a leader, every attempt would time out.
-            do { if decrypts { opened = try await open(shown[position], for: call) } } catch { decrypts = false }
-            let wire = shown[position].wireCall(for: call, opened: opened)
+            do { if decrypts { opened = try await open(visibleCalls[position], for: call) } } catch { decrypts = false }
+            let wire = visibleCalls[position].wireCall(for: call, opened: opened)
             byteCount += 300 + (wire.inputs + [wire.message, wire.output]).map(\.utf8.count).reduce(0, +)
             guard byteCount < Self.listLimitBytes else { break }
             reply.calls.append(wire)
@@ -183,7 +183,7 @@ struct CallHandler: Sendable {
         return reply
     }
 
-    private static func shows(_ record: JobRecord, to call: RPCCall, _ viewer: Visibility) -> Bool {
+    private static func isVisible(_ record: JobRecord, to call: RPCCall, _ viewer: Visibility) -> Bool {
         record.call != nil && call.peer.node == nil && viewer.includes(record) || record.isCall(visibleTo: call.user)
     }
 

@@ -46,14 +46,14 @@ struct FunctionHandler: Sendable {
 
     private func applyOnce(_ request: WireFunctionApplyRequest, _ call: RPCCall) async throws -> WireFunctionApplyReply
     {
-        let written = try DocumentReader().function(request.document)
-        let (specification, account) = try await jobs.checks.admit(written, .submission, call)
+        let parsedFile = try DocumentReader().function(request.document)
+        let (specification, account) = try await jobs.checks.admit(parsedFile, .submission, call)
         if let folder = specification.files.samples?.first(where: \.unpacks) {
             throw RPCFailure(.invalid, "the sample \(quoted(folder.target)) is a folder; name files in `samples`")
         }
         let state = await replica.state
         try state.requireNoLoop(through: specification, of: call.user)
-        let existing = state.function(named: written.name, of: call.user)
+        let existing = state.function(named: parsedFile.name, of: call.user)
         var reply = WireFunctionApplyReply()
         reply.warnings = await warnings(about: specification, of: call.user, state)
         if let existing, existing.request == nil, existing.account == account,
@@ -74,12 +74,12 @@ struct FunctionHandler: Sendable {
         submission = try await jobs.secrets.sealed(submission)
         var skipped: HandledObjects?
         if let trigger = specification.files.trigger, trigger.source != existing?.specification.files.trigger?.source {
-            skipped = try await survey(trigger, of: submission, isForced: request.allowInfeasible, into: &reply)
+            skipped = try await listExistingFiles(trigger, of: submission, isForced: request.allowInfeasible, into: &reply)
         }
         let version = existing?.function?.version ?? 0
         _ = try await replica.commit(.function(.applyFunction(submission, skipped: skipped, replacing: version)))
         let after = await replica.state
-        reply.function = await wire(try after.function(written.name, for: call), for: call, after)
+        reply.function = await wire(try after.function(parsedFile.name, for: call), for: call, after)
         reply.change = existing == nil ? "created" : "updated"
         return reply
     }
@@ -87,7 +87,7 @@ struct FunctionHandler: Sendable {
     /// Lists a new source, which proves that it can be read, and returns the existing files if they are to be skipped.
     ///
     /// The listing precedes the reply, so every file that arrives after the reply counts as new.
-    private func survey(
+    private func listExistingFiles(
         _ trigger: FunctionTrigger,
         of submission: Submission,
         isForced: Bool,

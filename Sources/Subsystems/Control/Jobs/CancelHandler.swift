@@ -17,26 +17,26 @@ struct CancelHandler: Sendable {
     }
 
     func cancel(_ request: WireJobCancelRequest, _ call: RPCCall) async throws -> WireJobCancelReply {
-        let given: Duration? = request.graceSeconds > 0 ? .seconds(min(request.graceSeconds, 86400)) : nil
+        let requestedGrace: Duration? = request.graceSeconds > 0 ? .seconds(min(request.graceSeconds, 86400)) : nil
         if let range = try await lookup.ownRange(request.job.nameOrID, call) {
-            return try await cancel(range, grace: given, waits: !request.noWait, call)
+            return try await cancel(range, grace: requestedGrace, waits: !request.noWait, call)
         }
         let record = try await lookup.ownJob(request.job, call)
         let state = await replica.state
-        let own: Duration? = given == nil ? state.ownGrace(of: record) : nil
+        let jobGrace: Duration? = requestedGrace == nil ? state.ownGrace(of: record) : nil
         // Agents before state format 9 need an explicit grace period. In their clusters, jobs cannot set one.
-        let grace: Duration? = own == nil ? given ?? ContainerSetup.defaultGracePeriod : nil
+        let grace: Duration? = jobGrace == nil ? requestedGrace ?? ContainerSetup.defaultGracePeriod : nil
         let id = record.id
         _ = try await replica.commit(.job(.requestCancel(job: id, grace: grace, by: call.user, time: now())))
         if request.noWait { return .with { $0.state = JobState.stopping.rawValue } }
         let waitLimit = Duration.seconds(30)
-        let reached = try await withThrowingTaskGroup(of: String.self) { group -> String? in
+        let reachedState = try await withThrowingTaskGroup(of: String.self) { group -> String? in
             defer { group.cancelAll() }
             group.addTask(name: "job.cancel") {
                 try await lookup.wait(for: id, until: { $0.state.isFinal }).state.rawValue
             }
             // Reply early, because the client does not know the job's grace period or drain time and would time out.
-            if own ?? .zero > waitLimit || record.role.runsUntilStopped {
+            if jobGrace ?? .zero > waitLimit || record.role.runsUntilStopped {
                 group.addTask(name: "job.cancel.timeout") {
                     try await Task.sleep(for: waitLimit)
                     return JobState.stopping.rawValue
@@ -45,7 +45,7 @@ struct CancelHandler: Sendable {
             return try await group.next()
         }
         var reply = WireJobCancelReply()
-        reply.state = reached ?? ""
+        reply.state = reachedState ?? ""
         return reply
     }
 
@@ -64,12 +64,12 @@ struct CancelHandler: Sendable {
         )
         _ = try await replica.commit(.flow(command))
         let state = await replica.state
-        let stopping = lookup.children(in: range, state)
+        let stoppingJobs = lookup.children(in: range, state)
         // Reply at once if a job has a long grace period, because the client does not know it and would time out.
-        if !waits || grace == nil && stopping.contains(where: { state.ownGrace(of: $0) ?? .zero > .seconds(30) }) {
+        if !waits || grace == nil && stoppingJobs.contains(where: { state.ownGrace(of: $0) ?? .zero > .seconds(30) }) {
             return .with { $0.state = JobState.stopping.rawValue }
         }
-        for job in stopping { _ = try await lookup.wait(for: job.id) { $0.state.isFinal } }
+        for job in stoppingJobs { _ = try await lookup.wait(for: job.id) { $0.state.isFinal } }
         return .with { $0.state = JobState.cancelled.rawValue }
     }
 }

@@ -22,26 +22,26 @@ struct GraphHandler: Sendable {
         if request.hasDocument { return Self.graph(of: try DocumentReader().work(request.document).jobs) }
         let first = try await lookup.arrayOrItself(replica.resolve(request.job.nameOrID)).record
         let (state, viewer) = await (replica.state, replica.visibility)
-        var open = [first.id]
+        var pendingIDs = [first.id]
         var seen = Set([first.id])
         var records = [JobRecord]()
-        while records.count < Self.graphLimit, !open.isEmpty {
-            guard let record = try await replica.job(open.removeFirst()), viewer.includes(record) else { continue }
+        while records.count < Self.graphLimit, !pendingIDs.isEmpty {
+            guard let record = try await replica.job(pendingIDs.removeFirst()), viewer.includes(record) else { continue }
             records.append(record)
-            var near = (record.flow?.steps ?? []).map(\.job) + (record.flow?.awaited ?? []).map(\.job)
-            near += record.flow?.templates ?? []
-            near += state.jobs(in: .after(record.specification.name)).lazy
+            var relatedIDs = (record.flow?.steps ?? []).map(\.job) + (record.flow?.awaited ?? []).map(\.job)
+            relatedIDs += record.flow?.templates ?? []
+            relatedIDs += state.jobs(in: .after(record.specification.name)).lazy
                 .filter { viewer.includes($0) && (!viewer.isPrivate || $0.waits(for: record)) }
                 .prefix(Self.graphLimit).map(\.id)
-            if record.id == first.id, record.role != .workflow, let parent = record.parent { near.append(parent) }
-            open += near.filter { seen.insert($0).inserted }
+            if record.id == first.id, record.role != .workflow, let parent = record.parent { relatedIDs.append(parent) }
+            pendingIDs += relatedIDs.filter { seen.insert($0).inserted }
         }
-        var reply = WireJobGraphReply.with { $0.isCut = !open.isEmpty }
+        var reply = WireJobGraphReply.with { $0.isCut = !pendingIDs.isEmpty }
         var positions: [JobID: Int] = [:]
-        var left = Set(records.map(\.id))
+        var unlistedIDs = Set(records.map(\.id))
         records.sort { $0.sortKey < $1.sortKey }
         // List dependencies first. Submission order is not enough, as a restarted job is newer than its dependents.
-        while let next = records.firstIndex(where: { $0.flow?.awaited?.contains { left.contains($0.job) } != true })
+        while let next = records.firstIndex(where: { $0.flow?.awaited?.contains { unlistedIDs.contains($0.job) } != true })
             ?? records.indices.first
         {
             let record = records.remove(at: next)
@@ -56,7 +56,7 @@ struct GraphHandler: Sendable {
                 positions[awaited.job].map { WireGraphEdge(from: $0, awaited.reference, awaited.on) }
             }
             positions[record.id] = reply.jobs.count
-            left.remove(record.id)
+            unlistedIDs.remove(record.id)
             reply.jobs.append(job)
         }
         return reply
@@ -75,9 +75,9 @@ struct GraphHandler: Sendable {
             let after = (job.after ?? []).map {
                 WireGraphEdge(from: position(splitIndex($0.job)?.parent ?? $0.job), $0.job, $0.on)
             }
-            let own = position(job.name)
-            reply.jobs[own].after = after
-            if let array = job.array { reply.jobs[own].counts.left = UInt32(array.indices.count) }
+            let jobPosition = position(job.name)
+            reply.jobs[jobPosition].after = after
+            if let array = job.array { reply.jobs[jobPosition].counts.left = UInt32(array.indices.count) }
         }
         return reply
     }

@@ -16,7 +16,7 @@ struct JobControlHandler: Sendable {
     let now: @Sendable () -> Timestamp
 
     var routes: [Route] {
-        [Route(.jobSteer, steer)]
+        [Route(.jobSteer, controlJobs)]
     }
 
     /// The most jobs in one log entry, and the most names in one request.
@@ -25,7 +25,7 @@ struct JobControlHandler: Sendable {
     /// The most names or messages in each list of a reply.
     private static let listedLimit = 20
 
-    func steer(_ request: WireJobSteerRequest, _ call: RPCCall) async throws -> WireJobSteerReply {
+    func controlJobs(_ request: WireJobSteerRequest, _ call: RPCCall) async throws -> WireJobSteerReply {
         let control = try makeControl(request, call)
         let state = await replica.state
         var reply = WireJobSteerReply()
@@ -35,13 +35,13 @@ struct JobControlHandler: Sendable {
             guard control.verb == .update, job.flow?.steps != nil || job.flow?.templates != nil else { return [job] }
             return state.jobs(in: .children(of: job.id)).flatMap(parts) + state.jobs(in: .templates(of: job.id))
         }
-        let all = try await selectedJobs(by: request, call, state).flatMap(parts)
-        for job in all {
+        let targetJobs = try await selectedJobs(by: request, call, state).flatMap(parts)
+        for job in targetJobs {
             do {
                 try state.check(control, for: job)
                 jobs.append((job.id, job.specification.name))
             } catch {
-                if request.jobs.count == 1, all.count == 1 { throw error }
+                if request.jobs.count == 1, targetJobs.count == 1 { throw error }
                 reply.refusedCount += 1
                 guard reply.refusals.count < Self.listedLimit else { continue }
                 let name = "'\(job.specification.name)'"
@@ -152,15 +152,15 @@ struct JobControlHandler: Sendable {
     /// Waits up to 10 seconds for nodes to freeze or thaw the jobs, and returns the names of those still pending.
     private func pending(_ jobs: Set<JobID>) async throws -> [String] {
         let end = ContinuousClock.now + .seconds(10)
-        var open = jobs.sorted()
+        var watchedIDs = jobs.sorted()
         while true {
-            let left = await open.compactMap(replica.state.job).filter {
+            let pendingJobs = await watchedIDs.compactMap(replica.state.job).filter {
                 $0.state.mayHaveContainer && $0.isPaused != ($0.frozen != nil)
             }
-            if left.isEmpty || ContinuousClock.now >= end {
-                return left.prefix(Self.listedLimit).map(\.specification.name)
+            if pendingJobs.isEmpty || ContinuousClock.now >= end {
+                return pendingJobs.prefix(Self.listedLimit).map(\.specification.name)
             }
-            open = left.map(\.id)
+            watchedIDs = pendingJobs.map(\.id)
             try await Task.sleep(for: .milliseconds(20))
         }
     }

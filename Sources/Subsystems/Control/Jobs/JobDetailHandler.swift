@@ -115,11 +115,11 @@ struct JobDetailHandler: Sendable {
         }
         reply.checkpointRule = await checkpointRule(record)
         reply.cutOff = await liveness.cutOff(record)
-        let (samples, silent) = try await samples(of: record, for: call)
+        let (samples, unreachableNodes) = try await samples(of: record, for: call)
         let stride = max(1, samples.count / 4000)
         reply.samples = samples.enumerated().filter { $0.offset % stride == 0 || $0.offset == samples.count - 1 }
             .map(\.element)
-        reply.silentNodes = silent.map(\.rawValue)
+        reply.silentNodes = unreachableNodes.map(\.rawValue)
         return reply
     }
 
@@ -141,25 +141,25 @@ struct JobDetailHandler: Sendable {
 
     /// Collects a job's usage samples from all nodes that ran it, oldest first.
     ///
-    /// `silent` lists the nodes that are known to have samples and did not answer.
-    func samples(of record: JobRecord, for call: RPCCall) async throws -> ([WireSample], silent: [NodeID]) {
-        let unwritten = await controller.unwrittenSamples.filter { $0.job == record.id }
+    /// `unreachableNodes` lists the nodes that are known to have samples and did not answer.
+    func samples(of record: JobRecord, for call: RPCCall) async throws -> ([WireSample], unreachableNodes: [NodeID]) {
+        let bufferedSamples = await controller.unwrittenSamples.filter { $0.job == record.id }
         // Reading the history also flushes the replica's buffered writes.
         let places = try await replica.places(of: record, forOutput: false)
         // The limit is ample: a chart shows a few thousand points, and a long job's history is downsampled.
-        var samples = (try await store.samples(of: record.id, from: .epoch, limit: 20_000) + unwritten).map(\.wire)
-        var silent: [NodeID] = []
+        var samples = (try await store.samples(of: record.id, from: .epoch, limit: 20_000) + bufferedSamples).map(\.wire)
+        var unreachableNodes: [NodeID] = []
         if let others = others?.asked(by: call) {
-            let asked = places.nodes.filter { $0 != node.node }
+            let queriedNodes = places.nodes.filter { $0 != node.node }
             let nodeRequest = WireJobExplainRequest.with {
                 $0.job.nameOrID = record.id.rawValue
                 $0.limit = 1
             }
-            let reported = await others.gather(asked) { node in
+            let reported = await others.gather(queriedNodes) { node in
                 try await others.ask(.jobExplain, nodeRequest, of: node).samples
             }
             samples += reported.values.joined()
-            silent = asked.filter { reported[$0] == nil && places.certain.contains($0) }.sorted()
+            unreachableNodes = queriedNodes.filter { reported[$0] == nil && places.certain.contains($0) }.sorted()
         }
         samples.sort { $0.timeUnixSeconds < $1.timeUnixSeconds }
         var last = -Double.infinity
@@ -167,6 +167,6 @@ struct JobDetailHandler: Sendable {
             defer { last = sample.timeUnixSeconds }
             return sample.timeUnixSeconds == last
         }
-        return (samples, silent)
+        return (samples, unreachableNodes)
     }
 }

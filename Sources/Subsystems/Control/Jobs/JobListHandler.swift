@@ -47,20 +47,20 @@ struct JobListHandler: Sendable {
         var reply = WireJobListReply()
         reply.ageSeconds = await replica.age(on: node)
         let (state, viewer) = await (replica.state, replica.visibility)
-        let own = await controller.allRuntimeStatuses
+        let localStatuses = await controller.allRuntimeStatuses
         let moment = now()
-        // Other nodes are asked only about jobs with containers, which are collected in `placed`.
+        // Other nodes are asked only about jobs with containers, which are collected in `placedJobs`.
         var rows = [JobRow]()
-        var placed = [JobRecord]()
+        var placedJobs = [JobRecord]()
         // Jobs after this key belong to the next page.
-        var end: JobSortKey?
+        var pageEnd: JobSortKey?
         let wantsEnded = states.contains(where: \.isFinal)
         if isPaged, wantsEnded, state.lastArchived > 0 {
             let found = try await archived(after: sortKey, in: states, of: array, limit: limit)
             // A job that was archived after the state was read would be listed twice.
             rows = found.filter { state.job($0.sortKey.id) == nil }
-            if found.count == limit { end = found.last?.sortKey }
-            reply.nextPageToken = end.map { JobOrder.Key(sortKey: $0).token } ?? ""
+            if found.count == limit { pageEnd = found.last?.sortKey }
+            reply.nextPageToken = pageEnd.map { JobOrder.Key(sortKey: $0).token } ?? ""
         }
         func isWanted(_ job: JobRecord) -> Bool {
             // An array's row covers its tasks without a container, and a gang's row covers its members.
@@ -70,17 +70,17 @@ struct JobListHandler: Sendable {
                     ?? (!job.role.isSummarizedByParent || job.state.mayHaveContainer || job.isOnHold))
         }
         func add(_ group: JobGroup, limit: Int) {
-            var left = limit
+            var remainingCount = limit
             for job in state.jobs(in: group, after: sortKey) {
-                if let end, job.sortKey > end { break }
+                if let pageEnd, job.sortKey > pageEnd { break }
                 guard isWanted(job) else { continue }
                 if job.state.mayHaveContainer {
-                    placed.append(job)
+                    placedJobs.append(job)
                 } else {
-                    rows.append(JobRow(job, status: own[job.id], now: moment))
+                    rows.append(JobRow(job, status: localStatuses[job.id], now: moment))
                 }
-                left -= 1
-                if left == 0 { break }
+                remainingCount -= 1
+                if remainingCount == 0 { break }
             }
         }
         add(array.map(JobGroup.children) ?? .active, limit: limit)
@@ -88,8 +88,8 @@ struct JobListHandler: Sendable {
         if array == nil, !states.contains(.queued) { add(.startedParents, limit: limit) }
         if wantsEnded { add(.ended, limit: limit) }
         await summaries.addEstimates(to: &rows)
-        let summaries = await summaries.summaries(placed, summaries.statuses(of: placed, for: call))
-        rows += placed.indices.map { JobRow(sortKey: placed[$0].sortKey, summary: summaries[$0]) }
+        let summaries = await summaries.summaries(placedJobs, summaries.statuses(of: placedJobs, for: call))
+        rows += placedJobs.indices.map { JobRow(sortKey: placedJobs[$0].sortKey, summary: summaries[$0]) }
         rows.sort { $0.sortKey < $1.sortKey }
         var bytesLeft = isPaged ? Self.pageLimits.bytes : Int.max
         for (rank, row) in rows.enumerated() {
@@ -101,11 +101,11 @@ struct JobListHandler: Sendable {
             }
             reply.jobs.append(row.summary)
         }
-        let rest = state.waitingJobCount - JobSummaries.unpagedLimit
-        if !isPaged, rest > 0, !viewer.isRestricted || reply.jobs.count >= JobSummaries.unpagedLimit,
+        let omittedCount = state.waitingJobCount - JobSummaries.unpagedLimit
+        if !isPaged, omittedCount > 0, !viewer.isRestricted || reply.jobs.count >= JobSummaries.unpagedLimit,
             let last = reply.jobs.lastIndex(where: { $0.state == "queued" })
         {
-            reply.jobs[last].message = "\(rest) more wait; `godwit job list` shows all from version 0.4 on."
+            reply.jobs[last].message = "\(omittedCount) more wait; `godwit job list` shows all from version 0.4 on."
         }
         return reply
     }

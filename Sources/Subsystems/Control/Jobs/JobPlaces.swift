@@ -39,9 +39,9 @@ struct JobPlaces: Equatable {
         among nodes: some Sequence<NodeID>,
         machines: MachineTable = MachineTable()
     ) {
-        let known = Set(nodes).union(machines.all.map(\.name))
+        let knownNodes = Set(nodes).union(machines.all.map(\.name))
         for decision in history {
-            for name in Self.nodes(of: decision) where known.contains(name) {
+            for name in Self.nodes(of: decision) where knownNodes.contains(name) {
                 let keeper = machines.keeper(of: name, since: decision.time)
                 if keeper == name { unfetched.insert(name) }
                 let place = keeper ?? name
@@ -85,9 +85,9 @@ struct JobPlaces: Equatable {
         for index in stays.indices {
             let node = stays[index].node
             guard let next = stays[(index + 1)...].firstIndex(where: { $0.node == node }) else { continue }
-            let left = stays[index + 1].since
-            let back = stays[next].since
-            let middle = left + (back - left) / 2
+            let departureTime = stays[index + 1].since
+            let returnTime = stays[next].since
+            let middle = departureTime + (returnTime - departureTime) / 2
             stays[index].until = middle
             stays[next].from = middle
         }

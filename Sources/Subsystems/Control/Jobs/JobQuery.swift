@@ -16,7 +16,7 @@ struct JobQuery {
     private let request: WireJobSearchRequest
     private let name: String
     private let parent: JobID?
-    private let isOfArray: Bool
+    private let parentIsArray: Bool
     private let visible: Visibility
 
     init(_ request: WireJobSearchRequest, parent: JobRecord?, visible: Visibility) throws {
@@ -36,31 +36,31 @@ struct JobQuery {
         self.visible = visible
         name = request.name.lowercased()
         self.parent = parent?.id
-        isOfArray = parent?.role.indexesChildren == true
+        parentIsArray = parent?.role.indexesChildren == true
     }
 
     /// The keys of the first matching jobs in the state.
     func firstKeys(in state: ClusterState, limit: Int) -> [JobOrder.Key] {
-        var first = FirstOf(limit, by: order.precedes)
+        var topKeys = FirstOf(limit, by: order.precedes)
         // Groups are sorted by submission, so in that order only the jobs up to the end of the page are read.
         let isSorted = order.field == .submitted
         // Parent jobs are stored in the waiting group, even those that are shown as running.
         let waiting: [JobGroup] = states.contains(.queued) ? [.waiting] : [.startedParents, .services, .functions]
-        let live = parent.map { [JobGroup.children(of: $0)] } ?? [.active] + waiting
-        for group in live + (states.contains(where: \.isFinal) ? [.ended] : []) {
-            var left = limit
+        let liveGroups = parent.map { [JobGroup.children(of: $0)] } ?? [.active] + waiting
+        for group in liveGroups + (states.contains(where: \.isFinal) ? [.ended] : []) {
+            var remainingCount = limit
             state.visit(group, beyond: isSorted ? after?.sortKey : nil, newestFirst: order.isDescending) { job in
                 guard matches(job), group != .startedParents || !job.role.isAlwaysActive else {
                     return true
                 }
                 let key = order.key(name: job.specification.name, sortKey: job.sortKey, ended: job.ended)
                 if let after, !order.precedes(after, key) { return true }
-                first.add(key)
-                left -= 1
-                return left > 0 || !isSorted
+                topKeys.add(key)
+                remainingCount -= 1
+                return remainingCount > 0 || !isSorted
             }
         }
-        return first.elements
+        return topKeys.elements
     }
 
     /// The matching jobs that wait to start, oldest first; an array stands for its tasks.
@@ -103,12 +103,12 @@ struct JobQuery {
     ///
     /// It compares bytes, which is many times faster than comparing characters.
     private func containsName(_ text: String) -> Bool {
-        let whole = text.utf8.span
-        let part = name.utf8.span
-        return stride(from: 0, through: whole.count - part.count, by: 1).contains { start in
-            part.indices.allSatisfy { offset in
-                let byte = whole[start + offset]
-                return (byte >= UInt8(ascii: "A") && byte <= UInt8(ascii: "Z") ? byte | 0x20 : byte) == part[offset]
+        let haystack = text.utf8.span
+        let needle = name.utf8.span
+        return stride(from: 0, through: haystack.count - needle.count, by: 1).contains { start in
+            needle.indices.allSatisfy { offset in
+                let byte = haystack[start + offset]
+                return (byte >= UInt8(ascii: "A") && byte <= UInt8(ascii: "Z") ? byte | 0x20 : byte) == needle[offset]
             }
         }
     }
@@ -119,13 +119,13 @@ struct JobQuery {
         search.after = after
         search.states = states
         search.name = name
-        search.array = isOfArray ? parent : nil
+        search.array = parentIsArray ? parent : nil
         search.omitsChildren = parent == nil
         if let parent { search.fragments.append([try ArchiveSearch.fragment(\.parentID, parent.rawValue)]) }
         if !request.user.isEmpty { search.fragments.append([try ArchiveSearch.fragment(\.user, request.user)]) }
         if !request.node.isEmpty {
-            let ofGang: Data = try WireJobSummary.with { $0.memberNodes = [request.node] }.serializedBytes()
-            search.fragments.append([try ArchiveSearch.fragment(\.node, request.node), ofGang])
+            let memberFragment: Data = try WireJobSummary.with { $0.memberNodes = [request.node] }.serializedBytes()
+            search.fragments.append([try ArchiveSearch.fragment(\.node, request.node), memberFragment])
         }
         if !request.account.isEmpty { search.fragments.append(try ArchiveSearch.fragments(account: request.account)) }
         try search.narrow(to: visible)

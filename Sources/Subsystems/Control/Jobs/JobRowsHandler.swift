@@ -41,11 +41,11 @@ struct JobRowsHandler: Sendable {
     }
 
     func list(_ request: WireJobRowsRequest, _ replies: Replies<WireJobRowsReply>) async throws {
-        var named: [JobID: JobRecord] = [:]
+        var namedJobs: [JobID: JobRecord] = [:]
         for reference in Set(request.jobs) {
             do {
                 let job = try await replica.resolve(reference)
-                named[job.id] = job
+                namedJobs[job.id] = job
             } catch let refusal as Refusal where refusal.code == .notFound {}
         }
         let listing = await Listing(
@@ -55,7 +55,7 @@ struct JobRowsHandler: Sendable {
             replies: replies
         )
         guard request.jobs.isEmpty else {
-            let jobs = named.values.filter { job in job.arrayID.flatMap { named[$0] } == nil }
+            let jobs = namedJobs.values.filter { job in job.arrayID.flatMap { namedJobs[$0] } == nil }
             return try await send(jobs.map { listing.state.job($0.id) ?? $0 }, listing)
         }
         try await send(
@@ -98,24 +98,24 @@ struct JobRowsHandler: Sendable {
     private func sendTasks(of array: JobRecord, _ listing: Listing) async throws {
         guard let tasks = array.tasks, let indices = array.specification.array?.indices else { return }
         let children = Array(listing.state.jobs(in: .children(of: array.id)))
-        let apart = children.filter {
+        let separateTasks = children.filter {
             !$0.awaitsFirstPlacement || $0.hold != array.hold
                 || $0.specification.scheduling != array.specification.scheduling
         }
-        try await send(apart, listing)
-        let listed = Set(apart.compactMap { $0.index.flatMap(indices.position(of:)) })
-        var waiting = RangeSet<Int>()
+        try await send(separateTasks, listing)
+        let listedPositions = Set(separateTasks.compactMap { $0.index.flatMap(indices.position(of:)) })
+        var waitingPositions = RangeSet<Int>()
         var ended = [JobRecord]()
-        for position in 0..<tasks.count where !listed.contains(position) {
+        for position in 0..<tasks.count where !listedPositions.contains(position) {
             if tasks[position].end == nil {
-                waiting.insert(contentsOf: position..<position + 1)
+                waitingPositions.insert(contentsOf: position..<position + 1)
             } else if listing.since != nil, let task = array.task(at: position) {
                 ended.append(try await replica.job(task.id) ?? task)
             }
             if ended.count == Self.batchSize { try await send(exchange(&ended, with: []), of: array, listing) }
         }
         try await send(ended, of: array, listing)
-        guard !waiting.isEmpty else { return }
+        guard !waitingPositions.isEmpty else { return }
         var row = await rows([array], of: array)[0]
         row.isGroup = true
         row.job.state = JobState.queued.rawValue
@@ -125,7 +125,7 @@ struct JobRowsHandler: Sendable {
             row.job.waitReason = (next?.waitReason ?? Reason(.throttled)).wire
         }
         // An index list may hold only a limited number of ranges, so split it across rows.
-        let ranges = waiting.ranges.flatMap { indices[$0].description.split(separator: ",") }
+        let ranges = waitingPositions.ranges.flatMap { indices[$0].description.split(separator: ",") }
         for start in stride(from: 0, to: ranges.count, by: 500) {
             row.indices = ranges[start...].prefix(500).joined(separator: ",")
             try await send(rows: [row], listing)
@@ -136,8 +136,8 @@ struct JobRowsHandler: Sendable {
         let moment = now()
         var rows = jobs.map { JobRow($0, status: nil, now: moment) }
         await summaries.addEstimates(to: &rows)
-        return zip(jobs, rows).map { job, summed in
-            var row = job.wireRow(summary: summed.summary)
+        return zip(jobs, rows).map { job, jobRow in
+            var row = job.wireRow(summary: jobRow.summary)
             // A restarted array has a new number, and keeps the tasks that had completed.
             if let number = array?.number { row.arrayNumber = UInt64(number) }
             return row
@@ -179,9 +179,9 @@ extension JobRecord {
         if let lastExit { row.exit = lastExit.reason(on: nil).wire }
         row.dependencies = zip(flow?.awaited ?? [], specification.after ?? []).filter { !$0.0.isMet }.map {
             awaited,
-            written in
+            dependency in
             .with {
-                $0.job = JobNumber(written.job)?.description ?? awaited.reference
+                $0.job = JobNumber(dependency.job)?.description ?? awaited.reference
                 $0.on = awaited.on.rawValue
                 $0.isBroken = awaited.isBroken
             }

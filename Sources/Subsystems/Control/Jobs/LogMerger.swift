@@ -16,7 +16,7 @@ actor LogMerger {
     private let tail: Int
     private let send: @Sendable ([WireLogLine]) async throws -> Void
     private var sources: [Source]
-    private var merged: [WireLogLine] = []
+    private var mergedLines: [WireLogLine] = []
 
     /// A positive `tail` sends only that many of the last lines.
     init(sources count: Int, tail: Int, send: @escaping @Sendable ([WireLogLine]) async throws -> Void) {
@@ -44,15 +44,15 @@ actor LogMerger {
     ///
     /// Call it after all sources are closed.
     func finish() async throws {
-        var rest = merged[...]
-        merged = []
-        while !rest.isEmpty {
+        var unsentLines = mergedLines[...]
+        mergedLines = []
+        while !unsentLines.isEmpty {
             var bytes = 0
-            let batch = rest.prefix { line in
+            let batch = unsentLines.prefix { line in
                 defer { bytes += line.text.count + 32 }
                 return bytes < Self.batchBytes
             }
-            rest.removeFirst(batch.count)
+            unsentLines.removeFirst(batch.count)
             try await send(Array(batch))
         }
     }
@@ -62,14 +62,14 @@ actor LogMerger {
     /// All sources are waiting in `add` at that point, so sends cannot overlap.
     private func merge() async throws {
         guard !sources.contains(where: { $0.isOpen && $0.lines.isEmpty }) else { return }
-        let filled = sources.indices.filter { !sources[$0].lines.isEmpty }
+        let nonEmptySources = sources.indices.filter { !sources[$0].lines.isEmpty }
         func time(_ source: Int) -> Double { sources[source].lines.first?.timeUnixSeconds ?? 0 }
-        while let next = filled.min(by: { time($0) < time($1) }) {
-            merged.append(sources[next].lines.removeFirst())
+        while let next = nonEmptySources.min(by: { time($0) < time($1) }) {
+            mergedLines.append(sources[next].lines.removeFirst())
             guard sources[next].lines.isEmpty else { continue }
             defer { sources[next].drained.take()?.finish() }
             guard tail > 0 else { return try await finish() }
-            merged = Array(merged.suffix(wholeLines: tail, isPartial: \.isPartial))
+            mergedLines = Array(mergedLines.suffix(wholeLines: tail, isPartial: \.isPartial))
             return
         }
     }

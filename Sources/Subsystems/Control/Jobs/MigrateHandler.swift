@@ -31,8 +31,8 @@ struct MigrateHandler: Sendable {
         reply.message = order.reason
         guard !request.noWait else { return reply }
         _ = try await lookup.wait(for: record.id) { $0.migration?.number != order.number }
-        let numbered = try await replica.decisions(of: record.id, after: order.lastDecision, limit: 100)
-        let decisions = numbered.map(\.decision)
+        let history = try await replica.decisions(of: record.id, after: order.lastDecision, limit: 100)
+        let decisions = history.map(\.decision)
         let migrationEntries = decisions.filter { $0.kind == .migrated }
         guard let first = migrationEntries.first else {
             let why = decisions.last { $0.kind != .placed }?.sentence ?? "it ended meanwhile"
@@ -68,7 +68,7 @@ struct MigrateHandler: Sendable {
     }
 
     /// The most retries when a checkpoint begins between reading a job and proposing its migration.
-    private static let checkpointLimit = 5
+    private static let retryLimit = 5
 
     /// Chooses the destination and starts the migration.
     ///
@@ -92,8 +92,8 @@ struct MigrateHandler: Sendable {
                 return started
             } catch let refusal as Refusal {
                 checkpointCount += 1
-                guard checkpointCount <= Self.checkpointLimit, let known = await replica.state.job(job),
-                    known.lastGeneration > record.lastGeneration
+                guard checkpointCount <= Self.retryLimit, let currentRecord = await replica.state.job(job),
+                    currentRecord.lastGeneration > record.lastGeneration
                 else { throw refusal }
             }
         }
@@ -116,14 +116,14 @@ struct MigrateHandler: Sendable {
             )
         }
         let plan = MigrationPlan()
-        let doubted = await liveness.leader?.doubted(state) ?? []
+        let suspectNodes = await liveness.leader?.doubted(state) ?? []
         guard await !liveness.isSilent(from) else {
             throw RPCFailure(.unavailable, "'\(name)' was not migrated: node \(from), where it is, does not answer")
         }
         let choice = plan.choose(
             record,
             to: requestedNode,
-            among: NodeView.all(of: state, suspects: doubted, now: now()),
+            among: NodeView.all(of: state, suspects: suspectNodes, now: now()),
             sites: SiteRanking(for: record, in: state, now: now()),
             now: now()
         )

@@ -20,11 +20,11 @@ extension OutputHandler {
         let merger = LogMerger(sources: members.count, tail: Int(request.tailLines)) { lines in
             try await call.send(.with { $0.lines = lines } as WireJobLogsReply)
         }
-        var history = request
-        history.follow = false
+        var pastLinesRequest = request
+        pastLinesRequest.follow = false
         var positions: [JobID: MemberSink.Position] = [:]
-        var missing: RPCFailure?
-        try await withThrowingTaskGroup(of: (JobID, MemberSink.Position, RPCFailure?).self) { [history] group in
+        var firstFailure: RPCFailure?
+        try await withThrowingTaskGroup(of: (JobID, MemberSink.Position, RPCFailure?).self) { [pastLinesRequest] group in
             for (source, member) in members.enumerated() {
                 group.addTask(name: "logs.member") {
                     let sink = MemberSink(of: member) { try await merger.add($0, from: source) }
@@ -32,7 +32,7 @@ extension OutputHandler {
                     do {
                         try await sendOutput(
                             of: member,
-                            history,
+                            pastLinesRequest,
                             RPCCall(request: call.request, deadline: call.deadline, sink: sink)
                         )
                     } catch let error as RPCFailure { failure = error }
@@ -44,12 +44,12 @@ extension OutputHandler {
                 positions[id] = position
                 // A tail may omit some lines with the last timestamp, so treat all of those as sent.
                 if request.tailLines > 0 { positions[id]?.count = .max }
-                missing = missing ?? failure
+                firstFailure = firstFailure ?? failure
             }
         }
         try await merger.finish()
         if request.follow, !gang.state.isFinal { return try await follow(gang.id, after: positions, request, call) }
-        if let missing { throw missing }
+        if let firstFailure { throw firstFailure }
     }
 
     /// Follows each member's log on every node where it is placed, until the gang has ended.
@@ -59,18 +59,18 @@ extension OutputHandler {
         _ request: WireJobLogsRequest,
         _ call: RPCCall
     ) async throws {
-        let sending = AsyncMutex(limit: 16 * GangSettings.counts.upperBound)
+        let sendLock = AsyncMutex(limit: 16 * GangSettings.counts.upperBound)
         try await withThrowingDiscardingTaskGroup { group in
-            var followed: [JobID: Set<NodeID>] = [:]
+            var followedNodes: [JobID: Set<NodeID>] = [:]
             while let gang = try await replica.job(id) {
                 for member in try await replica.members(of: gang) {
-                    guard let place = member.node, followed[member.id, default: []].insert(place).inserted else {
+                    guard let memberNode = member.node, followedNodes[member.id, default: []].insert(memberNode).inserted else {
                         continue
                     }
                     group.addTask(name: "logs.follow") {
-                        try await follow(member, on: place, after: positions[member.id] ?? .init(), request, call) {
+                        try await follow(member, on: memberNode, after: positions[member.id] ?? .init(), request, call) {
                             lines in
-                            try await sending.run {
+                            try await sendLock.run {
                                 try await call.send(.with { $0.lines = lines } as WireJobLogsReply)
                             }
                         }
@@ -84,7 +84,7 @@ extension OutputHandler {
 
     private func follow(
         _ member: JobRecord,
-        on place: NodeID,
+        on memberNode: NodeID,
         after start: MemberSink.Position,
         _ request: WireJobLogsRequest,
         _ call: RPCCall,
@@ -96,7 +96,7 @@ extension OutputHandler {
         nodeRequest.tailLines = 0
         while true {
             let sink = MemberSink(of: member, after: position, emit)
-            guard place != node.node, let others = others?.asked(by: call) else {
+            guard memberNode != node.node, let others = others?.asked(by: call) else {
                 return try await sendOwnOutput(
                     of: member,
                     nodeRequest,
@@ -105,10 +105,10 @@ extension OutputHandler {
             }
             let isLastTry = await replica.state.job(member.id)?.state.isFinal ?? true
             do {
-                return try await others.listen(.jobLogs, nodeRequest, to: place, until: call.deadline, sink)
+                return try await others.listen(.jobLogs, nodeRequest, to: memberNode, until: call.deadline, sink)
             } catch let failure as RPCFailure where failure.code != .cancelled {
                 // The gang can outlive a lost node, so retry and finally mark a gap instead of failing.
-                guard !isLastTry else { return try await emit([.gap(on: place, at: position.time)]) }
+                guard !isLastTry else { return try await emit([.gap(on: memberNode, at: position.time)]) }
                 position = sink.position
                 try await Task.sleep(for: .seconds(1))
             }

@@ -49,12 +49,12 @@ struct OutputHandler: Sendable {
     ///
     /// All available lines are sent first. It then throws if a node that is known to have lines did not answer.
     func sendOutput(of record: JobRecord, _ request: WireJobLogsRequest, _ call: RPCCall) async throws {
-        if let asking = call.peer.node, !record.isHeld(by: asking), await replica.state.mayUse(.attributedCommands),
-            await !replica.votes(asking)
+        if let callingNode = call.peer.node, !record.isHeld(by: callingNode), await replica.state.mayUse(.attributedCommands),
+            await !replica.votes(callingNode)
         {
             throw RPCFailure(
                 .forbidden,
-                "node \(asking) does not hold job '\(record.specification.name)', and its output needs a user with the read role; "
+                "node \(callingNode) does not hold job '\(record.specification.name)', and its output needs a user with the read role; "
                     + "ask the cluster's administrator for a certificate made with `godwit ca issue --role read --user NAME`"
             )
         }
@@ -67,14 +67,14 @@ struct OutputHandler: Sendable {
         }
         var missing: [(node: NodeID, why: RPCFailure)] = []
         // Probe the nodes concurrently, so that the timeouts of unreachable ones do not add up.
-        let silent = await others.silent(among: places.nodes.filter { $0 != node.node })
+        let unreachable = await others.silent(among: places.nodes.filter { $0 != node.node })
         func read(_ place: NodeID, _ nodeRequest: WireJobLogsRequest, _ sink: any RPCSink) async throws {
             do {
                 if place == node.node {
                     let call = RPCCall(request: call.request, deadline: call.deadline, sink: sink)
                     try await sendOwnOutput(of: record, nodeRequest, call)
-                } else if let silence = silent[place] {
-                    throw silence
+                } else if let probeFailure = unreachable[place] {
+                    throw probeFailure
                 } else {
                     try await others.listen(.jobLogs, nodeRequest, to: place, until: call.deadline, sink)
                 }
@@ -99,10 +99,10 @@ struct OutputHandler: Sendable {
         if request.tailLines > 0 {
             var lines: [WireLogLine] = []
             for place in places.nodes {
-                let kept = KeptLines()
-                try await read(place, nodeRequest, kept)
+                let buffer = BufferingSink()
+                try await read(place, nodeRequest, buffer)
                 // With `follow`, the last node streams the lines of the current stay below.
-                let earlier = kept.all.filter { line in
+                let earlier = buffer.all.filter { line in
                     !request.follow || place != last.node || !StaySink.contains(last, line)
                 }
                 lines += sent.unsent(earlier, from: place)
@@ -167,19 +167,19 @@ struct OutputHandler: Sendable {
         _ missing: [(node: NodeID, why: RPCFailure)],
         _ state: ClusterState
     ) -> RPCFailure {
-        let gone = missing.filter { state.node($0.node).map { $0.state == .left } ?? true }
+        let departedNodes = missing.filter { state.node($0.node).map { $0.state == .left } ?? true }
         let name = record.specification.name
-        guard gone.count < missing.count else {
-            let names = gone.map(\.node.rawValue).joined(separator: " and ")
+        guard departedNodes.count < missing.count else {
+            let names = departedNodes.map(\.node.rawValue).joined(separator: " and ")
             return RPCFailure(
                 .notFound,
                 "what '\(name)' wrote on \(names) is gone: \(names) has left the cluster, and output stays on the node that ran the job"
             )
         }
-        let silent = missing.filter { one in !gone.contains { $0.node == one.node } }[0]
+        let unreachable = missing.filter { one in !departedNodes.contains { $0.node == one.node } }[0]
         return RPCFailure(
             .unavailable,
-            "what '\(name)' wrote on \(silent.node) cannot be read now, because \(silent.node) does not answer (\(silent.why.message)); "
+            "what '\(name)' wrote on \(unreachable.node) cannot be read now, because \(unreachable.node) does not answer (\(unreachable.why.message)); "
                 + "try again when it is back"
         )
     }
@@ -211,7 +211,7 @@ private struct CheckedSink: RPCSink {
 }
 
 /// Buffers log lines until the tail can be chosen; the request's `tailLines` bounds them.
-private final class KeptLines: RPCSink {
+private final class BufferingSink: RPCSink {
     private let lines = Mutex<[WireLogLine]>([])
     var all: [WireLogLine] { lines.withLock { $0 } }
     func reply(_ bytes: ByteBuffer) {
@@ -232,15 +232,15 @@ private struct StaySink: RPCSink {
             && line.timeUnixSeconds < stay.until?.seconds ?? .infinity
     }
 
-    private func narrowed(_ bytes: ByteBuffer) -> ByteBuffer? {
+    private func filtered(_ bytes: ByteBuffer) -> ByteBuffer? {
         guard var reply = try? WireJobLogsReply(serializedBytes: bytes.readableBytesSpan) else { return bytes }
-        let wanted = sent.unsent(reply.lines.filter { Self.contains(stay, $0) }, from: stay.node)
-        if wanted.count == reply.lines.count { return bytes }
-        reply.lines = wanted
-        guard !reply.lines.isEmpty, let left = try? reply.serializedBytes() as [UInt8] else { return nil }
-        return ByteBuffer(bytes: left)
+        let newLines = sent.unsent(reply.lines.filter { Self.contains(stay, $0) }, from: stay.node)
+        if newLines.count == reply.lines.count { return bytes }
+        reply.lines = newLines
+        guard !reply.lines.isEmpty, let encoded = try? reply.serializedBytes() as [UInt8] else { return nil }
+        return ByteBuffer(bytes: encoded)
     }
 
-    func reply(_ bytes: ByteBuffer) { if let bytes = narrowed(bytes) { sink.reply(bytes) } }
-    func send(_ bytes: ByteBuffer) async throws { if let bytes = narrowed(bytes) { try await sink.send(bytes) } }
+    func reply(_ bytes: ByteBuffer) { if let bytes = filtered(bytes) { sink.reply(bytes) } }
+    func send(_ bytes: ByteBuffer) async throws { if let bytes = filtered(bytes) { try await sink.send(bytes) } }
 }

@@ -40,23 +40,23 @@ struct ResizeHandler: Sendable {
         let refusal = "'\(record.specification.name)' was not resized"
         let command = Command.job(.requestResize(resize))
         let acceptance = try await deadlines.propose(keepingGuarantees: [command], else: refusal, "Ask for less")[0]
-        let (took, problem) = await controller.applyNow(record.id, memory: memory)
-        let after = await replica.state.job(record.id) ?? record
+        let (duration, problem) = await controller.applyNow(record.id, memory: memory)
+        let updatedRecord = await replica.state.job(record.id) ?? record
         if let problem {
-            let isReverted = resize.memory != nil && after.memoryLimit != memory
-            let isPartly = isReverted && (resize.allocation != nil || resize.cpuLimit != nil)
-            let limit = after.memoryLimit.map { "its memory limit of \($0)" } ?? "no memory limit"
+            let isReverted = resize.memory != nil && updatedRecord.memoryLimit != memory
+            let isPartlyApplied = isReverted && (resize.allocation != nil || resize.cpuLimit != nil)
+            let limit = updatedRecord.memoryLimit.map { "its memory limit of \($0)" } ?? "no memory limit"
             throw RPCFailure(
                 .conflict,
-                "'\(record.specification.name)' was not resized\(isPartly ? " in full" : ""): \(problem). "
+                "'\(record.specification.name)' was not resized\(isPartlyApplied ? " in full" : ""): \(problem). "
                     + (isReverted
                         ? "It keeps \(limit)"
                         : "The new size is kept and tried again whenever the job changes; resize it to what it had to take that back")
             )
         }
         var reply = WireJobResizeReply()
-        reply.allocationVcpus = (await controller.runtimeStatus(of: record.id)?.allocation ?? after.allocation).rawValue
-        reply.seconds = took.inSeconds
+        reply.allocationVcpus = (await controller.runtimeStatus(of: record.id)?.allocation ?? updatedRecord.allocation).rawValue
+        reply.seconds = duration.inSeconds
         reply.message = acceptance.decisions.map(\.decision.sentence).joined(separator: " ")
         reply.change = acceptance.decisions.compactMap { $0.decision.reason?.names["change"] }.joined(separator: " ")
         return reply
@@ -65,9 +65,9 @@ struct ResizeHandler: Sendable {
     /// Refuses a memory limit below the size of the checkpoint that the job will resume from.
     ///
     /// The restored job would be killed for lack of memory (OOM).
-    private func requireSavedMemory(for resize: Resize, of record: JobRecord) throws {
-        let document = record.specification.resources.memory
-        guard let wanted = resize.memory == .zero ? document : resize.memory else { return }
+    private func requireMemoryForCheckpoint(for resize: Resize, of record: JobRecord) throws {
+        let declaredLimit = record.specification.resources.memory
+        guard let wanted = resize.memory == .zero ? declaredLimit : resize.memory else { return }
         if let limit = record.memoryLimit, wanted >= limit { return }
         let name = record.specification.name
         guard record.migration == nil else {
@@ -90,42 +90,42 @@ struct ResizeHandler: Sendable {
     private func requireCapacity(for resize: Resize, of record: JobRecord) async throws {
         let state = await replica.state
         let settings = controller.settings
-        try requireSavedMemory(for: resize, of: record)
+        try requireMemoryForCheckpoint(for: resize, of: record)
         var memory = (limit: settings.memory, subject: "the node has")
         var vcpus = (limit: settings.capacity, subject: "the node has")
         let holder = record.state.mayHaveContainer ? record.node : nil
         if holder != node.node {
-            let eligible = state.nodes.filter {
+            let eligibleNodes = state.nodes.filter {
                 $0.state.isLive && (holder == nil || $0.node == holder)
                     && UnschedulableReason.constraint(of: record.specification, on: $0) == nil
                     && (holder != nil || !UnschedulableReason.isRefused(record.specification, by: $0))
             }
             // Without an eligible node there is no capacity to compare with.
-            guard let mostMemory = eligible.max(by: { $0.memory < $1.memory }),
-                let mostCPUs = eligible.max(by: { $0.vcpus < $1.vcpus })
+            guard let largestByMemory = eligibleNodes.max(by: { $0.memory < $1.memory }),
+                let largestByCPUs = eligibleNodes.max(by: { $0.vcpus < $1.vcpus })
             else { return }
             func subject(_ record: NodeRecord) -> String {
                 if state.isSingleNode { return "the node has" }
-                return eligible.count == 1
+                return eligibleNodes.count == 1
                     ? "node \(record.node) has" : "the largest node that may run it, \(record.node), has"
             }
-            memory = (mostMemory.memory, subject(mostMemory))
-            vcpus = (mostCPUs.vcpus, subject(mostCPUs))
+            memory = (largestByMemory.memory, subject(largestByMemory))
+            vcpus = (largestByCPUs.vcpus, subject(largestByCPUs))
         }
         let name = record.specification.name
-        let others = state.activeJobs.filter { $0.id != record.id && $0.state.mayHaveContainer && $0.node == holder }
+        let otherJobs = state.activeJobs.filter { $0.id != record.id && $0.state.mayHaveContainer && $0.node == holder }
         let pinned = record.pinnedAllocation ?? .zero
         if holder != nil, case .pin(let wanted) = resize.allocation, wanted > pinned, wanted <= vcpus.limit {
-            let fixed = others.compactMap {
+            let fixedAllocations = otherJobs.compactMap {
                 $0.specification.type.requiresAllCPUs ? $0.fixedAllocation : $0.pinnedAllocation
             }
-            let held = fixed.reduce(VCPUCount.zero, +)
+            let reservedVCPUs = fixedAllocations.reduce(VCPUCount.zero, +)
             let viewer = state.visibility(for: .present)
-            let holder = others.first { $0.pinnedAllocation != nil && viewer.includes($0) }?.specification.name
-            guard held == .zero || wanted + held <= vcpus.limit else {
+            let holder = otherJobs.first { $0.pinnedAllocation != nil && viewer.includes($0) }?.specification.name
+            guard reservedVCPUs == .zero || wanted + reservedVCPUs <= vcpus.limit else {
                 throw RPCFailure(
                     .conflict,
-                    "'\(name)' cannot be held at \(wanted) vCPUs: \(vcpus.subject) \(vcpus.limit) for jobs, and \(held) are held for others; "
+                    "'\(name)' cannot be held at \(wanted) vCPUs: \(vcpus.subject) \(vcpus.limit) for jobs, and \(reservedVCPUs) are held for others; "
                         + "ask for less"
                         + (holder.map { ", or give those back with `godwit job resize \($0) --auto`" } ?? "")
                 )
@@ -148,14 +148,14 @@ struct ResizeHandler: Sendable {
         let state = await replica.state
         var quota = Quota()
         var wanted = record.demand
-        let all = state.shares.effectiveSettings(of: record.shareAccount).quota
+        let accountQuota = state.shares.effectiveSettings(of: record.shareAccount).quota
         if case .pin(let vcpus) = resize.allocation, vcpus.rawValue > wanted.vcpus {
-            quota.vcpus = all.vcpus
+            quota.vcpus = accountQuota.vcpus
             wanted.vcpus = vcpus.rawValue
         }
         let memory = resize.memory == .zero ? record.specification.resources.memory : resize.memory
         if let bytes = memory.map({ Double($0.rawValue) }), bytes > wanted.memory {
-            quota.memory = all.memory
+            quota.memory = accountQuota.memory
             wanted.memory = bytes
         }
         if record.state.mayHaveContainer { wanted += state.usage.held(by: record.shareAccount) - record.demand }

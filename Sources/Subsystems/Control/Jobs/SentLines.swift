@@ -7,16 +7,16 @@ import Synchronization
 /// Two nodes keep the same log if the leader changed while it fetched the output of a machine.
 final class SentLines: Sendable {
     /// For each incarnation, the time of the newest line from each node.
-    private let newest = Mutex<[UInt32: [NodeID: Double]]>([:])
+    private let newestTimes = Mutex<[UInt32: [NodeID: Double]]>([:])
 
     /// Returns the lines that are new, and remembers them.
     func unsent(_ lines: [WireLogLine], from node: NodeID) -> [WireLogLine] {
-        newest.withLock { newest in
+        newestTimes.withLock { newestTimes in
             lines.filter { line in
                 guard line.incarnation > 0 else { return true }
-                let sent = newest[line.incarnation] ?? [:]
-                if sent.contains(where: { $0.key != node && $0.value >= line.timeUnixSeconds }) { return false }
-                newest[line.incarnation, default: [:]][node] = line.timeUnixSeconds
+                let timesByNode = newestTimes[line.incarnation] ?? [:]
+                if timesByNode.contains(where: { $0.key != node && $0.value >= line.timeUnixSeconds }) { return false }
+                newestTimes[line.incarnation, default: [:]][node] = line.timeUnixSeconds
                 return true
             }
         }

@@ -20,13 +20,13 @@ extension JobRecord {
 
     /// Estimates the job's progress and end time from `objective.runTime`.
     func addRunTime(to summary: inout WireJobSummary, now: Timestamp) {
-        guard let whole = specification.declaredRunTime, let left = declaredRunTimeLeft(at: now), let deadline else {
+        guard let totalTime = specification.declaredRunTime, let remainingTime = declaredRunTimeLeft(at: now), let deadline else {
             return
         }
-        if state != .completed { summary.progress = 1 - left / whole }
+        if state != .completed { summary.progress = 1 - remainingTime / totalTime }
         guard state.mayHaveContainer else { return }
-        summary.predictedEndUnixSeconds = (now + left).seconds
-        summary.slackSeconds = (deadline - (now + left)).inSeconds
+        summary.predictedEndUnixSeconds = (now + remainingTime).seconds
+        summary.slackSeconds = (deadline - (now + remainingTime)).inSeconds
         if !["met", "missed"].contains(summary.condition) {
             summary.condition = summary.slackSeconds < 0 ? "atrisk" : "ontime"
         }

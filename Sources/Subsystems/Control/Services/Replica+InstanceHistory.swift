@@ -10,10 +10,10 @@ extension Replica {
 
     /// The last restarts, migrations, warnings and ends of a service's instances; empty for any other job.
     nonisolated func instanceHistory(of service: JobRecord) async throws -> [NumberedDecision] {
-        guard let last = service.service?.lastInstance, last > 0 else { return [] }
-        let live = await state.jobs(in: .children(of: service.id)).prefix(Self.instanceLimit).compactMap(\.index)
+        guard let lastIndex = service.service?.lastInstance, lastIndex > 0 else { return [] }
+        let liveIndices = await state.jobs(in: .children(of: service.id)).prefix(Self.instanceLimit).compactMap(\.index)
         var history: [NumberedDecision] = []
-        for index in Set(live).union((1...last).suffix(Self.instanceLimit)) {
+        for index in Set(liveIndices).union((1...lastIndex).suffix(Self.instanceLimit)) {
             let events = try await decisions(of: service.id.child(index), limit: 200).filter(\.decision.concernsService)
             for event in events.suffix(Self.eventLimit) {
                 var decision = event.decision

@@ -45,14 +45,14 @@ struct ServiceHandler: Sendable {
 
     func apply(_ request: WireServiceApplyRequest, _ call: RPCCall, isPlan: Bool) async throws -> WireServiceApplyReply
     {
-        let written = try DocumentReader().service(request.document)
+        let parsedFile = try DocumentReader().service(request.document)
         return try await retryingIfStale {
-            try await apply(written, call, isPlan: isPlan, allowsInfeasible: request.allowInfeasible)
+            try await apply(parsedFile, call, isPlan: isPlan, allowsInfeasible: request.allowInfeasible)
         }
     }
 
     func apply(
-        _ written: JobSpecification,
+        _ parsedFile: JobSpecification,
         _ call: RPCCall,
         isPlan: Bool,
         allowsInfeasible: Bool
@@ -64,22 +64,22 @@ struct ServiceHandler: Sendable {
                 "services need the cluster network; an administrator switches it on with `godwit network enable`"
             )
         }
-        let existing = state.holder(ofName: written.name, for: call.user).flatMap { state.service($0.id) }
+        let existing = state.holder(ofName: parsedFile.name, for: call.user).flatMap { state.service($0.id) }
         // Instances use the owner's secrets and uploads, so not even an administrator may apply in the owner's place.
         let owner = existing?.record.submitter ?? call.user
         guard owner == call.user else {
             throw RPCFailure(
                 .forbidden,
-                "service '\(written.name)' belongs to \(owner), and only its owner can apply a file; an administrator "
+                "service '\(parsedFile.name)' belongs to \(owner), and only its owner can apply a file; an administrator "
                     + "can scale, roll back or remove it"
             )
         }
-        let takeover = try existing.flatMap { try Self.checkProject(of: written, replacing: $0) }
-        try requireClaims(written.service?.routes ?? [], of: owner, call, state)
-        var (specification, account) = try await jobs.checks.admit(written, .submission, call)
+        let projectWarning = try existing.flatMap { try Self.checkProject(of: parsedFile, replacing: $0) }
+        try requireAllowedRoutes(parsedFile.service?.routes ?? [], of: owner, call, state)
+        var (specification, account) = try await jobs.checks.admit(parsedFile, .submission, call)
         try await requireCertificates(of: specification, owner: owner)
         var reply = WireServiceApplyReply()
-        if let takeover { reply.warnings.append(takeover) }
+        if let projectWarning { reply.warnings.append(projectWarning) }
         do { specification = try await pinned(specification, owner: owner) } catch {
             guard allowsInfeasible else { throw error }
             reply.warnings.append("the image is not pinned by its digest: \(error)")
@@ -117,7 +117,7 @@ struct ServiceHandler: Sendable {
             _ = try await replica.commit(command)
             state = await replica.state
         }
-        let service = try Self.service(written.name, in: state)
+        let service = try Self.service(parsedFile.name, in: state)
         reply.warnings += service.updateWarnings(in: state, now: jobs.now())
         return reply.about(service, existing == nil ? "created" : "updated", state)
     }
@@ -142,7 +142,7 @@ struct ServiceHandler: Sendable {
         )
     }
 
-    private func requireClaims(
+    private func requireAllowedRoutes(
         _ routes: [ServiceRoute],
         of owner: UserID,
         _ call: RPCCall,
@@ -267,12 +267,12 @@ struct ServiceHandler: Sendable {
         if case .rollBackTo = request.change {
             // An earlier version may have routes that are no longer allowed.
             if let refusal = state.apply(command).refusal { throw refusal }
-            let added = state.service(service.record.id)?.settings.routes.filter {
+            let addedRoutes = state.service(service.record.id)?.settings.routes.filter {
                 !service.settings.routes.contains($0)
             }
-            try requireClaims(added ?? [], of: service.record.submitter, call, state)
-            if let lack = state.job(service.record.id).flatMap(state.missingSecretMessage) {
-                throw RPCFailure(.conflict, lack)
+            try requireAllowedRoutes(addedRoutes ?? [], of: service.record.submitter, call, state)
+            if let secretProblem = state.job(service.record.id).flatMap(state.missingSecretMessage) {
+                throw RPCFailure(.conflict, secretProblem)
             }
         }
         _ = try await replica.commit(command)

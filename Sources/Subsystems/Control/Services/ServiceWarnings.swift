@@ -7,9 +7,9 @@ extension ClusterState {
     /// Says that no ingress node serves these routes; nil if one does.
     func missingIngressMessage(for routes: [ServiceRoute], within sites: [SiteID]?) -> String? {
         guard !routes.isEmpty else { return nil }
-        let able = nodes.filter { $0.isIngress && $0.state != .left && $0.isInAllowedSites(sites) }
-        if able.contains(where: { $0.state != .lost }) { return nil }
-        if let lost = able.first { return "its ingress node \(lost.node) is lost, so its routes may not answer" }
+        let ingressNodes = nodes.filter { $0.isIngress && $0.state != .left && $0.isInAllowedSites(sites) }
+        if ingressNodes.contains(where: { $0.state != .lost }) { return nil }
+        if let lost = ingressNodes.first { return "its ingress node \(lost.node) is lost, so its routes may not answer" }
         let place = sites == nil ? "" : " at a site that may have its data"
         return "no node\(place) serves its routes; an administrator sets `ingress.http` on one"
     }
@@ -22,11 +22,11 @@ extension ClusterState {
 
     func warnings(about service: ServiceView) -> [String] {
         guard !service.isRemoving else { return [] }
-        let lacks = [
+        let problems = [
             missingIngressMessage(for: service.settings.routes, within: service.allowedSites),
             missingSecretMessage(for: service.record),
         ]
-        return lacks.compactMap(\.self).map { "Service '\(service.record.specification.name)': \($0)." }
+        return problems.compactMap(\.self).map { "Service '\(service.record.specification.name)': \($0)." }
     }
 
     /// The warnings about the caller's visible services, for `godwit status`.

@@ -110,7 +110,7 @@ extension ServiceView {
 
     /// The most relevant status message; empty if the service is healthy.
     private var shownMessage: String {
-        if let sentence = record.lockMessage, !isRemoving { return sentence }
+        if let lockMessage = record.lockMessage, !isRemoving { return lockMessage }
         if shownState == "waiting" { return record.message }
         if status.update?.phase == .paused, let version = status.versions.first(where: { $0.number == status.target }) {
             let subject = status.stable == nil ? "Version" : "The update to version"
@@ -119,8 +119,8 @@ extension ServiceView {
         if isSettled, status.update != nil {
             return "The canaries are ready; run `godwit service promote \(record.specification.name)` to go on."
         }
-        let unready = instances.filter { !$0.isServing && !$0.isAsleep && $0.instance?.retirement == nil }
-        guard let job = unready.last(where: { $0.instance?.lastFailure != nil }) ?? unready.last else { return "" }
+        let unreadyInstances = instances.filter { !$0.isServing && !$0.isAsleep && $0.instance?.retirement == nil }
+        guard let job = unreadyInstances.last(where: { $0.instance?.lastFailure != nil }) ?? unreadyInstances.last else { return "" }
         let stage = job.state == .running ? "Its readiness check has not passed yet." : job.message
         return "\(job.specification.name) is not ready: \(job.instance?.lastFailure ?? stage)"
     }

@@ -42,7 +42,7 @@ extension ServiceView {
     }
 
     private func message(about job: JobRecord) -> String {
-        if let sentence = job.lockMessage { return sentence }
+        if let lockMessage = job.lockMessage { return lockMessage }
         let failure = job.instance?.lastFailure
         switch workspaceState {
         case .running where job.instance?.sleepFailed != nil:

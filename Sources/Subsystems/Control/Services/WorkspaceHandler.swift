@@ -33,10 +33,10 @@ struct WorkspaceHandler: Sendable {
     // MARK: Opening
 
     func open(_ request: WireWorkspaceOpenRequest, _ call: RPCCall) async throws -> WireWorkspace {
-        if await own(request.workspace, of: call.user) == nil {
+        if await ownWorkspace(request.workspace, of: call.user) == nil {
             do { try await create(request, call) } catch {
                 // Another request may have created it meanwhile.
-                guard await own(request.workspace, of: call.user) != nil else { throw error }
+                guard await ownWorkspace(request.workspace, of: call.user) != nil else { throw error }
             }
         }
         let workspace = try await find(request.workspace, call)
@@ -48,7 +48,7 @@ struct WorkspaceHandler: Sendable {
                 .service(.setWorkspaceAwake(service: id, isAwake: true, by: call.user, time: now))
             )
         }
-        return try await settled(workspace, withinSeconds: request.waitSeconds)
+        return try await waitForSteadyState(workspace, withinSeconds: request.waitSeconds)
     }
 
     private func create(_ request: WireWorkspaceOpenRequest, _ call: RPCCall) async throws {
@@ -123,10 +123,10 @@ struct WorkspaceHandler: Sendable {
     func show(_ request: WireWorkspaceShowRequest, _ call: RPCCall) async throws -> WireWorkspace {
         let workspace = try await find(request.workspace, call)
         if request.isUsed { await services.sources.noteActivity(workspace.record.id) }
-        return try await settled(workspace, withinSeconds: request.waitSeconds)
+        return try await waitForSteadyState(workspace, withinSeconds: request.waitSeconds)
     }
 
-    private func own(_ reference: String, of user: UserID) async -> ServiceView? {
+    private func ownWorkspace(_ reference: String, of user: UserID) async -> ServiceView? {
         await replica.state.workspaces.first {
             $0.record.submitter == user
                 && ($0.settings.workspace?.name == reference || $0.record.id.rawValue == reference)
@@ -135,7 +135,7 @@ struct WorkspaceHandler: Sendable {
 
     /// A work space of the caller; administrators also find those of others, by ID or as `USER/NAME`.
     private func find(_ reference: String, _ call: RPCCall) async throws -> ServiceView {
-        if let found = await own(reference, of: call.user) { return found }
+        if let found = await ownWorkspace(reference, of: call.user) { return found }
         let other = await replica.state.workspaces.first {
             $0.record.id.rawValue == reference
                 || "\($0.record.submitter)/\($0.settings.workspace?.name ?? "")" == reference
@@ -145,7 +145,7 @@ struct WorkspaceHandler: Sendable {
     }
 
     /// Waits until the work space is running, asleep or removed, or until the timeout, and then describes it.
-    private func settled(_ workspace: ServiceView, withinSeconds seconds: UInt32) async throws -> WireWorkspace {
+    private func waitForSteadyState(_ workspace: ServiceView, withinSeconds seconds: UInt32) async throws -> WireWorkspace {
         let began = ContinuousClock.now
         while let current = await replica.state.service(workspace.record.id) {
             let waited = began.duration(to: .now)
@@ -172,7 +172,7 @@ struct WorkspaceHandler: Sendable {
             ? .job(.requestCancel(job: id, grace: nil, by: call.user, time: now))
             : .service(.setWorkspaceAwake(service: id, isAwake: false, by: call.user, time: now))
         _ = try await replica.commit(command)
-        return try await settled(workspace, withinSeconds: 0)
+        return try await waitForSteadyState(workspace, withinSeconds: 0)
     }
 
     func changeTemplate(_ request: WireWorkspaceTemplateRequest, _ call: RPCCall) async throws -> WireWorkspaceTemplate

@@ -27,9 +27,9 @@ struct DeadlineGuard: Sendable {
     }
 
     /// Withdraws the guarantees of resumed or restarted jobs, so that they take no capacity from admitted deadlines.
-    func withdrawGuarantees(of returning: [JobID]) async {
+    func withdrawGuarantees(of resumedJobs: [JobID]) async {
         // A refusal is expected if the job has ended, or if older agents do not know the command.
-        for command in await replica.state.withdrawals(ofReturning: returning, now: now()) {
+        for command in await replica.state.withdrawals(ofReturning: resumedJobs, now: now()) {
             await bestEffort("withdraw a deadline guarantee") { try await replica.propose(command) }
         }
     }

@@ -2,7 +2,7 @@
 struct FirstOf<Element> {
     let limit: Int
     let precedes: (Element, Element) -> Bool
-    private var kept: [Element] = []
+    private var candidates: [Element] = []
     /// Elements that sort after this one cannot be in the result.
     private var bound: Element?
 
@@ -12,13 +12,13 @@ struct FirstOf<Element> {
     }
 
     /// The kept elements, sorted.
-    var elements: [Element] { Array(kept.sorted(by: precedes).prefix(limit)) }
+    var elements: [Element] { Array(candidates.sorted(by: precedes).prefix(limit)) }
 
     mutating func add(_ element: Element) {
         if let bound, !precedes(element, bound) { return }
-        kept.append(element)
-        guard kept.count >= 2 * limit else { return }
-        kept = elements
-        bound = kept.last
+        candidates.append(element)
+        guard candidates.count >= 2 * limit else { return }
+        candidates = elements
+        bound = candidates.last
     }
 }

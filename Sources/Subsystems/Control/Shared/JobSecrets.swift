@@ -51,8 +51,8 @@ package struct JobSecrets: Sendable {
     /// The state machine cannot check this, because it sees them only encrypted.
     func requireSameValues(_ specification: JobSpecification, as job: JobID) async throws {
         guard let record = await replica.state.job(job) else { return }
-        let known = try await unsealed(record)
-        if known.environment == specification.environment, known.privateParts == specification.privateParts { return }
+        let storedSpecification = try await unsealed(record)
+        if storedSpecification.environment == specification.environment, storedSpecification.privateParts == specification.privateParts { return }
         throw Refusal(
             .conflict,
             "The idempotency key '\(record.idempotencyKey ?? "")' was used for job '\(specification.name)' with another "

@@ -68,24 +68,24 @@ package struct JobSummaries: Sendable {
     /// The summaries of the jobs, in the order of `records`.
     func summaries(_ records: [JobRecord], _ statuses: [JobID: JobRuntimeStatus]) async -> [WireJobSummary] {
         let moment = now()
-        var placed = records.withContainers
+        var placedJobs = records.withContainers
         let state = await replica.state
-        let members = placed.filter(\.role.isGang).flatMap { state.members(of: $0.id).withContainers }
-        placed += members
-        var unknown = await liveness.unknownStateMessages(of: placed)
-        var blocked = await liveness.blockedMessages(placed)
+        let members = placedJobs.filter(\.role.isGang).flatMap { state.members(of: $0.id).withContainers }
+        placedJobs += members
+        var unknownMessages = await liveness.unknownStateMessages(of: placedJobs)
+        var blockedMessages = await liveness.blockedMessages(placedJobs)
         for member in members {
             guard let gang = member.parent else { continue }
-            unknown[gang] = unknown[gang] ?? unknown[member.id].map { "\(member.specification.name): \($0)" }
-            blocked[gang] = blocked[gang] ?? blocked[member.id].map { "\(member.specification.name): \($0)" }
+            unknownMessages[gang] = unknownMessages[gang] ?? unknownMessages[member.id].map { "\(member.specification.name): \($0)" }
+            blockedMessages[gang] = blockedMessages[gang] ?? blockedMessages[member.id].map { "\(member.specification.name): \($0)" }
         }
-        let suspects = await liveness.suspects(holding: placed)
+        let suspects = await liveness.suspects(holding: placedJobs)
         var rows = records.map { JobRow($0, status: statuses[$0.id], now: moment) }
         await addEstimates(to: &rows)
         return rows.map { row in
             var summary = row.summary
-            if let reason = blocked[row.sortKey.id] { summary.waitsFor = reason }
-            guard let reason = unknown[row.sortKey.id] else {
+            if let reason = blockedMessages[row.sortKey.id] { summary.waitsFor = reason }
+            guard let reason = unknownMessages[row.sortKey.id] else {
                 let isPlaced = JobState(rawValue: summary.state)?.mayHaveContainer == true
                 summary.nodeSuspect = isPlaced && suspects.contains(NodeID(rawValue: summary.node))
                 return summary
@@ -113,41 +113,41 @@ package struct JobSummaries: Sendable {
 
     private func containerStatuses(of records: [JobRecord], for call: RPCCall) async -> [JobID: JobRuntimeStatus] {
         let own = await controller.allRuntimeStatuses
-        let elsewhere = records.withContainers.filter { $0.node != nil && $0.node != node.node }
-        guard let others = others?.asked(by: call), !elsewhere.isEmpty else { return own }
-        let reports = await others.reports(of: Set(elsewhere.compactMap(\.node)).sorted())
+        let remoteJobs = records.withContainers.filter { $0.node != nil && $0.node != node.node }
+        guard let others = others?.asked(by: call), !remoteJobs.isEmpty else { return own }
+        let reports = await others.reports(of: Set(remoteJobs.compactMap(\.node)).sorted())
         let state = await replica.state
-        let trusted = reports.flatMap { name, report in
+        let trustedSummaries = reports.flatMap { name, report in
             report.jobs.filter { state.node(name)?.owner == nil || state.job(JobID(rawValue: $0.id))?.node == name }
         }
-        let reported = Dictionary(trusted.map { ($0.id, $0) }) { first, _ in first }
-        return elsewhere.reduce(into: own) { $0[$1.id] = reported[$1.id.rawValue].map(JobRuntimeStatus.init) }
+        let summariesByID = Dictionary(trustedSummaries.map { ($0.id, $0) }) { first, _ in first }
+        return remoteJobs.reduce(into: own) { $0[$1.id] = summariesByID[$1.id.rawValue].map(JobRuntimeStatus.init) }
     }
 
     /// Adds start estimates to queued jobs, and wait reasons to the first arrays that have no running task.
     func addEstimates(to rows: inout [JobRow]) async {
-        let waiting = rows.indices.filter { rows[$0].isInQueue }
-        guard !waiting.isEmpty else { return }
+        let queuedIndices = rows.indices.filter { rows[$0].isInQueue }
+        guard !queuedIndices.isEmpty else { return }
         // Without a leader nothing starts, whatever capacity is free.
         if let cause = await liveness.noLeaderMessage() {
-            for index in waiting where !rows[index].summary.waitsFor.isEmpty {
+            for index in queuedIndices where !rows[index].summary.waitsFor.isEmpty {
                 rows[index].summary.waitsFor = "Waits for a leader. \(cause)"
                 rows[index].summary.waitReason = Reason(.awaitingLeader).wire
                 if !rows[index].summary.hasCounts { rows[index].summary.message = rows[index].summary.waitsFor }
             }
             return
         }
-        let found = await controller.estimator.estimates(of: waiting.map { rows[$0].sortKey.id })
+        let found = await controller.estimator.estimates(of: queuedIndices.map { rows[$0].sortKey.id })
         let state = await replica.state
         let viewer = await replica.visibility
-        for case (let index, let estimate?) in zip(waiting, found) {
+        for case (let index, let estimate?) in zip(queuedIndices, found) {
             var wire = estimate.wire
             wire.overtakenBy = estimate.overtakers.map { id in
                 state.shows(id, to: viewer) ? state.job(id)?.specification.name ?? id.rawValue : "another job"
             }
             rows[index].summary.estimate = wire
         }
-        let arrays = waiting.filter { index in
+        let arrays = queuedIndices.filter { index in
             rows[index].isArray
                 && !state.jobs(in: .children(of: rows[index].sortKey.id)).contains(where: \.state.mayHaveContainer)
         }.prefix(Self.explainedArrayLimit)

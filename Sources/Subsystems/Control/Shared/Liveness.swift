@@ -38,14 +38,14 @@ package struct Liveness: Sendable {
     /// Describes the partition of a job's site and its effect on the job; empty if there is no partition.
     func cutOff(_ record: JobRecord) async -> String {
         let state = await replica.state
-        let group = await replica.status
+        let raftStatus = await replica.status
         guard record.state.mayHaveContainer, let site = record.node.flatMap(state.node)?.site else { return "" }
         if let since = state.sites[site].cutOffSince {
             return CutOff(site, since: since, state, fencing).sentence(for: record)
         }
         // The partitioned site gets no log entries, and cannot tell whether the other side has a leader.
-        guard site == node.site, group.leader == nil, state.knownSites.count > 1,
-            let silence = group.lastLeaderContact?.duration(to: replica.clock()),
+        guard site == node.site, raftStatus.leader == nil, state.knownSites.count > 1,
+            let silence = raftStatus.lastLeaderContact?.duration(to: replica.clock()),
             silence >= SitePlan.silenceLimit(fencing)
         else { return "" }
         let sentence = CutOff(site, since: now() - silence, state, fencing).sentence(for: record)
@@ -115,16 +115,16 @@ package struct Liveness: Sendable {
         let state = await replica.state
         let status = await replica.status
         let moment = replica.clock()
-        let leaderless = status.isLeader ? .zero : status.lastLeaderContact?.duration(to: moment) ?? .zero
-        let fates = await controller.statusesWithoutLease(among: records)
+        let timeWithoutLeader = status.isLeader ? .zero : status.lastLeaderContact?.duration(to: moment) ?? .zero
+        let localStatuses = await controller.statusesWithoutLease(among: records)
         let contacts = await leader?.lastContacts(with: Set(records.compactMap(\.node))) ?? [:]
         var reasons: [JobID: String] = [:]
         for record in records where record.state.mayHaveContainer {
             guard let holder = record.node else { continue }
             let limit = max(fencing.partitionTimeout, state.node(holder).map(state.timeout(supposedOf:)) ?? .zero)
             if holder == node.node {
-                reasons[record.id] = fates[record.id].map { fate in
-                    switch fate {
+                reasons[record.id] = localStatuses[record.id].map { localStatus in
+                    switch localStatus {
                     case .endedByItself:
                         "It has ended on node \(holder), which has lost contact with the cluster and could not report it yet."
                     case .frozen:
@@ -134,8 +134,8 @@ package struct Liveness: Sendable {
                         "Node \(holder) stopped it after losing contact with the cluster; another node may be running it now."
                     }
                 }
-            } else if leaderless > limit {
-                let silence = "This agent has heard no leader for \(leaderless.text)"
+            } else if timeWithoutLeader > limit {
+                let silence = "This agent has heard no leader for \(timeWithoutLeader.text)"
                 reasons[record.id] =
                     "It was on node \(holder). \(silence), so it cannot tell whether the job still runs."
             } else if record.specification.onPartition != .continue,

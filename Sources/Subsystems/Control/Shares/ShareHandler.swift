@@ -43,8 +43,8 @@ struct ShareHandler: Sendable {
 
     private func setAccount(_ request: WireAccountSetRequest, _ call: RPCCall) async throws -> WireSharesReply {
         let changesMembers = !request.account.members.isEmpty || !request.removeMembers.isEmpty
-        if changesMembers, let raise = await replica.state.versionRaise(for: .accessLocks) {
-            _ = try await replica.commit(raise)
+        if changesMembers, let formatUpgrade = await replica.state.versionRaise(for: .accessLocks) {
+            _ = try await replica.commit(formatUpgrade)
         }
         let before = await replica.state.shares.account(AccountID(rawValue: request.account.name))
         try await change { state in
@@ -80,9 +80,9 @@ struct ShareHandler: Sendable {
         if isListed, old?.isGroup != true, !request.account.members.contains(name) {
             warnings.append("The user \(name) is a member too, since it was that user's personal account.")
         }
-        let removed = Set(request.removeMembers)
-        guard !removed.isEmpty else { return warnings }
-        let work = state.work { $0.shareAccount.rawValue == name && removed.contains($0.submitter.rawValue) }
+        let removedMembers = Set(request.removeMembers)
+        guard !removedMembers.isEmpty else { return warnings }
+        let work = state.work { $0.shareAccount.rawValue == name && removedMembers.contains($0.submitter.rawValue) }
         guard !work.isEmpty else { return warnings }
         let names = work.prefix(20).map { "\($0.submitter)/\($0.specification.name)" }.joined(separator: ", ")
         let rest = work.count > 20 ? " and \(work.count - 20) more" : ""
@@ -95,9 +95,9 @@ struct ShareHandler: Sendable {
 
     private func setQueue(_ request: WireQueueSetRequest, _ call: RPCCall) async throws -> WireSharesReply {
         if !request.queue.accounts.isEmpty || !request.removeAccounts.isEmpty,
-            let raise = await replica.state.versionRaise(for: .accessLocks)
+            let formatUpgrade = await replica.state.versionRaise(for: .accessLocks)
         {
-            _ = try await replica.commit(raise)
+            _ = try await replica.commit(formatUpgrade)
         }
         try await change { state in
             let name = QueueID(rawValue: request.queue.name)
@@ -107,10 +107,10 @@ struct ShareHandler: Sendable {
         }
         var reply = await shares()
         reply.warnings = await deadlineWarnings { $0.specification.scheduling.queue?.rawValue == request.queue.name }
-        let locked = await replica.state.work {
+        let lockedJobs = await replica.state.work {
             $0.lock == .queueClosed && $0.specification.scheduling.queue?.rawValue == request.queue.name
         }
-        reply.warnings += locked.prefix(10).map {
+        reply.warnings += lockedJobs.prefix(10).map {
             "'\($0.specification.name)' of account '\($0.shareAccount)' starts nothing more in this queue."
         }
         return reply
@@ -168,24 +168,24 @@ struct ShareHandler: Sendable {
         let state = await replica.state
         let reservation = state.shares.reservation(ReservationID(rawValue: request.reservation.name))
         let nodes = reservation?.nodes ?? []
-        let staying = nodes.flatMap(state.jobsLeft).filter {
+        let unstoppableJobs = nodes.flatMap(state.jobsLeft).filter {
             !$0.role.isReplacedByParent && $0.specification.checkpoint.recovery == .fail
         }
         var reply = await shares()
-        reply.warnings = staying.prefix(10).map {
+        reply.warnings = unstoppableJobs.prefix(10).map {
             "Job '\($0.specification.name)' has `checkpoint.recovery: fail`, and is not stopped for this reservation."
         }
-        if let reservation { reply.warnings += Self.foreignWorkWarnings(in: reservation, state) }
+        if let reservation { reply.warnings += Self.excludedAccountWarnings(in: reservation, state) }
         return reply
     }
 
     /// Warns about admitted jobs whose account may no longer use their reservation.
-    private static func foreignWorkWarnings(in reservation: Reservation, _ state: ClusterState) -> [String] {
-        let foreign = state.work {
+    private static func excludedAccountWarnings(in reservation: Reservation, _ state: ClusterState) -> [String] {
+        let excludedJobs = state.work {
             $0.specification.scheduling.reservation == reservation.name
                 && !reservation.accounts.contains($0.shareAccount)
         }
-        return foreign.prefix(10).map {
+        return excludedJobs.prefix(10).map {
             "'\($0.specification.name)' of account '\($0.shareAccount)' uses this reservation until you cancel it."
         }
     }

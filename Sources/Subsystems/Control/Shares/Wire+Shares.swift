@@ -7,15 +7,15 @@ import Transport
 // MARK: Requests
 
 /// Checks a number from a request; returns nil for a negative one, which removes a limit.
-private func bounded(_ number: Double, atMost most: Double) throws -> Double? {
-    guard number <= most else { throw RPCFailure(.invalid, "\(number) is too large; write less") }
+private func bounded(_ number: Double, atMost maximum: Double) throws -> Double? {
+    guard number <= maximum else { throw RPCFailure(.invalid, "\(number) is too large; write less") }
     return number < 0 ? nil : number
 }
 
 private func edited<Name: Identifier>(_ names: [Name], adding: [String], removing: [String] = []) throws -> [Name] {
     let known = Set(names.map(\.rawValue))
-    if let absent = removing.first(where: { !known.contains($0) }) {
-        throw RPCFailure(.notFound, "'\(absent.prefix(70))' is not on the list, so it cannot be removed")
+    if let unknownName = removing.first(where: { !known.contains($0) }) {
+        throw RPCFailure(.notFound, "'\(unknownName.prefix(70))' is not on the list, so it cannot be removed")
     }
     return known.subtracting(removing).union(adding).sorted().map { Name(rawValue: $0) }
 }
@@ -99,24 +99,24 @@ extension WireSharesReply {
         var waiting: [AccountID: UInt32] = [:]
         var counts: [QueueID?: (running: UInt32, waiting: UInt32)] = [:]
         func count(_ job: JobRecord) {
-            let waits = UInt32(job.tasks?.implicitCount ?? (job.state == .queued && job.role.isRunnable ? 1 : 0))
-            waiting[job.shareAccount, default: 0] &+= waits
-            counts[job.specification.scheduling.queue, default: (0, 0)].waiting &+= waits
+            let waitingCount = UInt32(job.tasks?.implicitCount ?? (job.state == .queued && job.role.isRunnable ? 1 : 0))
+            waiting[job.shareAccount, default: 0] &+= waitingCount
+            counts[job.specification.scheduling.queue, default: (0, 0)].waiting &+= waitingCount
             if job.state.mayHaveContainer { counts[job.specification.scheduling.queue]?.running += 1 }
         }
         for job in state.activeJobs where job.role.countsAsJob { count(job) }
         for job in state.waitingJobs { count(job) }
 
         let capacity = capacities.reduce(Amounts.zero) { $0 + $1.amounts }
-        let all = Set(shares.accounts.map(\.name) + ledger.accounts + waiting.keys).sorted().map(shares.rules)
-        let used = all.map { ledger.used(by: $0.name, at: time) }
-        let weights = all.reduce(0) { $0 + ($1.name == ShareAccount.standard ? 0 : $1.weight) }
+        let accountRules = Set(shares.accounts.map(\.name) + ledger.accounts + waiting.keys).sorted().map(shares.rules)
+        let used = accountRules.map { ledger.used(by: $0.name, at: time) }
+        let totalWeight = accountRules.reduce(0) { $0 + ($1.name == ShareAccount.standard ? 0 : $1.weight) }
         let usage = used.reduce(0) { $0 + $1.dominantShare(of: capacity) }
-        accounts = zip(all, used).map { account, used in
+        accounts = zip(accountRules, used).map { account, used in
             var wire = account.wire
             wire.held = ledger.held(by: account.name).wire
             wire.used = used.wire
-            wire.share = account.name == ShareAccount.standard ? 0 : account.weight / weights
+            wire.share = account.name == ShareAccount.standard ? 0 : account.weight / totalWeight
             wire.usage = usage > 0 ? used.dominantShare(of: capacity) / usage : 0
             wire.waitingJobs = waiting[account.name] ?? 0
             return wire
@@ -155,7 +155,7 @@ extension ShareAccount {
         if let memory = quota.memory { wire.quota.memoryBytes = Double(memory.rawValue) }
         if let gpus = quota.gpus { wire.quota.gpus = gpus }
         if let jobs = quota.jobs { wire.quota.jobs = Double(jobs) }
-        if let run = quota.timeLimit { wire.longestRunSeconds = run.inSeconds }
+        if let limit = quota.timeLimit { wire.longestRunSeconds = limit.inSeconds }
         return wire
     }
 }

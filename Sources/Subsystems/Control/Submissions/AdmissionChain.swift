@@ -85,8 +85,8 @@ package struct AdmissionChain: Sendable {
         var account = UnixUser?.none
         // A new cluster keeps an old state format so that 0.4.0 agents can join. Raise it now, because they must not
         // join a cluster that has private jobs.
-        if await replica.visibility.isRestricted, let raise = await replica.state.versionRaise(for: .privacy) {
-            _ = try await replica.commit(raise)
+        if await replica.visibility.isRestricted, let formatUpgrade = await replica.state.versionRaise(for: .privacy) {
+            _ = try await replica.commit(formatUpgrade)
         }
         for check in entry.checks {
             switch check {
@@ -106,8 +106,8 @@ package struct AdmissionChain: Sendable {
                     )
                 }
             case .secrets:
-                if let lack = await replica.state.secrets.missingSecretMessage(for: job, owner: owner) {
-                    throw RPCFailure(.conflict, "job '\(job.name)': \(lack)")
+                if let secretProblem = await replica.state.secrets.missingSecretMessage(for: job, owner: owner) {
+                    throw RPCFailure(.conflict, "job '\(job.name)': \(secretProblem)")
                 }
             case .capabilities:
                 if let refusal = await replica.state.refusal(ofCapabilitiesOf: job) {
@@ -184,12 +184,12 @@ package struct AdmissionChain: Sendable {
     /// The submission for an imported checkpoint, without the account, queue and addresses of its origin.
     func imported(_ job: JobSpecification, as id: JobID, at time: Timestamp, _ call: RPCCall) async throws -> Submission
     {
-        var plain = job
-        plain.scheduling = SchedulingOptions()
-        plain.notify = nil
-        plain.scheduling.timeLimit = job.scheduling.timeLimit
-        plain.scheduling.warning = job.scheduling.warning
-        let (specification, account) = try await admit(plain, .checkpoint, call)
+        var strippedJob = job
+        strippedJob.scheduling = SchedulingOptions()
+        strippedJob.notify = nil
+        strippedJob.scheduling.timeLimit = job.scheduling.timeLimit
+        strippedJob.scheduling.warning = job.scheduling.warning
+        let (specification, account) = try await admit(strippedJob, .checkpoint, call)
         var submission = Submission(id: id, specification: specification, submitter: call.user, time: time)
         submission.account = account
         if job.objective != nil {
@@ -206,20 +206,20 @@ package struct AdmissionChain: Sendable {
     /// A name that is already in use is not an error, and is only mentioned in the returned remark. `job edit` plans a
     /// job while the old one still exists, and job files of other systems get an unused name at submission.
     func dryRun(_ submissions: [Submission], mayBeSubmitted: Bool) async throws -> String {
-        var all: [Submission] = []
+        var sealedSubmissions: [Submission] = []
         for submission in submissions {
-            do { all.append(try await secrets.sealed(submission)) } catch let failure as RPCFailure
+            do { sealedSubmissions.append(try await secrets.sealed(submission)) } catch let failure as RPCFailure
                 where failure.code == .unavailable
             {
-                all.append(submission)
+                sealedSubmissions.append(submission)
             }
         }
         let command: Command =
-            all[0].flow == nil ? .job(.submit(all[0])) : .flow(.submitTogether(first: all[0], others: Array(all[1...])))
+            sealedSubmissions[0].flow == nil ? .job(.submit(sealedSubmissions[0])) : .flow(.submitTogether(first: sealedSubmissions[0], others: Array(sealedSubmissions[1...])))
         try await replica.requireRoom(for: command)
         var state = await replica.state
         if let objection = state.objection(to: command) { throw objection }
-        for submission in all {
+        for submission in sealedSubmissions {
             guard let holder = state.holder(ofName: submission.specification.name, for: submission.submitter) else {
                 continue
             }

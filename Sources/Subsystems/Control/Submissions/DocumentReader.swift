@@ -97,20 +97,20 @@ struct DocumentReader: Sendable {
     }
 
     /// The longest argument or `NAME=value` that Linux passes to a program (`MAX_ARG_STRLEN` minus the zero byte).
-    private static let wordByteLimit = (128 << 10) - 1
+    private static let argumentByteLimit = (128 << 10) - 1
 
     /// Refuses a job with an argument or environment variable that is too long for `execve`.
     static func requireStartable(_ job: JobSpecification) throws {
-        let words = [("command", job.command), ("arguments", job.arguments)].flatMap { key, words in
-            words.enumerated().map { (path: "\(key)[\($0)]", count: $1.utf8.count) }
+        let arguments = [("command", job.command), ("arguments", job.arguments)].flatMap { key, arguments in
+            arguments.enumerated().map { (path: "\(key)[\($0)]", count: $1.utf8.count) }
         }
         let variables = job.environment.map {
             (path: "env.\($0.name.prefix(60))", count: $0.name.utf8.count + 1 + $0.value.utf8.count)
         }
-        guard let long = (words + variables).first(where: { $0.count > wordByteLimit }) else { return }
+        guard let oversized = (arguments + variables).first(where: { $0.count > argumentByteLimit }) else { return }
         throw RPCFailure(
             .invalid,
-            "job '\(job.name)': \(long.path) has \(long.count) bytes, and Linux passes at most \(wordByteLimit) to a "
+            "job '\(job.name)': \(oversized.path) has \(oversized.count) bytes, and Linux passes at most \(argumentByteLimit) to a "
                 + "program; put it into a file, and name that in `files`"
         )
     }

@@ -20,8 +20,8 @@ struct FlowSubmitter: Sendable {
         var all: [Submission] = []
         for submission in submissions { all.append(try await secrets.sealed(submission)) }
         let hasScheduleOrDependencies = all.contains { $0.flow?.schedule != nil || $0.flow?.awaited != nil }
-        if hasScheduleOrDependencies, let raise = await replica.state.versionRaise(for: .extendedDependencies) {
-            _ = try await replica.commit(raise)
+        if hasScheduleOrDependencies, let formatUpgrade = await replica.state.versionRaise(for: .extendedDependencies) {
+            _ = try await replica.commit(formatUpgrade)
         }
         let acceptance = try await replica.commit(.flow(.submitTogether(first: all[0], others: Array(all.dropFirst()))))
         if acceptance.submitted == all[0].id { metrics.jobsSubmitted.increment(by: all.count) }
@@ -63,15 +63,15 @@ struct FlowSubmitter: Sendable {
         on schedule: JobSpecification.Schedule
     ) async throws -> [Submission] {
         var all = workflow(name, of: jobs, steps: [])
-        let size = all[0].admission?.reason ?? ""
+        let sizeMessage = all[0].admission?.reason ?? ""
         all[0].specification.schedule = schedule
         all[0].flow?.steps = nil
         all[0].flow?.templates = jobs.map(\.id)
         all[0] = try await resolved(all[0], after: [])
-        all[0].admission = AdmissionSummary(verdict: .bestEffort, reason: "\(size) \(all[0].admission?.reason ?? "")")
+        all[0].admission = AdmissionSummary(verdict: .bestEffort, reason: "\(sizeMessage) \(all[0].admission?.reason ?? "")")
         for position in all.indices.dropFirst() {
-            let own = all[position].specification.name
-            let reason = "It runs in each run of '\(name)', as \(own)[NUMBER]."
+            let jobName = all[position].specification.name
+            let reason = "It runs in each run of '\(name)', as \(jobName)[NUMBER]."
             all[position].flow?.isTemplate = true
             all[position].admission = AdmissionSummary(verdict: .bestEffort, reason: reason)
         }
@@ -100,8 +100,8 @@ struct FlowSubmitter: Sendable {
                 ?? (reference, nil)
             if let other = earlier.last(where: { $0.specification.name == name }) {
                 awaited.append(DependencyStatus(job: other.id, name: name, index: index, on: dependency.on))
-            } else if let known = before?[position], known.isMet {
-                awaited.append(known)
+            } else if let previousStatus = before?[position], previousStatus.isMet {
+                awaited.append(previousStatus)
             } else {
                 do {
                     awaited.append(try await resolveDependency(reference, on: dependency.on, for: submission.submitter))
@@ -164,9 +164,9 @@ struct FlowSubmitter: Sendable {
         let viewer = Viewer(user: owner, seesAll: Viewer.present.seesAll)
         let found = try await replica.resolve(reference, for: viewer)
         // A mistyped name such as `a` may match the prefix of some job's ID.
-        let whole = String(reference.prefix { $0 != "[" })
-        let isNumber = JobNumber(whole) != nil && !found.id.rawValue.hasPrefix(whole) || Int(whole) ?? 0 == found.number
-        guard found.specification.name.prefix(while: { $0 != "[" }) == whole || whole.count >= 12 || isNumber else {
+        let baseName = String(reference.prefix { $0 != "[" })
+        let isNumber = JobNumber(baseName) != nil && !found.id.rawValue.hasPrefix(baseName) || Int(baseName) ?? 0 == found.number
+        guard found.specification.name.prefix(while: { $0 != "[" }) == baseName || baseName.count >= 12 || isNumber else {
             throw Refusal(.notFound, "There is no job of that name. Write a whole name or ID.")
         }
         let (record, index) = try await lookup.arrayOrItself(found)

@@ -39,8 +39,8 @@ struct PathCheck: Sendable {
 
     /// Returns a missing path of the job, if any.
     ///
-    /// `place` is the node that the job will start on, if known.
-    func missingPath(of job: JobSpecification, on place: NodeID?) async -> MissingPath? {
+    /// `targetNode` is the node that the job will start on, if known.
+    func missingPath(of job: JobSpecification, on targetNode: NodeID?) async -> MissingPath? {
         guard !job.pathsOnNode.isEmpty else { return nil }
         let state = await replica.state
         // User-owned nodes must not learn which paths jobs use, so they are not asked and may have these paths.
@@ -49,24 +49,24 @@ struct PathCheck: Sendable {
         }
         guard !mayBeOnOwnedNode else { return nil }
         let others = state.members.filter { $0.state != .left && $0.node != node }
-        guard place != nil || !Self.mayGetAbsentNode(job, state) else { return nil }
+        guard targetNode != nil || !Self.mayRunOnOfflineNode(job, state) else { return nil }
         let mounts = job.mounts.map(\.source)
-        let active = others.filter { $0.state == .active }.map(\.node)
+        let activeNodes = others.filter { $0.state == .active }.map(\.node)
         // Any node can supply an image. Ask this node and the job's node first, since one of them usually has it.
-        let likely = [[node], active.filter { $0 == place }]
+        let likelyHolders = [[node], activeNodes.filter { $0 == targetNode }]
         let image = Array(job.pathsOnNode.dropLast(mounts.count))
-        if let absent = await missingPath(of: image, among: likely + [active.filter { $0 != place }]) { return absent }
-        if let place { return await missingPath(of: mounts, among: [[place]]) }
-        return await missingPath(of: mounts, among: [[node], active])
+        if let missingImage = await missingPath(of: image, among: likelyHolders + [activeNodes.filter { $0 != targetNode }]) { return missingImage }
+        if let targetNode { return await missingPath(of: mounts, among: [[targetNode]]) }
+        return await missingPath(of: mounts, among: [[node], activeNodes])
     }
 
     /// Whether a job may end up on a node that cannot be asked now.
-    private static func mayGetAbsentNode(_ job: JobSpecification, _ state: ClusterState) -> Bool {
+    private static func mayRunOnOfflineNode(_ job: JobSpecification, _ state: ClusterState) -> Bool {
         guard !state.isStandalone else { return false }
-        let allowed = state.members.filter {
+        let eligibleNodes = state.members.filter {
             $0.state != .left && UnschedulableReason.constraint(of: job, on: $0) == nil
         }
-        return !state.machines.classes.isEmpty || allowed.isEmpty
+        return !state.machines.classes.isEmpty || eligibleNodes.isEmpty
             || state.members.contains { [.joining, .lost].contains($0.state) }
     }
 

@@ -25,8 +25,8 @@ struct RestartHandler: Sendable {
 
     func restart(_ request: WireJobRestartRequest, _ call: RPCCall) async throws -> WireJobRestartReply {
         let range = try await lookup.ownRange(request.job.nameOrID, call)
-        let named = if let range { range.parent } else { try await lookup.ownJob(request.job, call) }
-        let (record, index) = try await lookup.arrayOrItself(named)
+        let namedJob = if let range { range.parent } else { try await lookup.ownJob(request.job, call) }
+        let (record, index) = try await lookup.arrayOrItself(namedJob)
         try record.requireNotService("restarted as a job")
         try record.requireNotGangMember("restarted")
         guard record.specification.function == nil else {
@@ -36,9 +36,9 @@ struct RestartHandler: Sendable {
         if record.role.isTemplate { throw record.templateRefusal }
         if let range { _ = try record.positions(ofTasks: range.indices) }
         let name = record.specification.name
-        let given = request.hasDocument ? try DocumentReader().work(request.document).jobs : []
+        let fromFile = request.hasDocument ? try DocumentReader().work(request.document).jobs : []
         let indices = range?.indices ?? index.map(TaskIndices.init(index:))
-        let restart = Restart(onlyFailed: request.onlyFailed, indices: indices, given: given, call: call)
+        let restart = RestartOptions(onlyFailed: request.onlyFailed, indices: indices, fromFile: fromFile, call: call)
         var result = JobRecord?.none
         var dependents = [Submission]()
         if record.role == .workflow {
@@ -102,19 +102,19 @@ struct RestartHandler: Sendable {
         }
     }
 
-    private struct Restart {
+    private struct RestartOptions {
         var onlyFailed: Bool
         var indices: TaskIndices?
         /// The jobs of the document that came with the request.
-        let given: [JobSpecification]
+        let fromFile: [JobSpecification]
         let call: RPCCall
 
         /// The options for a dependent job, which is restarted as a whole.
-        var forDependent: Restart { Restart(onlyFailed: false, indices: nil, given: given, call: call) }
+        var forDependent: RestartOptions { RestartOptions(onlyFailed: false, indices: nil, fromFile: fromFile, call: call) }
     }
 
     /// The jobs that are being restarted, used to find their dependents.
-    private struct Restarted {
+    private struct RestartedJobs {
         /// The jobs by name.
         ///
         /// For an array, `tasks` is the task table as it will be after the restart.
@@ -128,7 +128,7 @@ struct RestartHandler: Sendable {
             return job.tasks?[position].end == nil
         }
 
-        func precedes(_ job: JobRecord) -> Bool { job.flow?.awaited?.contains(where: contains) == true }
+        func includesDependency(_ job: JobRecord) -> Bool { job.flow?.awaited?.contains(where: contains) == true }
     }
 
     /// The newest job of a workflow step, which may have been restarted on its own after the workflow ended.
@@ -142,98 +142,98 @@ struct RestartHandler: Sendable {
         of record: JobRecord,
         _ earlier: [Submission],
         tasks: TaskTable?,
-        _ restart: Restart
+        _ restart: RestartOptions
     ) async throws -> [Submission] {
         guard let parent = record.parent, let workflow = try await replica.job(parent), let steps = workflow.flow?.steps
         else { return [] }
-        var all = earlier
-        var restarted = Restarted()
+        var submissions = earlier
+        var restarted = RestartedJobs()
         restarted.add(record.specification, tasks: tasks)
         for step in steps.drop(while: { $0.name != record.specification.name }).dropFirst() where step.end != nil {
             let job = try await job(of: step, in: workflow)
-            guard job.state.isFinal, restarted.precedes(job) else { continue }
-            var dependent = try await resubmission(job, after: all, restart.forDependent)
+            guard job.state.isFinal, restarted.includesDependency(job) else { continue }
+            var dependent = try await resubmission(job, after: submissions, restart.forDependent)
             // Clear the stale result of a live array, which is not resubmitted. The state machine rechecks the array
             // when the dependent is submitted.
             for (position, awaited) in (dependent.flow?.awaited ?? []).enumerated() where restarted.contains(awaited) {
                 dependent.flow?.awaited?[position].end = nil
             }
-            all.append(dependent)
+            submissions.append(dependent)
             restarted.add(job.specification, tasks: nil)
         }
-        return Array(all.dropFirst(earlier.count))
+        return Array(submissions.dropFirst(earlier.count))
     }
 
     /// The submissions that restart a workflow's ended steps.
     ///
     /// The steps are visited in dependency order. With `onlyFailed`, a completed step is kept unless a step that it
     /// depends on runs again. An ended workflow gets a new parent record, and a live one adopts the new steps.
-    private func resubmission(workflow record: JobRecord, _ restart: Restart) async throws -> [Submission] {
+    private func resubmission(workflow record: JobRecord, _ restart: RestartOptions) async throws -> [Submission] {
         var steps = record.flow?.steps ?? []
-        var all = [Submission]()
-        var restarted = Restarted()
+        var submissions = [Submission]()
+        var restarted = RestartedJobs()
         var hasFailed = false
         for (position, step) in steps.enumerated() where step.end != nil {
             let isDone = restart.onlyFailed && step.end == .completed
-            if isDone, all.isEmpty { continue }
+            if isDone, submissions.isEmpty { continue }
             let job = try await job(of: step, in: record)
-            let follows = restarted.precedes(job)
-            if isDone, !follows { continue }
+            let dependsOnRestarted = restarted.includesDependency(job)
+            if isDone, !dependsOnRestarted { continue }
             hasFailed = hasFailed || !isDone && !step.isSkipped
-            let isKept = restart.onlyFailed && job.state == .completed && !follows
+            let isKept = restart.onlyFailed && job.state == .completed && !dependsOnRestarted
             if !isKept {
                 // A failed array repeats only its failed tasks, unless a step that it depends on runs again.
-                let new = try await resubmission(job, after: all, follows ? restart.forDependent : restart)
+                let new = try await resubmission(job, after: submissions, dependsOnRestarted ? restart.forDependent : restart)
                 // Leave out a step that would be skipped again, so that its dependents do not run twice.
                 let isBroken = new.flow?.awaited?.contains(where: \.isBroken) == true
-                if restart.onlyFailed, step.isSkipped, !follows, isBroken { continue }
-                all.append(new)
+                if restart.onlyFailed, step.isSkipped, !dependsOnRestarted, isBroken { continue }
+                submissions.append(new)
                 restarted.add(job.specification, tasks: new.flow?.tasks)
             }
-            steps[position] = WorkflowStep(job: isKept ? job.id : all[all.count - 1].id, name: step.name)
+            steps[position] = WorkflowStep(job: isKept ? job.id : submissions[submissions.count - 1].id, name: step.name)
             if isKept { steps[position].end = .completed }
         }
         let name = record.specification.name
-        guard !all.isEmpty, hasFailed || record.state != .completed || !restart.onlyFailed, record.request == nil else {
+        guard !submissions.isEmpty, hasFailed || record.state != .completed || !restart.onlyFailed, record.request == nil else {
             let what = restart.onlyFailed ? "failed" : "ended"
             throw RPCFailure(
                 .conflict,
                 "'\(name)' has no \(what) job to restart now; name an array that still runs to restart its tasks"
             )
         }
-        guard !record.state.isFinal else { return submitter.workflow(name, of: all, steps: steps) }
-        for position in all.indices { all[position].flow?.parent = record.id }
-        return all
+        guard !record.state.isFinal else { return submitter.workflow(name, of: submissions, steps: steps) }
+        for position in submissions.indices { submissions[position].flow?.parent = record.id }
+        return submissions
     }
 
-    private func resubmission(scheduledWorkflow record: JobRecord, _ restart: Restart) async throws -> [Submission] {
+    private func resubmission(scheduledWorkflow record: JobRecord, _ restart: RestartOptions) async throws -> [Submission] {
         guard let schedule = record.specification.schedule else { return [] }
-        var all: [Submission] = []
+        var submissions: [Submission] = []
         for id in record.flow?.templates ?? [] {
-            all.append(try await resubmission(replica.resolve(id.rawValue), after: all, restart))
+            submissions.append(try await resubmission(replica.resolve(id.rawValue), after: submissions, restart))
         }
-        return try await submitter.workflow(record.specification.name, of: all, on: schedule)
+        return try await submitter.workflow(record.specification.name, of: submissions, on: schedule)
     }
 
     private func resubmission(
         _ record: JobRecord,
         after earlier: [Submission],
-        _ restart: Restart
+        _ restart: RestartOptions
     ) async throws -> Submission {
         var job = record.specification
         let name = job.name.prefix { $0 != "[" }
-        if let given = restart.given.first(where: { $0.name == name }) {
+        if let fromFile = restart.fromFile.first(where: { $0.name == name }) {
             let known = record.hasRedactedFields ? nil : record.hasSealedParts ? try? await secrets.unsealed(record) : job
-            guard job.takePrivateParts(of: known ?? given) else {
+            guard job.takePrivateParts(of: known ?? fromFile) else {
                 throw RPCFailure(
                     .conflict,
                     "'\(name)' was not restarted: the job file has other `files` or `notify`; submit it as a new job"
                 )
             }
-            job.environment = given.environment
-        } else if record.hasRedactedEnvironment || record.hasRedactedFields || !restart.given.isEmpty {
+            job.environment = fromFile.environment
+        } else if record.hasRedactedEnvironment || record.hasRedactedFields || !restart.fromFile.isEmpty {
             let lost = "the archive keeps no values of `env`, texts of files or tokens in URLs"
-            let why = restart.given.isEmpty ? lost : "the file has no such job"
+            let why = restart.fromFile.isEmpty ? lost : "the file has no such job"
             throw RPCFailure(.conflict, "'\(name)' was not restarted: \(why); give its job file with --env-from")
         } else {
             job = try await secrets.unsealed(record)
@@ -246,11 +246,11 @@ struct RestartHandler: Sendable {
         }
         var result = submitter.submission(of: job, by: record.submitter)
         // The owner's current rights apply. A restart by an administrator does not widen them.
-        let isOwn = record.submitter == restart.call.user
-        let admitted = try await checks.admit(job, .restart(of: record.submitter, checksShares: isOwn), restart.call)
+        let isOwner = record.submitter == restart.call.user
+        let admitted = try await checks.admit(job, .restart(of: record.submitter, checksShares: isOwner), restart.call)
         result.specification = admitted.job
         result.account = admitted.account ?? record.account
-        if isOwn, record.token != nil, let authorities = checks.callers?.authorities {
+        if isOwner, record.token != nil, let authorities = checks.callers?.authorities {
             // Replace the job's key, because someone whose credential has since been revoked may know the old one.
             let hash = try result.specification.replaceJobKey(for: restart.call.peer, trusting: authorities)
             result.token = try await checks.token(hash: hash, restart.call)

@@ -10,21 +10,21 @@ import Replication
 struct ScheduleController: LeaderController {
     let name = "job.schedule"
 
-    private static let folder = BundledPrograms.substitute(for: "/usr/share/zoneinfo") ?? "/usr/share/zoneinfo"
+    private static let zoneFolder = BundledPrograms.substitute(for: "/usr/share/zoneinfo") ?? "/usr/share/zoneinfo"
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
         // Raise the state format if schedules or failed starts from before an upgrade need it.
-        if let raise = view.state.versionRaise(for: .extendedSchedules),
+        if let formatUpgrade = view.state.versionRaise(for: .extendedSchedules),
             view.state.count(of: .scheduled) > 0
                 || view.state.jobs(in: .interrupted).contains(where: {
                     $0.restoreObstacle != nil && $0.resumption == nil
                 })
         {
-            return [.propose(raise)]
+            return [.propose(formatUpgrade)]
         }
-        let expired = view.state.jobs(in: .expiring).prefix(100).prefix { $0.latestStart ?? view.now < view.now }
+        let expiredJobs = view.state.jobs(in: .expiring).prefix(100).prefix { $0.latestStart ?? view.now < view.now }
         return view.state.dueRuns(at: view.now, zone: Self.zone).map { .propose($0) }
-            + expired.map { .propose(.flow(.expire(job: $0.id, time: view.now))) }
+            + expiredJobs.map { .propose(.flow(.expire(job: $0.id, time: view.now))) }
     }
 
     /// The status of a new schedule, and a message that lists its first runs.
@@ -35,17 +35,17 @@ struct ScheduleController: LeaderController {
         let rules = schedule.zone.flatMap(zone)
         if let name = schedule.zone, rules == nil {
             let remedy =
-                FileSystem.exists(folder)
+                FileSystem.exists(zoneFolder)
                 ? "Write one such as Europe/Berlin; for an old name such as US/Eastern, install tzdata-legacy there"
                 : "Install tzdata there"
-            throw Refusal(.invalid, "schedule.zone: the leader has no time zone '\(name)' in \(folder). \(remedy).")
+            throw Refusal(.invalid, "schedule.zone: the leader has no time zone '\(name)' in \(zoneFolder). \(remedy).")
         }
         let recurrence = try Recurrence(text: schedule.when)
         guard let first = recurrence.first(at: now, in: rules) else {
             throw Refusal(.invalid, "schedule: '\(schedule.when)' has no future run. Name days in the future.")
         }
-        let some = sequence(first: first) { recurrence.next(after: $0, submitted: now, in: rules) }.prefix(3)
-        let sentence = "Its first runs: \(some.map(\.secondsText).joined(separator: ", "))."
+        let firstRuns = sequence(first: first) { recurrence.next(after: $0, submitted: now, in: rules) }.prefix(3)
+        let sentence = "Its first runs: \(firstRuns.map(\.secondsText).joined(separator: ", "))."
         return (ScheduleStatus(due: first, zone: rules), sentence)
     }
 
@@ -64,6 +64,6 @@ struct ScheduleController: LeaderController {
         // Refuse path traversal, and `localtime`, which differs from leader to leader.
         guard name.first?.isUppercase == true, name.allSatisfy({ $0.isLetter || $0.isNumber || "/_+-".contains($0) })
         else { return nil }
-        return (try? FileSystem.read("\(folder)/\(name)")).flatMap(ZoneRules.init(file:))
+        return (try? FileSystem.read("\(zoneFolder)/\(name)")).flatMap(ZoneRules.init(file:))
     }
 }

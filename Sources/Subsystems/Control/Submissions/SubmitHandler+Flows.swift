@@ -39,7 +39,7 @@ extension SubmitHandler {
         }
         guard let record else { throw Refusal(.conflict, "Not accepted.") }
         // Report the admission result of the array's deadline, since the array's own message only counts its tasks.
-        let ofDeadline = record.tasks != nil && record.specification.objective != nil ? record.admission?.reason : nil
+        let deadlineMessage = record.tasks != nil && record.specification.objective != nil ? record.admission?.reason : nil
         let warning = await sizeWarning(work)
         return .with {
             $0.sizeWarning = warning
@@ -50,7 +50,7 @@ extension SubmitHandler {
             if let estimate = dryRun?.estimate { $0.estimate = estimate.wire }
             if let reason = record.waitReason ?? dryRun?.reason?.reason { $0.waitReason = reason.wire }
             let wait = dryRun?.reason.map { " \($0.message)" } ?? ""
-            $0.waitsFor = (record.hasAdmittedDeadline ? "" : "Was submitted. ") + (ofDeadline ?? record.message + wait)
+            $0.waitsFor = (record.hasAdmittedDeadline ? "" : "Was submitted. ") + (deadlineMessage ?? record.message + wait)
         }
     }
 
@@ -59,33 +59,33 @@ extension SubmitHandler {
         _ request: WireJobSubmitRequest,
         _ call: RPCCall
     ) async throws -> (JobRecord?, DryRun?) {
-        var all = try await submissions(of: work, .submission, call)
-        if !request.allowInfeasible, let (cause, message) = await obstacle(to: all, searches: request.refuseMissing) {
+        var newJobs = try await submissions(of: work, .submission, call)
+        if !request.allowInfeasible, let (cause, message) = await obstacle(to: newJobs, searches: request.refuseMissing) {
             throw RPCFailure.infeasible(nil, cause: Reason(cause, node: node.node), message)
         }
-        all[0].idempotencyKey = request.idempotencyKey.isEmpty ? nil : request.idempotencyKey
-        all[0].token = try await checks.token(hash: request.tokenHash, call)
-        let dryRun = await forecaster.dryRun(ofArray: all[0])
-        let record = try await submitter.submit(all)
-        if let estimate = dryRun?.estimate { await controller.estimator.note(estimate, for: all[0].id) }
+        newJobs[0].idempotencyKey = request.idempotencyKey.isEmpty ? nil : request.idempotencyKey
+        newJobs[0].token = try await checks.token(hash: request.tokenHash, call)
+        let dryRun = await forecaster.dryRun(ofArray: newJobs[0])
+        let record = try await submitter.submit(newJobs)
+        if let estimate = dryRun?.estimate { await controller.estimator.note(estimate, for: newJobs[0].id) }
         return (record, dryRun)
     }
 
     func plan(_ work: Work, _ call: RPCCall) async throws -> WireJobPlanReply {
         let maySubmit = (try? call.require(.submit)) != nil
-        let all = try await submissions(of: work, maySubmit ? .submission : .preview, call)
-        let remark = try await checks.dryRun(all, mayBeSubmitted: maySubmit)
-        var admission = all[0].admission
-        let dryRun = await forecaster.dryRun(ofArray: all[0], isThorough: true)
-        if all[0].specification.objective == nil, let wait = dryRun?.reason { admission?.reason += " \(wait.message)" }
+        let newJobs = try await submissions(of: work, maySubmit ? .submission : .preview, call)
+        let remark = try await checks.dryRun(newJobs, mayBeSubmitted: maySubmit)
+        var admission = newJobs[0].admission
+        let dryRun = await forecaster.dryRun(ofArray: newJobs[0], isThorough: true)
+        if newJobs[0].specification.objective == nil, let wait = dryRun?.reason { admission?.reason += " \(wait.message)" }
         admission?.reason += remark
-        if let reason = await obstacle(to: all, searches: maySubmit)?.message {
+        if let reason = await obstacle(to: newJobs, searches: maySubmit)?.message {
             admission = AdmissionSummary(verdict: .infeasible, reason: reason)
         }
         let warning = await sizeWarning(work)
         return .with {
             $0.sizeWarning = warning
-            $0.name = all[0].specification.name
+            $0.name = newJobs[0].specification.name
             $0.admission = admission?.wire ?? WireAdmission()
             if let estimate = dryRun?.estimate { $0.estimate = estimate.wire }
         }
@@ -99,38 +99,38 @@ extension SubmitHandler {
 
     private func submissions(of work: Work, _ entry: AdmissionChain.Entry, _ call: RPCCall) async throws -> [Submission]
     {
-        var all: [Submission] = []
+        var newJobs: [Submission] = []
         for job in work.jobs {
             let admitted = try await checks.admit(job, entry, call)
             var submission = submitter.submission(of: admitted.job, by: call.user)
             submission.account = admitted.account
-            all.append(try await submitter.resolved(submission, after: all, mayPromise: work.workflow == nil))
+            newJobs.append(try await submitter.resolved(submission, after: newJobs, mayPromise: work.workflow == nil))
         }
-        guard let name = work.workflow else { return all }
-        if let schedule = work.schedule { return try await submitter.workflow(name, of: all, on: schedule) }
+        guard let name = work.workflow else { return newJobs }
+        if let schedule = work.schedule { return try await submitter.workflow(name, of: newJobs, on: schedule) }
         return submitter.workflow(
             name,
-            of: all,
-            steps: all.map { WorkflowStep(job: $0.id, name: $0.specification.name) }
+            of: newJobs,
+            steps: newJobs.map { WorkflowStep(job: $0.id, name: $0.specification.name) }
         )
     }
 
     /// The reason that one of the submissions can never start, if that is already known.
     func obstacle(to submissions: [Submission], searches: Bool) async -> (cause: Reason.Code, message: String)? {
         // Limit the total time, because a workflow has many jobs and each path check may wait for other nodes.
-        let searchEnd = ContinuousClock.now + PathCheck.timeout
-        var checked: Set<[String]> = []
+        let checkDeadline = ContinuousClock.now + PathCheck.timeout
+        var checkedPaths: Set<[String]> = []
         for submission in submissions where submission.flow?.steps == nil && submission.flow?.templates == nil {
             let job = submission.specification
-            if let impossible = await controller.reasonItCannotRun(job) {
-                return (.noEligibleNode, "'\(job.name)' can never run here: \(impossible).")
+            if let problem = await controller.reasonItCannotRun(job) {
+                return (.noEligibleNode, "'\(job.name)' can never run here: \(problem).")
             }
             // Skip dependent jobs, whose paths may be created later, and confined users, since the check runs as root.
-            guard searches, submission.account == nil, job.after == nil, ContinuousClock.now < searchEnd,
-                checked.insert(job.pathsOnNode).inserted
+            guard searches, submission.account == nil, job.after == nil, ContinuousClock.now < checkDeadline,
+                checkedPaths.insert(job.pathsOnNode).inserted
             else { continue }
-            if let absent = await paths.missingPath(of: job, on: nil) {
-                return (.missingPath, absent.message(for: "'\(job.name)'"))
+            if let missingPath = await paths.missingPath(of: job, on: nil) {
+                return (.missingPath, missingPath.message(for: "'\(job.name)'"))
             }
         }
         return nil

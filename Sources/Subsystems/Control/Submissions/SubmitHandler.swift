@@ -34,8 +34,8 @@ struct SubmitHandler: Sendable {
         let work = try DocumentReader().work(request.document)
         guard let job = work.single else { return try await submit(work, request, call) }
         let (specification, account) = try await checks.admit(job, .submission, call)
-        if let impossible = await controller.reasonItCannotRun(specification) {
-            throw RPCFailure.neverRuns(specification.name, on: node.node, impossible)
+        if let problem = await controller.reasonItCannotRun(specification) {
+            throw RPCFailure.neverRuns(specification.name, on: node.node, problem)
         }
         let token = try await checks.token(hash: request.tokenHash, call)
         // Only jobs with an objective get a guarantee and must be serialized. The others can share a log write.
@@ -66,17 +66,17 @@ struct SubmitHandler: Sendable {
         let forecast = await forecaster.forecast(for: specification, by: user, at: moment)
         var admission = forecast.admission
         // A retried request must not be refused because of the job that its first attempt created.
-        let isRepeated = await replica.state.job(submittedBy: user, withKey: request.idempotencyKey) != nil
+        let isRetry = await replica.state.job(submittedBy: user, withKey: request.idempotencyKey) != nil
         if admission.verdict == .infeasible, specification.objective == nil {
             // A job without a deadline may wait for a node that joins later.
             admission.verdict = .bestEffort
         }
-        if !request.allowInfeasible, !isRepeated {
+        if !request.allowInfeasible, !isRetry {
             let isInfeasible = admission.verdict == .infeasible
             // The path check runs as root, and would reveal folders that the job's Unix user cannot enter.
-            let searches = request.refuseMissing && account == nil
-            let absent = isInfeasible || !searches ? nil : await missingPathMessage(specification, on: forecast.node)
-            if let reason = isInfeasible ? forecast.refusal : absent {
+            let checksPaths = request.refuseMissing && account == nil
+            let pathProblem = isInfeasible || !checksPaths ? nil : await missingPathMessage(specification, on: forecast.node)
+            if let reason = isInfeasible ? forecast.refusal : pathProblem {
                 let cause = forecast.isLate ? Reason(.deadlineTooEarly) : forecast.obstacle?.reason
                 let missing = Reason(.missingPath, node: forecast.node)
                 throw RPCFailure.infeasible(specification.name, cause: isInfeasible ? cause : missing, reason)
@@ -149,18 +149,18 @@ struct SubmitHandler: Sendable {
         var admission = forecast.admission
         if admission.verdict == .infeasible { admission.reason = forecast.refusal }
         if let start = forecast.dryRun.start, !start.reason.isEmpty { admission.reason += " " + start.reason }
-        if let impossible = await controller.reasonItCannotRun(specification) {
+        if let problem = await controller.reasonItCannotRun(specification) {
             admission.verdict = .infeasible
-            admission.reason = "It can never run here: \(impossible)."
+            admission.reason = "It can never run here: \(problem)."
         }
         var reply = WireJobPlanReply()
         reply.name = specification.name
         reply.node = forecast.node?.rawValue ?? ""
         if let estimate = forecast.dryRun.estimate { reply.estimate = estimate.wire }
         // A user without the submit role must learn nothing about the nodes' files.
-        if maySubmit, account == nil, let absent = await missingPathMessage(specification, on: forecast.node) {
+        if maySubmit, account == nil, let pathProblem = await missingPathMessage(specification, on: forecast.node) {
             admission.verdict = .infeasible
-            admission.reason = absent
+            admission.reason = pathProblem
         }
         admission.reason += remark
         reply.admission = admission.wire
@@ -181,11 +181,11 @@ struct SubmitHandler: Sendable {
     ) async throws -> WireJobSubmitReply? {
         guard !key.isEmpty, let record = try await replica.job(submittedBy: user, withKey: key), record.state.isFinal
         else { return nil }
-        var wanted = specification.withoutValues()
+        var requestedJob = specification.withoutValues()
         // Ignore these fields, because `job update` or changed defaults may have altered them.
-        wanted.scheduling = record.specification.scheduling
-        wanted.allowedSites = record.specification.allowedSites
-        guard record.specification.withoutValues() == wanted else {
+        requestedJob.scheduling = record.specification.scheduling
+        requestedJob.allowedSites = record.specification.allowedSites
+        guard record.specification.withoutValues() == requestedJob else {
             throw Refusal(
                 .conflict,
                 "The idempotency key '\(key)' was used for job '\(record.specification.name)' with another "

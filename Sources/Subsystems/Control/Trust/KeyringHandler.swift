@@ -18,13 +18,13 @@ struct KeyringHandler: Sendable {
         let state = await replica.state
         var reply = WireKeyringListReply()
         reply.nodeCount = UInt32(state.members.count(where: \.state.isLive))
-        if let stored = state.keyring {
-            let keyring = try GossipKeyring.decode(stored.secret.bytes.span)
+        if let storedKeyring = state.keyring {
+            let keyring = try GossipKeyring.decode(storedKeyring.secret.bytes.span)
             reply.keys = keyring.keyNumbers.sorted(by: >).map { number in
                 var wire = WireGossipKey()
                 wire.id = UInt32(number)
                 wire.isPrimary = number == keyring.sendingNumber
-                wire.createdUnixSeconds = number == keyring.keyNumbers.max() ? stored.time.seconds : 0
+                wire.createdUnixSeconds = number == keyring.keyNumbers.max() ? storedKeyring.time.seconds : 0
                 return wire
             }
         }
@@ -35,16 +35,16 @@ struct KeyringHandler: Sendable {
     ///
     /// The leader makes it the primary key once all agents have it, and then removes the older keys.
     func keyringRotate(_ request: WireKeyringRotateRequest, _ call: RPCCall) async throws -> WireKeyringRotateReply {
-        guard let stored = await replica.state.keyring else {
+        guard let storedKeyring = await replica.state.keyring else {
             throw RPCFailure(.conflict, "there is no keyring yet: a cluster of one has no gossip to encrypt")
         }
-        var keyring = try GossipKeyring.decode(stored.secret.bytes.span)
+        var keyring = try GossipKeyring.decode(storedKeyring.secret.bytes.span)
         guard keyring.keyNumbers.count == 1 else {
             throw RPCFailure(.conflict, "a rotation is under way; `godwit cluster keyring list` shows when it is over")
         }
         let number = try keyring.addRandomKey()
         let next = StoredKeyring(
-            version: stored.version + 1,
+            version: storedKeyring.version + 1,
             secret: SecretBytes(keyring.encoded()),
             by: call.user,
             time: now()

@@ -41,8 +41,8 @@ struct RevocationHandler: Sendable {
             time: now(),
             reason: request.reason.isEmpty ? nil : request.reason
         )
-        if request.identity.contains("/user/"), let raise = await replica.state.versionRaise(for: .accessLocks) {
-            _ = try await replica.commit(raise)
+        if request.identity.contains("/user/"), let formatUpgrade = await replica.state.versionRaise(for: .accessLocks) {
+            _ = try await replica.commit(formatUpgrade)
         }
         _ = try await replica.commit(.trust(.revoke(revocation)))
         var reply = WireCertificateRevokeReply()
@@ -65,25 +65,25 @@ struct RevocationHandler: Sendable {
 
     /// Warnings about the effect of losing this node as a voter; empty if it is not a voter.
     private func warnings(revoking node: NodeID?) async -> [String] {
-        let (group, state) = await (replica.status, replica.state)
+        let (raftStatus, state) = await (replica.status, replica.state)
         guard let node, let member = state.node(node).map({ RaftMemberID(rawValue: $0.member) }),
-            group.membership.isVoter(member)
+            raftStatus.membership.isVoter(member)
         else { return [] }
-        let remaining = state.members.filter {
+        let remainingCandidates = state.members.filter {
             $0.node != node && $0.state == .active && state.access.mayVote($0.node)
-                && $0.mayBecomeVoter(in: group.membership)
+                && $0.mayBecomeVoter(in: raftStatus.membership)
         }
-        let role = member == group.leader ? "the leader; the other voters must elect a new one" : "a voter"
+        let role = member == raftStatus.leader ? "the leader; the other voters must elect a new one" : "a voter"
         var lines = ["Node \(node) was \(role)."]
-        if group.membership.voters.count == 1 {
+        if raftStatus.membership.voters.count == 1 {
             lines = [
                 "Node \(node) was the only voter. Give it a new certificate, or run `godwitd recover` on another node."
             ]
-        } else if case let count = VoterPlan.wantedCount(at: remaining.map(\.site)),
-            count < group.membership.voters.count
+        } else if case let count = VoterPlan.wantedCount(at: remainingCandidates.map(\.site)),
+            count < raftStatus.membership.voters.count
         {
             lines.append(
-                "The cluster goes from \(group.membership.voters.count) voters to \(count)"
+                "The cluster goes from \(raftStatus.membership.voters.count) voters to \(count)"
                     + (count == 1 ? ", whose loss would stop it. " : ". ")
                     + (state.access.voters.isEmpty ? "Add a node" : "Name another node with `godwit access voters`")
                     + " to replace \(node)."
@@ -132,14 +132,14 @@ struct RevocationHandler: Sendable {
         let jobs = await replica.state.jobs(in: .live).filter { $0.submitter == owner }
         let ids = Set(jobs.map(\.id))
         // A command on a parent also applies to its children.
-        let waiting = jobs.filter { !$0.state.mayHaveContainer && $0.parent.map(ids.contains) != true }
+        let waitingJobs = jobs.filter { !$0.state.mayHaveContainer && $0.parent.map(ids.contains) != true }
         let hold = JobControl(.hold, by: call.user, isAdministrator: true, time: now())
         // The hold is refused if all of the jobs have started or ended meanwhile.
         do {
-            _ = try await replica.commit(each: JobControlHandler.commands(hold, for: waiting.map(\.id)))
+            _ = try await replica.commit(each: JobControlHandler.commands(hold, for: waitingJobs.map(\.id)))
         } catch is Refusal {}
         let state = await replica.state
-        let held = waiting.filter { state.job($0.id)?.hold != nil }.map(\.specification.name)
+        let held = waitingJobs.filter { state.job($0.id)?.hold != nil }.map(\.specification.name)
         return (held, jobs.count { state.job($0.id)?.state.mayHaveContainer == true })
     }
 }

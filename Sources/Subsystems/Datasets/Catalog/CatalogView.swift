@@ -45,9 +45,9 @@ struct CatalogView {
         wire.sites = dataset.sites?.map(\.rawValue) ?? []
         wire.access = access(to: dataset)?.rawValue ?? ""
         wire.removed = dataset.removed != nil
-        let kept = dataset.versions.filter { $0.removed == nil }
-        wire.versionCount = UInt32(kept.count)
-        if let newest = dataset.newestUsable ?? kept.last { wire.versions = [self.wire(newest)] }
+        let remainingVersions = dataset.versions.filter { $0.removed == nil }
+        wire.versionCount = UInt32(remainingVersions.count)
+        if let newest = dataset.newestUsable ?? remainingVersions.last { wire.versions = [self.wire(newest)] }
         return wire
     }
 

@@ -100,9 +100,9 @@ struct DatasetCatalog: Sendable {
         // In the newer state format, readers of a removed data set keep access to the logs of their jobs.
         let state = await replica.state
         if reference.number == nil, state.datasets[reference.name]?.grants.isEmpty == false,
-            let raise = state.versionRaise(for: .grantsAfterRemoval)
+            let formatUpgrade = state.versionRaise(for: .grantsAfterRemoval)
         {
-            _ = try await replica.propose(raise)
+            _ = try await replica.propose(formatUpgrade)
         }
         return try await manage(change, name: reference.name, call: call)
     }

@@ -35,12 +35,12 @@ struct LineageHandler: Sendable {
             starts = (record.inputs, record.outputs)
         }
         let table = view.state.datasets
-        let above = request.direction == "down" ? [] : table.ancestry(of: starts.up)
-        let below = request.direction == "up" ? [] : table.descent(of: starts.down)
+        let ancestors = request.direction == "down" ? [] : table.ancestry(of: starts.up)
+        let descendants = request.direction == "up" ? [] : table.descent(of: starts.down)
         // An owner sees every version derived from their data, no matter who created it.
-        let overseen = Set(table.descent(of: below.map(\.id).filter { view.oversees($0.name) }).map(\.id))
-        let followed = below.filter { overseen.contains($0.id) || view.sees($0) }
-        try await page.fill(above: above, below: followed, overseen: overseen)
+        let overseen = Set(table.descent(of: descendants.map(\.id).filter { view.oversees($0.name) }).map(\.id))
+        let visibleDescendants = descendants.filter { overseen.contains($0.id) || view.sees($0) }
+        try await page.fill(above: ancestors, below: visibleDescendants, overseen: overseen)
         page.reply.cluster = call.peer.cluster.rawValue
         page.reply.warning = try await replica.warning(about: .provenance)
         return page.reply
@@ -56,13 +56,13 @@ struct LineageHandler: Sendable {
     private func job(_ reference: String, _ page: LineagePage) async throws -> ProvenanceRecord {
         let view = page.view
         var id = JobID(rawValue: reference)
-        let known = try? await replica.resolve(reference)
-        if let known {
-            try known.requireRunnable()
-            id = known.mainPartID
+        let resolvedJob = try? await replica.resolve(reference)
+        if let resolvedJob {
+            try resolvedJob.requireRunnable()
+            id = resolvedJob.mainPartID
         }
         var found = try await page.record(of: id)
-        if found == nil, known == nil {
+        if found == nil, resolvedJob == nil {
             found = try await page.store.provenance(
                 named: reference,
                 user: view.viewer.seesAll ? nil : view.viewer.user

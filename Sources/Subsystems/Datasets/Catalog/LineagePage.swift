@@ -38,7 +38,7 @@ struct LineagePage {
     private var position: Position
     private var remainingCount: Int
     private var budget = ReplyBudget(byteCount: 700 << 10)
-    private var listed: Set<JobID> = []
+    private var listedJobs: Set<JobID> = []
 
     init(_ request: WireLineageRequest, view: CatalogView, store: RecordStore) throws {
         self.view = view
@@ -53,7 +53,7 @@ struct LineagePage {
     }
 
     mutating func add(_ record: ProvenanceRecord) {
-        guard listed.insert(record.job).inserted else { return }
+        guard listedJobs.insert(record.job).inserted else { return }
         let wire = view.wire(record)
         reply.jobs.append(wire)
         budget.take(wire)
@@ -64,20 +64,20 @@ struct LineagePage {
     ///
     /// For a version that is not in `overseen`, only the caller's own jobs are listed.
     mutating func fill(above: [DatasetVersion], below: [DatasetVersion], overseen: Set<DatasetVersionID>) async throws {
-        let followed = Set(below.map(\.id))
+        let descendantIDs = Set(below.map(\.id))
         let caller = view.viewer.user
         func user(for id: DatasetVersionID) -> UserID? { overseen.contains(id) ? nil : caller }
-        let live = liveReaders { id, job in followed.contains(id) && (overseen.contains(id) || job.submitter == caller)
+        let liveReadersByVersion = liveReaders { id, job in descendantIDs.contains(id) && (overseen.contains(id) || job.submitter == caller)
         }
         var seen: Set<DatasetVersionID> = []
         for version in (above + below).filter({ seen.insert($0.id).inserted }).dropFirst(position.versions) {
             guard hasSpace() else { return }
             try await add(version)
-            guard followed.contains(version.id) else { continue }
+            guard descendantIDs.contains(version.id) else { continue }
             let count = try await store.readerCount(of: version.id, user: user(for: version.id))
-            reply.readerCounts[version.id.description] = UInt64(count + live[version.id, default: []].count)
+            reply.readerCounts[version.id.description] = UInt64(count + liveReadersByVersion[version.id, default: []].count)
         }
-        for id in Set(live.values.joined()).sorted() where id.rawValue > position.liveReader {
+        for id in Set(liveReadersByVersion.values.joined()).sorted() where id.rawValue > position.liveReader {
             guard hasSpace() else { return }
             if let record = try await record(of: id) { add(record) }
             position.liveReader = id.rawValue

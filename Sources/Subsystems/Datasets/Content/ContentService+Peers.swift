@@ -96,8 +96,8 @@ extension ContentService {
                             progress.note(total - size + pipeline.received, of: total)
                         }
                     }
-                    let facts: Logger.Metadata = ["version": "\(version.id)", "from": "\(source)", "bytes": "\(size)"]
-                    self.logger.info("dataset.fetched", metadata: facts)
+                    let metadata: Logger.Metadata = ["version": "\(version.id)", "from": "\(source)", "bytes": "\(size)"]
+                    self.logger.info("dataset.fetched", metadata: metadata)
                 }
             }
         }
@@ -105,7 +105,7 @@ extension ContentService {
 
     /// Returns a version's manifest, fetching and saving it if this node lacks it.
     func manifest(of version: DatasetVersion, for job: JobID?, tries: TransferRetries) async throws -> Manifest {
-        if let known = try? await entry(of: version).manifest() { return known }
+        if let localManifest = try? await entry(of: version).manifest() { return localManifest }
         let manifest = try await fromPeers(version, for: job, tries: tries) { source in
             let received = Shared<[UInt8]>([])
             try await link.stream(.datasetFetch, WireDatasetReadRequest(version.id, for: job), from: source) { piece in
@@ -134,9 +134,9 @@ extension ContentService {
     /// Asks a source to verify its copy if it could not read it or has sent wrong bytes.
     private func reportDamage(_ error: any Error, of request: WireDatasetReadRequest, to source: NodeID) async {
         guard (error as? ContentError)?.isMismatch == true || (error as? RPCFailure)?.code == .conflict else { return }
-        var complaint = request
-        complaint.verify = true
-        _ = try? await link.call(.datasetFind, complaint, on: source)
+        var verifyRequest = request
+        verifyRequest.verify = true
+        _ = try? await link.call(.datasetFind, verifyRequest, on: source)
     }
 
     /// Tries the nodes that have a version: holders and caches of this site, then those of other sites.
@@ -154,8 +154,8 @@ extension ContentService {
             let site = await replica.state.node(node)?.site
             let others = members.filter { $0.node != node && $0.state == .active && $0.isInAllowedSites(version.sites) }
             var reason = "no active node has it; see `godwit dataset show \(version.id)`"
-            for (isNear, isHolder) in [(true, true), (true, false), (false, true), (false, false)] {
-                let group = others.filter { ($0.site == site) == isNear && holders.contains($0.node) == isHolder }
+            for (isSameSite, isHolder) in [(true, true), (true, false), (false, true), (false, false)] {
+                let group = others.filter { ($0.site == site) == isSameSite && holders.contains($0.node) == isHolder }
                 var sources = Array(group.map(\.node).shuffled().prefix(Self.probeLimit))
                 if !isHolder {
                     sources = await files.holders(among: sources) {

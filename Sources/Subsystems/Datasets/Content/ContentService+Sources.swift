@@ -95,13 +95,13 @@ extension ContentService {
         let digest = try await transferring(for: user, showsNames: dataset.sites == nil) {
             // Reuse digests only from this user's own earlier scan, which proved that the user can read those files.
             let earlier = dataset.versions.last { $0.content.origin == origin && $0.creator == user && $0.isUsable }
-            var known: Manifest?
-            if let earlier { known = try? await entry(of: earlier).manifest() }
+            var earlierManifest: Manifest?
+            if let earlier { earlierManifest = try? await entry(of: earlier).manifest() }
             let entries: [Manifest.Entry]
             switch origin {
             case .stored: throw RPCFailure(.invalid, "name the source to scan")
             case .folder(let path):
-                entries = try await scan(open(path, for: user, isConfined: order.isConfined), known, progress)
+                entries = try await scan(open(path, for: user, isConfined: order.isConfined), earlierManifest, progress)
             case .storage(let place, let login):
                 let key = Array(order.key)
                 let bucket = try await files.bucket(
@@ -111,7 +111,7 @@ extension ContentService {
                     of: user,
                     isConfined: order.isConfined
                 )
-                entries = try await scan(bucket, known, progress)
+                entries = try await scan(bucket, earlierManifest, progress)
             }
             guard !entries.isEmpty else { throw ContentError("\(order.source.place) has no files; check its name") }
             let manifest = try await tryOnThread { try Manifest(entries: entries) }
@@ -131,14 +131,14 @@ extension ContentService {
 
     private func scan(
         _ folder: GuardedFolder,
-        _ known: Manifest?,
+        _ earlierManifest: Manifest?,
         _ progress: Progress
     ) async throws -> [Manifest.Entry] {
-        let listed = try await folder.list().withDigests(from: known)
-        let total = listed.unhashedSize
+        let listedEntries = try await folder.list().withDigests(from: earlierManifest)
+        let total = listedEntries.unhashedSize
         return try await withCancellationCheck { check in
             try await folder.withRights {
-                try SourceFolder(folder.held).hashed(listed) {
+                try SourceFolder(folder.held).hashed(listedEntries) {
                     progress.note($0, of: total)
                     try check()
                 }
@@ -146,25 +146,25 @@ extension ContentService {
         }
     }
 
-    private func scan(_ bucket: Bucket, _ known: Manifest?, _ progress: Progress) async throws -> [Manifest.Entry] {
-        var listed = [Manifest.Entry]()
+    private func scan(_ bucket: Bucket, _ earlierManifest: Manifest?, _ progress: Progress) async throws -> [Manifest.Entry] {
+        var listedEntries = [Manifest.Entry]()
         var folders = Set<[UInt8]>()
         try await bucket.list { object in
             guard let object else { throw ContentError("the name of an object is not UTF-8; rename it") }
             // S3 consoles mark a folder with an empty object whose name ends in a slash.
             if object.size > .zero || !Manifest.split(object.name).name.isEmpty {
-                listed.append(.init(.file, path: object.name, size: object.size.rawValue, stamp: object.version))
+                listedEntries.append(.init(.file, path: object.name, size: object.size.rawValue, stamp: object.version))
             }
             var path = object.name
             while let folder = Manifest.split(path).folder, folders.insert(Array(folder.utf8)).inserted {
-                listed.append(.init(.folder, path: folder))
+                listedEntries.append(.init(.folder, path: folder))
                 path = folder
             }
-            guard listed.count <= Manifest.entryLimit else { throw Manifest.excess }
+            guard listedEntries.count <= Manifest.entryLimit else { throw Manifest.excess }
         }
-        listed = listed.withDigests(from: known)
-        progress.note(0, of: listed.unhashedSize)
-        return try await listed.concurrentMap(limit: Self.objectsAtOnce) { entry in
+        listedEntries = listedEntries.withDigests(from: earlierManifest)
+        progress.note(0, of: listedEntries.unhashedSize)
+        return try await listedEntries.concurrentMap(limit: Self.objectsAtOnce) { entry in
             guard entry.isFile, entry.content.isEmpty else { return entry }
             var hashed = entry
             hashed.content = try await TransferRetries().run {
@@ -235,33 +235,33 @@ func withCancellationCheck<Value>(
 
 /// Hashes an object on a thread of libcurl, and checks that it has its listed size.
 private final class ObjectDigest: Sendable {
-    private let change: ContentError
+    private let sizeMismatch: ContentError
     private let digest: Mutex<RunningDigest>
-    private let left: Atomic<Int64>
+    private let remainingBytes: Atomic<Int64>
 
     init(of entry: Manifest.Entry) throws {
         let running = try RunningDigest()
-        change = ContentError("an object has changed since it was listed; try again", path: entry.path)
+        sizeMismatch = ContentError("an object has changed since it was listed; try again", path: entry.path)
         digest = Mutex(running)
-        left = Atomic(entry.size)
+        remainingBytes = Atomic(entry.size)
     }
 
     func add(_ bytes: [UInt8]) throws {
-        guard left.subtract(Int64(bytes.count), ordering: .relaxed).newValue >= 0 else { throw change }
+        guard remainingBytes.subtract(Int64(bytes.count), ordering: .relaxed).newValue >= 0 else { throw sizeMismatch }
         digest.withLock { $0.update(bytes) }
     }
 
     func finish() throws -> String {
-        guard left.load(ordering: .relaxed) == 0 else { throw change }
+        guard remainingBytes.load(ordering: .relaxed) == 0 else { throw sizeMismatch }
         return digest.withLock { $0.text() }
     }
 }
 
 extension [Manifest.Entry] {
     /// Fills in the digests of the files that are unchanged since an earlier manifest.
-    fileprivate func withDigests(from known: Manifest?) -> Self {
+    fileprivate func withDigests(from earlierManifest: Manifest?) -> Self {
         var earlier: [[UInt8]: Manifest.Entry] = [:]
-        for entry in known?.entries ?? [] { earlier[[UInt8](entry.path.utf8)] = entry }
+        for entry in earlierManifest?.entries ?? [] { earlier[[UInt8](entry.path.utf8)] = entry }
         return map { entry in earlier[[UInt8](entry.path.utf8)].flatMap { $0.isListed(as: entry) ? $0 : nil } ?? entry }
     }
 

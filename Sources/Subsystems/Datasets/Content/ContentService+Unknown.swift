@@ -17,13 +17,13 @@ extension ContentService: UnknownDataStore {
     ///
     /// It blocks its thread.
     func writeNotes(by table: DatasetTable) {
-        let before = upkeep.withLock(\.notes)
+        let writtenNotes = upkeep.withLock(\.notes)
         var notes: [ContentStore.Entry: DatasetNote] = [:]
         for entry in store.entries() where entry.hasManifest {
             guard let dataset = table[entry.name], let version = table.keptVersion(in: entry) else { continue }
             let note = DatasetNote(version, of: dataset, in: table)
             do {
-                if FileSystem.exists(entry.draftMark) || before[entry] ?? entry.note != note { try entry.write(note) }
+                if FileSystem.exists(entry.draftMark) || writtenNotes[entry] ?? entry.note != note { try entry.write(note) }
                 notes[entry] = note
             } catch {
                 logger.warning("dataset.note.failed", metadata: ["version": "\(version.id)", "error": "\(error)"])
@@ -45,7 +45,7 @@ extension ContentService: UnknownDataStore {
             item.user = note?.dataset.owner.rawValue ?? ""
             item.detail = note?.version.id.description ?? ""
             item.sizeBytes = note?.version.content.size.rawValue ?? 0
-            item.timeUnixSeconds = (note?.version.created ?? entry.written).seconds
+            item.timeUnixSeconds = (note?.version.created ?? entry.manifestTime).seconds
             return item
         }
     }
@@ -56,16 +56,16 @@ extension ContentService: UnknownDataStore {
         }
         let manifest = try await entry.manifest()
         let state = await replica.state
-        let known = state.datasets[entry.name]
-        do { try known?.refuseWithdrawnFiles(in: manifest) } catch {
+        let existingDataset = state.datasets[entry.name]
+        do { try existingDataset?.refuseWithdrawnFiles(in: manifest) } catch {
             throw ContentError("it may hold files that were withdrawn, so it can only be deleted")
         }
         if let note = entry.note { return try JSONEncoder().encode(note) }
         // The leader fills in a missing owner.
-        let dataset = known ?? Dataset(name: entry.name, owner: UserID(rawValue: ""), created: entry.written)
+        let dataset = existingDataset ?? Dataset(name: entry.name, owner: UserID(rawValue: ""), created: entry.manifestTime)
         let site = state.node(node).map { [$0.site] } ?? []
         let sites = state.datasets.restrictsData(at: site) ? site : nil
-        let note = DatasetNote(DatasetContent(manifest), of: dataset, created: entry.written, sites: sites)
+        let note = DatasetNote(DatasetContent(manifest), of: dataset, created: entry.manifestTime, sites: sites)
         return try JSONEncoder().encode(note)
     }
 
@@ -77,7 +77,7 @@ extension ContentService: UnknownDataStore {
 
 extension ContentStore.Entry {
     fileprivate var itemName: String { "\(name)/\(digest.prefix(12))" }
-    fileprivate var written: Timestamp { FileSystem.status(path + "/manifest")?.modified ?? .epoch }
+    fileprivate var manifestTime: Timestamp { FileSystem.status(path + "/manifest")?.modified ?? .epoch }
 }
 
 extension DatasetTable {

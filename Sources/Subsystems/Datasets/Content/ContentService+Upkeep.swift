@@ -51,14 +51,14 @@ extension ContentService: Service {
         await cancelWhenGracefulShutdown { [self] in
             await withDiscardingTaskGroup { group in
                 var isScrubbing = false
-                var seen = DatasetTable()
+                var lastTable = DatasetTable()
                 var timer = Task<Void, any Error>?.none
                 defer { timer?.cancel() }
                 for await _ in subscription.changes {
                     _ = subscription.take()
                     let table = await replica.state.datasets
-                    if upkeep.withLock({ exchange(&$0.isDue, with: false) }) || table != seen {
-                        seen = table
+                    if upkeep.withLock({ exchange(&$0.isDue, with: false) }) || table != lastTable {
+                        lastTable = table
                         if !table.all.isEmpty, !exchange(&isScrubbing, with: true) {
                             group.addTask(name: "dataset.scrub") { await self.scrubUntilCancelled() }
                         }
@@ -114,8 +114,8 @@ extension ContentService: Service {
         // Fetch one version per data set at a time, newest first, so that the others can hard-link its files.
         let wanted = table.all.compactMap { $0.versions.last { $0.wantedHolders.contains(node) } }
         return upkeep.withLock { upkeep in
-            let busy = upkeep.fetches.keys.map(\.name)
-            let new = wanted.filter { !busy.contains($0.id.name) }.prefix(Self.fetchLimit - busy.count)
+            let busyDatasets = upkeep.fetches.keys.map(\.name)
+            let new = wanted.filter { !busyDatasets.contains($0.id.name) }.prefix(Self.fetchLimit - busyDatasets.count)
             for version in new { upkeep.fetches[version.id] = version.created }
             return Array(new)
         }
@@ -161,14 +161,14 @@ extension ContentService: Service {
     private func discard(by table: DatasetTable, needed: Set<DatasetVersionID>, limit: ByteCount?) throws -> Duration? {
         let entries = store.entries()
         let moment = now()
-        let linking = upkeep.withLock { $0.fetches.filter { $0.value + Self.successorWait > moment }.keys.map(\.name) }
-        var cached: [(paths: [String], used: Timestamp, size: ByteCount)] = []
+        let datasetsBeingLinked = upkeep.withLock { $0.fetches.filter { $0.value + Self.successorWait > moment }.keys.map(\.name) }
+        var cachedItems: [(paths: [String], used: Timestamp, size: ByteCount)] = []
         var pause = Duration.seconds(limit == nil ? 60 : 600)
         for entry in entries {
             let used = store.isBusy(entry) ? moment : entry.lastUse ?? moment
             switch entry.retention(in: table, on: node, needed: needed) {
             case .keep: entry.touch()
-            case .purge where linking.contains(entry.name): pause = .seconds(1)
+            case .purge where datasetsBeingLinked.contains(entry.name): pause = .seconds(1)
             case .purge:
                 // Purge even during a transfer, which then fails.
                 try store.discard(entry.path)
@@ -180,13 +180,13 @@ extension ContentService: Service {
                 logger.info("dataset.draft.expired", metadata: ["dataset": "\(entry.name)"])
             case .cache(let size, let keepsManifest):
                 guard entry.hasTree || FileSystem.exists(entry.part) else { continue }
-                cached.append((keepsManifest ? [entry.tree, entry.part] : [entry.path], used, size))
+                cachedItems.append((keepsManifest ? [entry.tree, entry.part] : [entry.path], used, size))
             }
         }
-        var left = limit ?? .bytes(.max)
-        for item in cached.sorted(by: { $0.used > $1.used }) {
-            if item.size <= left {
-                left = left - item.size
+        var remainingSpace = limit ?? .bytes(.max)
+        for item in cachedItems.sorted(by: { $0.used > $1.used }) {
+            if item.size <= remainingSpace {
+                remainingSpace = remainingSpace - item.size
             } else if moment - item.used > Self.gracePeriod {
                 for path in item.paths { try store.discard(path) }
             } else {
@@ -232,15 +232,15 @@ extension ClusterState {
 
     /// The number of usable versions that have no live holder, or lack replicas that nodes of their sites could hold.
     fileprivate var underReplicatedCount: Int {
-        let lasting = members.filter(\.keepsReplicas)
+        let eligibleNodes = members.filter(\.keepsReplicas)
         var count = 0
         for dataset in datasets.all {
             for version in dataset.versions where version.isUsable {
-                let live = version.holders.count { node($0)?.state.isLive == true }
+                let liveHolderCount = version.holders.count { node($0)?.state.isLive == true }
                 // Count the copies that are being fetched, provided that they have a live source.
-                let expected = live == 0 ? 0 : live + version.wantedHolders.count
-                guard expected < dataset.replicas, case let sites = version.sites else { continue }
-                if expected < max(1, lasting.count { $0.isInAllowedSites(sites) }) { count += 1 }
+                let expectedCount = liveHolderCount == 0 ? 0 : liveHolderCount + version.wantedHolders.count
+                guard expectedCount < dataset.replicas, case let sites = version.sites else { continue }
+                if expectedCount < max(1, eligibleNodes.count { $0.isInAllowedSites(sites) }) { count += 1 }
             }
         }
         return count

@@ -17,7 +17,7 @@ import Transport
 extension ContentService {
     func upload(
         _ request: WireDatasetUploadRequest,
-        _ further: AsyncThrowingMapSequence<RPCIncoming, WireDatasetUploadRequest>,
+        _ laterRequests: AsyncThrowingMapSequence<RPCIncoming, WireDatasetUploadRequest>,
         _ replies: Replies<WireDatasetUploadReply>
     ) async throws {
         guard request.manifestBytes > 0, request.manifestBytes <= Manifest.byteLimit else {
@@ -27,7 +27,7 @@ extension ContentService {
         let dataset = try await writable(request.name, by: user)
         try await transferring(for: user, showsNames: true) {
             try await replies.send(WireDatasetUploadReply())
-            var pieces = further.makeAsyncIterator()
+            var pieces = laterRequests.makeAsyncIterator()
             var bytes = [UInt8]()
             while bytes.count < request.manifestBytes, let piece = try await pieces.next(isolation: #isolation) {
                 bytes += piece.data
@@ -78,9 +78,9 @@ extension ContentService {
         )
         return try await transferring(for: user, showsNames: true) {
             // Manifests are read in two passes, so that only one is in memory at a time.
-            let kept = dataset.versions.filter(\.keepsFiles)
+            let keptVersions = dataset.versions.filter(\.keepsFiles)
             var search = FileSearch(paths: request.paths)
-            for version in kept { search.learn(from: try await searchedManifest(of: version)) }
+            for version in keptVersions { search.learn(from: try await searchedManifest(of: version)) }
             if let unknown = search.unmatched.first {
                 throw RPCFailure(
                     .notFound,
@@ -95,14 +95,14 @@ extension ContentService {
             commit.dryRun = request.dryRun
             commit.lastVersion = UInt32(dataset.lastNumber)
             commit.fingerprints = search.fingerprints
-            for version in kept {
-                let all = try await searchedManifest(of: version).entries
-                let rest = all.filter { !search.matches($0) }
-                if rest.count < all.count { commit.withdrawn.append(UInt32(version.id.number)) }
+            for version in keptVersions {
+                let allEntries = try await searchedManifest(of: version).entries
+                let remainingEntries = allEntries.filter { !search.matches($0) }
+                if remainingEntries.count < allEntries.count { commit.withdrawn.append(UInt32(version.id.number)) }
                 guard version.id == dataset.newestUsable?.id else { continue }
-                reply.copyCount = UInt64(rest.count(where: search.isCopy))
-                guard rest.count < all.count, !request.dryRun else { continue }
-                commit.manifest = try await prepareSuccessor(of: version, in: dataset, with: rest, for: user)
+                reply.copyCount = UInt64(remainingEntries.count(where: search.isCopy))
+                guard remainingEntries.count < allEntries.count, !request.dryRun else { continue }
+                commit.manifest = try await prepareSuccessor(of: version, in: dataset, with: remainingEntries, for: user)
                 commit.base = UInt32(version.id.number)
             }
             reply.withdrawal = commit
@@ -164,13 +164,13 @@ extension ContentService {
         }
         guard !order.manifest.isEmpty else { return WireDatasetTransferReply() }
         let origin = try DatasetContent.Origin(order.source)
-        let named = drafts.withLock { $0[user] ?? [] }.filter {
+        let matchingDrafts = drafts.withLock { $0[user] ?? [] }.filter {
             $0.name == name && $0.content.manifest == order.manifest
         }
         let entry = store.entry(order.manifest, of: name)
         // A draft from before a withdrawal may have withdrawn files, and its purge may still be pending.
         let purgeCount = try await dataset(name).purgeCount(for: order.manifest)
-        guard let draft = named.last(where: { $0.content.origin == origin && $0.base ?? 0 == Int(order.base) }),
+        guard let draft = matchingDrafts.last(where: { $0.content.origin == origin && $0.base ?? 0 == Int(order.base) }),
             origin == .stored ? entry.hasTree : entry.hasManifest, entry.purgeCount >= purgeCount
         else { throw RPCFailure(.unavailable, "node \(node) no longer has the prepared version; repeat the command") }
         entry.touch()

@@ -187,14 +187,14 @@ package final class ContentService: Sendable {
     /// Throws unless the additional use fits the disk and the share of the data set's owner.
     typealias SpaceCheck = @Sendable (DiskUse) throws -> Void
 
-    /// Ensures that `more` fits, evicting cached versions if necessary, and returns a check for further writes.
-    func freeSpace(for more: DiskUse, of dataset: Dataset) async throws -> SpaceCheck {
+    /// Ensures that `additionalUse` fits, evicting cached versions if necessary, and returns a check for further writes.
+    func freeSpace(for additionalUse: DiskUse, of dataset: Dataset) async throws -> SpaceCheck {
         try FileSystem.createFolder(store.folder, mode: 0o700)
         var check = await files.spaceCheck(in: store.folder, of: dataset.owner)
-        if (try? check(more)) == nil {
+        if (try? check(additionalUse)) == nil {
             try await collect(evictingDownTo: .zero)
             check = await files.spaceCheck(in: store.folder, of: dataset.owner)
-            try check(more)
+            try check(additionalUse)
         }
         return check
     }

@@ -13,13 +13,13 @@ struct FileSearch {
     private static let fingerprintedSize: Int64 = 1024
 
     private let paths: Set<String>
-    private var found: Set<String> = []
+    private var foundPaths: Set<String> = []
     /// The digests of the named files.
     private var digests: Set<String> = []
     /// The digests of the named files that are large enough for a fingerprint.
-    private var large: Set<String> = []
+    private var largeFileDigests: Set<String> = []
     /// The digests that an unnamed file of the same version has too.
-    private var common: Set<String> = []
+    private var sharedDigests: Set<String> = []
 
     /// `paths` are files or folders.
     init(paths: [String]) {
@@ -27,28 +27,28 @@ struct FileSearch {
     }
 
     /// The paths that no manifest had.
-    var unmatched: [String] { paths.subtracting(found).sorted() }
+    var unmatched: [String] { paths.subtracting(foundPaths).sorted() }
 
     /// Collects the digests of the named files; call it for every manifest before ``matches(_:)``.
     mutating func learn(from manifest: Manifest) {
-        var named = Set<String>()
-        var others = Set<String>()
+        var namedDigests = Set<String>()
+        var otherDigests = Set<String>()
         for entry in manifest.entries {
-            if paths.contains(entry.path) { found.insert(entry.path) }
+            if paths.contains(entry.path) { foundPaths.insert(entry.path) }
             guard entry.size > 0 else { continue }
             if isNamed(entry.path) {
-                named.insert(entry.content)
-                if entry.size >= Self.fingerprintedSize { large.insert(entry.content) }
+                namedDigests.insert(entry.content)
+                if entry.size >= Self.fingerprintedSize { largeFileDigests.insert(entry.content) }
             } else {
-                others.insert(entry.content)
+                otherDigests.insert(entry.content)
             }
         }
-        digests.formUnion(named)
-        common.formUnion(named.intersection(others))
+        digests.formUnion(namedDigests)
+        sharedDigests.formUnion(namedDigests.intersection(otherDigests))
     }
 
     func matches(_ entry: Manifest.Entry) -> Bool {
-        isNamed(entry.path) || isCopy(entry) && !common.contains(entry.content)
+        isNamed(entry.path) || isCopy(entry) && !sharedDigests.contains(entry.content)
     }
 
     /// Whether an entry has the same content as a named file.
@@ -59,7 +59,7 @@ struct FileSearch {
 
     /// The fingerprints of the files that match by content, up to one more than the limit to signal an overflow.
     var fingerprints: [String] {
-        large.subtracting(common).prefix(WithdrawnFiles.limits.withdrawal + 1).map { String($0.prefix(16)) }
+        largeFileDigests.subtracting(sharedDigests).prefix(WithdrawnFiles.limits.withdrawal + 1).map { String($0.prefix(16)) }
     }
 
     private func isNamed(_ path: String) -> Bool {
@@ -71,13 +71,13 @@ extension Dataset {
     /// Throws if a new manifest may bring back files that were withdrawn.
     func refuseWithdrawnFiles(in manifest: Manifest) throws {
         let remedy = "delete the withdrawn files at the source, or add --allow-withdrawn"
-        let known = Set(withdrawnFiles?.fingerprints ?? [])
-        for file in manifest.entries where !known.isEmpty && file.isFile {
-            guard let fingerprint = FileSearch.fingerprint(file.content), known.contains(fingerprint) else { continue }
+        let withdrawnFingerprints = Set(withdrawnFiles?.fingerprints ?? [])
+        for file in manifest.entries where !withdrawnFingerprints.isEmpty && file.isFile {
+            guard let fingerprint = FileSearch.fingerprint(file.content), withdrawnFingerprints.contains(fingerprint) else { continue }
             throw ContentError("a file was withdrawn from this data set before; \(remedy)", path: file.path)
         }
-        if let same = versions.last(where: { $0.content.manifest == manifest.digest }), same.isWithdrawn {
-            throw ContentError("these are the files of \(same.id), which was withdrawn; \(remedy)")
+        if let identicalVersion = versions.last(where: { $0.content.manifest == manifest.digest }), identicalVersion.isWithdrawn {
+            throw ContentError("these are the files of \(identicalVersion.id), which was withdrawn; \(remedy)")
         }
         if withdrawnFiles?.isIncomplete == true {
             throw ContentError(

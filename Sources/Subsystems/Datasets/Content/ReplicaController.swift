@@ -22,37 +22,37 @@ struct ReplicaController: LeaderController {
     /// The inputs of the last pass if it had nothing to do or wait for.
     ///
     /// Passes are skipped until they change.
-    private var settled: (datasets: DatasetTable, nodes: [NodeRecord])?
+    private var lastIdleInputs: (datasets: DatasetTable, nodes: [NodeRecord])?
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
         commands(for: view.state, doubted: view.doubted, now: view.now).map { .propose(.dataset($0)) }
     }
 
     mutating func commands(for state: ClusterState, doubted: Set<NodeID>, now: Timestamp) -> [DatasetCommand] {
-        guard !state.datasets.all.isEmpty, settled?.datasets != state.datasets || settled?.nodes != state.nodes else {
+        guard !state.datasets.all.isEmpty, lastIdleInputs?.datasets != state.datasets || lastIdleInputs?.nodes != state.nodes else {
             return []
         }
-        let available = state.members.filter { $0.keepsReplicas && $0.state == .active && !doubted.contains($0.node) }
+        let availableNodes = state.members.filter { $0.keepsReplicas && $0.state == .active && !doubted.contains($0.node) }
         var commands: [DatasetCommand] = []
         for dataset in state.datasets.all {
-            let familiar = Set(dataset.versions.flatMap(\.holders))
+            let datasetHolders = Set(dataset.versions.flatMap(\.holders))
             for version in dataset.versions where version.keepsFiles && commands.count < Self.batchLimit {
                 let holders = version.holders.filter { state.node($0)?.keepsReplicas == true }
-                let lacking = max(0, dataset.replicas - holders.count)
+                let missingCount = max(0, dataset.replicas - holders.count)
                 var wanted = Array(
-                    version.wantedHolders.filter { state.node($0)?.keepsReplicas == true }.prefix(lacking)
+                    version.wantedHolders.filter { state.node($0)?.keepsReplicas == true }.prefix(missingCount)
                 )
-                if wanted.count < lacking {
-                    let ranked = candidates(for: version, among: available, familiar: familiar, in: state, now: now)
-                    for node in ranked.prefix(lacking - wanted.count) {
+                if wanted.count < missingCount {
+                    let ranked = candidates(for: version, among: availableNodes, datasetHolders: datasetHolders, in: state, now: now)
+                    for node in ranked.prefix(missingCount - wanted.count) {
                         noteAttempt(of: node, for: version.id, now: now)
                         wanted.append(node)
                     }
                 }
-                if lacking == 0 { attempts[version.id] = nil }
+                if missingCount == 0 { attempts[version.id] = nil }
                 // A lost or draining holder stays listed until it is replaced: it may have the only copy.
                 let dropped = version.holders.filter { holder in
-                    lacking == 0 ? !holders.prefix(dataset.replicas).contains(holder) : state.hasLeft(holder)
+                    missingCount == 0 ? !holders.prefix(dataset.replicas).contains(holder) : state.hasLeft(holder)
                 }
                 guard wanted != version.wantedHolders || !dropped.isEmpty else { continue }
                 commands.append(.placeDataset(version.id, wanted: wanted.sorted(), dropped: dropped))
@@ -60,27 +60,27 @@ struct ReplicaController: LeaderController {
         }
         attempts = attempts.filter { state.datasets[$0.key]?.keepsFiles == true }
         let isWaiting = !doubted.isEmpty || attempts.values.contains { $0.values.contains { $0.next > now } }
-        settled = commands.isEmpty && !isWaiting ? (state.datasets, state.nodes) : nil
+        lastIdleInputs = commands.isEmpty && !isWaiting ? (state.datasets, state.nodes) : nil
         return commands
     }
 
     /// Ranks nodes by earlier failures, then by transfer cost, and breaks ties by a hash to spread the data sets.
     private func candidates(
         for version: DatasetVersion,
-        among available: [NodeRecord],
-        familiar: Set<NodeID>,
+        among availableNodes: [NodeRecord],
+        datasetHolders: Set<NodeID>,
         in state: ClusterState,
         now: Timestamp
     ) -> [NodeID] {
         let sites = version.sites
-        let near = Set(version.holders.compactMap { state.node($0)?.site })
+        let holderSites = Set(version.holders.compactMap { state.node($0)?.site })
         var ranked: [(node: NodeID, cost: Int, hash: UInt64)] = []
-        for record in available where record.isInAllowedSites(sites) && !version.isKept(on: record.node) {
+        for record in availableNodes where record.isInAllowedSites(sites) && !version.isKept(on: record.node) {
             let attempt = attempts[version.id]?[record.node]
             if let attempt, attempt.next > now { continue }
             var cost = (attempt?.count ?? 0) * 8
-            if !familiar.contains(record.node) { cost += 4 }
-            if !near.contains(record.site) { cost += 2 }
+            if !datasetHolders.contains(record.node) { cost += 4 }
+            if !holderSites.contains(record.site) { cost += 2 }
             if !record.takesJobs { cost += 1 }
             ranked.append((record.node, cost, stableHash("\(record.node) \(version.id.name)")))
         }

@@ -15,11 +15,11 @@ enum Retention: Equatable {
     /// `purgeCount` is the count stored with the entry, and `needed` holds the versions that this node's jobs read.
     init(of digest: String, purgeCount: Int, in dataset: Dataset?, on node: NodeID, needed: Set<DatasetVersionID>) {
         let versions = dataset?.versions.filter { $0.content.manifest == digest && $0.keepsFiles } ?? []
-        let held = versions.filter { $0.isKept(on: node) }
-        if held.contains(where: \.isStored) || versions.contains(where: { $0.isUsable && needed.contains($0.id) }) {
+        let heldVersions = versions.filter { $0.isKept(on: node) }
+        if heldVersions.contains(where: \.isStored) || versions.contains(where: { $0.isUsable && needed.contains($0.id) }) {
             self = .keep
-        } else if !held.isEmpty || versions.contains(where: \.isUsable) {
-            self = .cache(size: versions[0].content.size, keepsManifest: !held.isEmpty)
+        } else if !heldVersions.isEmpty || versions.contains(where: \.isUsable) {
+            self = .cache(size: versions[0].content.size, keepsManifest: !heldVersions.isEmpty)
         } else {
             self = dataset?.purgeCount(for: digest) ?? 0 > purgeCount ? .purge : .unknown
         }

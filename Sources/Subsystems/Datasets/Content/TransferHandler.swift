@@ -44,9 +44,9 @@ struct TransferHandler: Sendable {
             order.version = UInt32(read.id.number)
             order.key = try await key(read.content.origin, of: read.creator)
             if let failed = nodes.first(where: { $0.rawValue == request.failedNodes.last }) {
-                var complaint = order
-                complaint.verify = true
-                _ = try? await send(complaint, to: failed)
+                var verifyOrder = order
+                verifyOrder.verify = true
+                _ = try? await send(verifyOrder, to: failed)
             }
         case .upload, .scan:
             let dataset = try state.dataset(name, for: user, to: .write, at: now)
@@ -54,16 +54,16 @@ struct TransferHandler: Sendable {
             // An upload prefers a holder, which needs only the changed files. A scan prefers the agent that the user
             // contacted, which is the most likely to reach the source.
             let holders = request.purpose == .upload ? dataset.newestUsable?.holders ?? [] : []
-            let lasting = all.preferring { state.node($0)?.keepsReplicas == true }
+            let replicaNodesFirst = all.preferring { state.node($0)?.keepsReplicas == true }
             version = dataset.newestUsable
-            nodes = lasting.preferring(holders.contains)
+            nodes = replicaNodesFirst.preferring(holders.contains)
         case .search:
             let dataset = try state.managedDataset(name, by: user, isAdministrator: call.peer.right == .admin, at: now)
-            let kept = dataset.versions.filter(\.keepsFiles)
-            guard let newest = dataset.newestUsable ?? kept.last else {
+            let keptVersions = dataset.versions.filter(\.keepsFiles)
+            guard let newest = dataset.newestUsable ?? keptVersions.last else {
                 throw RPCFailure(.conflict, "data set '\(name)' has no files; withdraw its versions by their numbers")
             }
-            let sites = SiteRestriction.intersection(of: kept.map(\.sites))
+            let sites = SiteRestriction.intersection(of: keptVersions.map(\.sites))
             version = newest
             nodes = try ranked(newest.holders, within: sites, in: state)
         case .UNRECOGNIZED: throw RPCFailure(.unimplemented, "the leader does not know this transfer; upgrade it")
@@ -98,21 +98,21 @@ struct TransferHandler: Sendable {
     ///
     /// Throws if that agent is outside the sites, because the transfer passes through it.
     private func ranked(_ nodes: [NodeID], within sites: [SiteID]?, in state: ClusterState) throws -> [NodeID] {
-        let asked = AuditedOperation.present?.origin.agent ?? service.node
-        let inside = state.members.filter { $0.state == .active && $0.isInAllowedSites(sites) }
-        if let sites, state.node(asked)?.isInAllowedSites(sites) != true {
+        let contactedNode = AuditedOperation.present?.origin.agent ?? service.node
+        let allowedNodes = state.members.filter { $0.state == .active && $0.isInAllowedSites(sites) }
+        if let sites, state.node(contactedNode)?.isInAllowedSites(sites) != true {
             let names = sites.map(\.rawValue).joined(separator: ", ")
-            let example = inside.first.map { ", such as node \($0.node) with --agent \($0.address)" } ?? ""
+            let example = allowedNodes.first.map { ", such as node \($0.node) with --agent \($0.address)" } ?? ""
             throw RPCFailure(
                 .forbidden,
-                "the data set must not leave its sites (\(names)), and node \(asked) is outside them; ask an agent "
+                "the data set must not leave its sites (\(names)), and node \(contactedNode) is outside them; ask an agent "
                     + "there\(example)"
             )
         }
         let wanted = Set(nodes)
-        let site = state.node(asked)?.site
-        return inside.filter { wanted.contains($0.node) }.preferring { $0.site == site }.map(\.node)
-            .preferring { $0 == asked }
+        let site = state.node(contactedNode)?.site
+        return allowedNodes.filter { wanted.contains($0.node) }.preferring { $0.site == site }.map(\.node)
+            .preferring { $0 == contactedNode }
     }
 
     /// Sends the order to up to four nodes in turn, and returns the first that succeeds.

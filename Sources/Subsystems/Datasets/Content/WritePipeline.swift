@@ -9,7 +9,7 @@ actor WritePipeline {
     private let writer: ContentWriter
     private var batch: [Data] = []
     private var size = 0
-    private var work: Task<Void, any Error>?
+    private var writeTask: Task<Void, any Error>?
 
     private init(_ writer: ContentWriter) { self.writer = writer }
 
@@ -50,8 +50,8 @@ actor WritePipeline {
     }
 
     private func startBatch() async throws {
-        try await work?.value
-        work = Task(name: "dataset.write") { [writer, batch] in
+        try await writeTask?.value
+        writeTask = Task(name: "dataset.write") { [writer, batch] in
             async let verified: Void = tryOnThread { for piece in batch { try writer.verify(piece) } }
             try await tryOnThread { for piece in batch { try writer.write(piece) } }
             try await verified
@@ -62,7 +62,7 @@ actor WritePipeline {
 
     private func finish() async throws {
         try await startBatch()
-        try await work?.value
+        try await writeTask?.value
         try writer.finish()
     }
 }

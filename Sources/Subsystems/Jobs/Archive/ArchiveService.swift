@@ -28,7 +28,7 @@ package actor ArchiveService: Service {
     private let link: any PeerLink
     private let logger: Logger
     /// The archive has no gap up to this number.
-    private var complete: UInt64 = 0
+    private var completeThrough: UInt64 = 0
     /// The number of consecutive rounds in which no voter had the missing jobs.
     ///
     /// Several rounds are allowed, because a voter may still be fetching them itself.
@@ -47,32 +47,32 @@ package actor ArchiveService: Service {
     package func run() async throws {
         await repeatUntilShutdown(every: .seconds(2), unless: replica.idleBackoff) {
             await self.fillGaps()
-            return await self.replica.state.lastArchived > self.complete ? nil : .jobs
+            return await self.replica.state.lastArchived > self.completeThrough ? nil : .jobs
         }
     }
 
     private func fillGaps() async {
         let last = await replica.state.lastArchived
-        guard last > complete else { return }
+        guard last > completeThrough else { return }
         do {
             var hadGaps = false
             while let gap = try await replica.archiveGaps().ranges.last {
-                guard try await narrow(gap) else { return }
+                guard try await fillPart(gap) else { return }
                 failedRounds = 0
                 hadGaps = true
             }
             if hadGaps { logger.notice("archive.fetched") }
-            complete = last
+            completeThrough = last
         } catch {
             logger.debug("archive.fetch.failed", metadata: ["error": "\(error)"])
         }
     }
 
     /// Fills a part of a gap; false if that must wait for the next round.
-    private func narrow(_ gap: Range<UInt64>) async throws -> Bool {
+    private func fillPart(_ gap: Range<UInt64>) async throws -> Bool {
         let state = await replica.state
-        let group = await replica.status
-        let voters = group.membership.voters.filter { $0 != group.member }.compactMap {
+        let raftStatus = await replica.status
+        let voters = raftStatus.membership.voters.filter { $0 != raftStatus.member }.compactMap {
             state.node(withMember: $0.rawValue)
         }
         let request = WireArchiveFetchRequest.with {
@@ -86,11 +86,11 @@ package actor ArchiveService: Service {
                 let reply = try await link.call(.archiveFetch, request, on: voter.node)
                 guard gap.contains(reply.first), reply.first < reply.beyond else { continue }
                 let range = reply.first..<min(reply.beyond, gap.upperBound)
-                let parcels = try reply.jobs.map { try StateCoding.decode(TransferredJob.self, from: Array($0)) }
+                let fetchedJobs = try reply.jobs.map { try StateCoding.decode(TransferredJob.self, from: Array($0)) }
                     .filter { range.contains($0.job.number) }
-                batch.archived = parcels.map(\.job)
+                batch.archived = fetchedJobs.map(\.job)
                 batch.settled = [range]
-                batch.decisions = parcels.flatMap(\.decisions).filter { $0.sequence <= state.lastDecision }
+                batch.decisions = fetchedJobs.flatMap(\.decisions).filter { $0.sequence <= state.lastDecision }
             } catch { failure = error }
         }
         if batch.settled.isEmpty {
@@ -106,9 +106,9 @@ package actor ArchiveService: Service {
 
     func answer(_ request: WireArchiveFetchRequest) async throws -> WireArchiveFetchReply {
         let archive = await replica.archive()
-        let wanted = RangeSet(request.first..<max(request.first, request.beyond))
+        let requestedNumbers = RangeSet(request.first..<max(request.first, request.beyond))
         var reply = WireArchiveFetchReply()
-        guard let range = try await archive.settledNumbers().intersection(wanted).ranges.first else { return reply }
+        guard let range = try await archive.settledNumbers().intersection(requestedNumbers).ranges.first else { return reply }
         reply.first = range.lowerBound
         reply.beyond = range.upperBound
         var remainingBytes = Self.replyLimits.bytes

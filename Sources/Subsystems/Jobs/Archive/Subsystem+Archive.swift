@@ -43,8 +43,8 @@ struct ArchiveController: LeaderController {
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
         guard view.state.mayUse(.jobArchive) else { return [] }
-        let wanted = limits(after: view.state.limits)
-        if wanted != view.state.limits { return [.propose(.job(.configure(wanted)), notice: "limits.changed")] }
+        let newLimits = limits(after: view.state.limits)
+        if newLimits != view.state.limits { return [.propose(.job(.configure(newLimits)), notice: "limits.changed")] }
         return view.state.surplusJobCount > 0 ? [.propose(.job(.archive))] : []
     }
 
@@ -52,16 +52,16 @@ struct ArchiveController: LeaderController {
     ///
     /// A default never replaces a value that was configured on another node. It only replaces the old default of 1,000
     /// live jobs.
-    func limits(after present: StateLimits) -> StateLimits {
-        let earlier = StateLimits()
-        var wanted = present
-        if present.liveJobs == earlier.liveJobs
-            || ![earlier.liveJobs, LimitConfiguration.defaultJobs].contains(limits.liveJobs)
+    func limits(after current: StateLimits) -> StateLimits {
+        let defaults = StateLimits()
+        var newLimits = current
+        if current.liveJobs == defaults.liveJobs
+            || ![defaults.liveJobs, LimitConfiguration.defaultJobs].contains(limits.liveJobs)
         {
-            wanted.liveJobs = limits.liveJobs
+            newLimits.liveJobs = limits.liveJobs
         }
-        if limits.endedJobs != earlier.endedJobs { wanted.endedJobs = limits.endedJobs }
-        if limits.endedRetention != earlier.endedRetention { wanted.endedRetention = limits.endedRetention }
-        return wanted
+        if limits.endedJobs != defaults.endedJobs { newLimits.endedJobs = limits.endedJobs }
+        if limits.endedRetention != defaults.endedRetention { newLimits.endedRetention = limits.endedRetention }
+        return newLimits
     }
 }

@@ -23,12 +23,12 @@ extension NodeController {
 
     /// Returns to the queue the leased tasks that have not started and may no longer start.
     func returnLeasedTasks(_ state: ClusterState) {
-        let unwanted = state.jobs(in: .leased(to: node)).filter {
+        let returnableTasks = state.jobs(in: .leased(to: node)).filter {
             runners[$0.id]?.isIdle != false && !mayStart(leased: $0, state)
         }
-        guard let write = returnTasks(unwanted) else { return }
+        guard let write = returnTasks(returnableTasks) else { return }
         // A placeholder operation keeps the tasks from starting, and from being returned twice.
-        let ids = unwanted.map(\.id)
+        let ids = returnableTasks.map(\.id)
         for id in ids { runner(for: id).operation = .init(kind: .report) }
         Task(name: "tasks.return") {
             await applied(write)

@@ -14,9 +14,9 @@ import ClusterState
     private let writer: StateWriter
     private let now: @Sendable () -> Timestamp
     private var runs: [TaskRun] = []
-    private var returns: [Command] = []
+    private var returnCommands: [Command] = []
     /// The batch that still takes reports.
-    private var open: (write: Write, timer: Task<Void, Never>)?
+    private var openBatch: (write: Write, timer: Task<Void, Never>)?
     /// The pending writes, oldest first.
     private var writes: [Write] = []
     private var isStopped = false
@@ -42,13 +42,13 @@ import ClusterState
     ///
     /// The return is written before the batch's task ends, because applying an end would start the next leased task.
     func returnTasks(_ tasks: [JobID], of block: JobID) -> Write {
-        returns.append(.flow(.returnTasks(tasks, block: block, node: node, time: now())))
+        returnCommands.append(.flow(.returnTasks(tasks, block: block, node: node, time: now())))
         defer { flushSoon() }
         return batch()
     }
 
     /// Writes the batch as soon as the one before it is durable.
-    func flushSoon() { open?.timer.cancel() }
+    func flushSoon() { openBatch?.timer.cancel() }
 
     /// Stops writing; the next agent finds the unreported tasks through their containers.
     func stop() {
@@ -58,7 +58,7 @@ import ClusterState
     }
 
     private func batch() -> Write {
-        if let open { return open.write }
+        if let openBatch { return openBatch.write }
         let timer = Task(name: "tasks.delay") { _ = try? await Task.sleep(for: Self.delay) }
         let write = Task(name: "tasks.report") { [previous = writes.last] in
             await timer.value
@@ -68,20 +68,20 @@ import ClusterState
             guard !isStopped else { return false }
             return await !writer.report(commands).isEmpty
         }
-        open = (write, timer)
+        openBatch = (write, timer)
         writes.append(write)
         return write
     }
 
     private func close() -> [Command] {
         defer {
-            open = nil
+            openBatch = nil
             runs = []
-            returns = []
+            returnCommands = []
         }
         let reports: [Command] = stride(from: 0, to: runs.count, by: Self.runsPerCommand).map {
             .flow(.reportTasks(Array(runs[$0...].prefix(Self.runsPerCommand)), node: node, time: now()))
         }
-        return returns + reports
+        return returnCommands + reports
     }
 }

@@ -21,12 +21,12 @@ actor CheckpointShell {
     private let onGrowing: @Sendable () -> Void
     private let onRecord: @Sendable (CheckpointRecord) async -> Void
 
-    private var early: EarlyDump<Void>?
+    private var earlyDump: EarlyDump<Void>?
     private var folders: CheckpointFolders?
     private var hasLayer = false
     private var taken: Timestamp?
     private var ledger: Duration = .zero
-    private var step: Task<Void, Never>?
+    private var currentTask: Task<Void, Never>?
     private var outcome: CheckpointOutcome?
 
     /// The container to checkpoint.
@@ -104,20 +104,20 @@ actor CheckpointShell {
                 await keep(try await host.prepareCheckpoint(key, specification: subject.specification))
             }
         case .freeze:
-            let early = EarlyDump { [host, folders, subject] whenReady in
+            let earlyDump = EarlyDump { [host, folders, subject] whenReady in
                 guard let folders else { throw CancellationError() }
                 try await host.dump(key, into: folders, specification: subject.specification, whenReady: whenReady)
             }
-            self.early = early
+            self.earlyDump = earlyDump
             begin(.freezing, then: .frozen) { [self] in
-                try await early.waitUntilReady()
+                try await earlyDump.waitUntilReady()
                 try await host.freeze(key)
                 await didFreeze()
             }
         case .liftQuota:
             do { try host.setCPULimit(nil, of: key) } catch { warn("checkpoint.quota.lift.failed", error) }
         case .dump:
-            begin(.dumping, then: .dumped) { [early] in try await early?.finish() }
+            begin(.dumping, then: .dumped) { [earlyDump] in try await earlyDump?.finish() }
         case .captureLayer:
             begin(.capturingLayer, then: .layerCaptured) { [self, request = core.request] in
                 guard let folders = await folders else { throw CancellationError() }
@@ -148,9 +148,9 @@ actor CheckpointShell {
         case .stop:
             begin(.stopping, then: .stopped) { [self] in try await host.stop(key, grace: .zero) }
         case .cancelDump, .cancelCompression:
-            step?.cancel()
-            await step?.value
-            await early.take()?.cancel()
+            currentTask?.cancel()
+            await currentTask?.value
+            await earlyDump.take()?.cancel()
         case .removeWorkFiles:
             if let folders { await host.removeFolders(folders) }
         case .warn(let text): logger.warning("checkpoint.warning", metadata: ["job": "\(key.job)", "text": "\(text)"])
@@ -160,7 +160,7 @@ actor CheckpointShell {
 
     private func compress(_ moment: CheckpointMoment) {
         let request = core.request
-        step = Task(name: "checkpoint.compressing") { [self] in
+        currentTask = Task(name: "checkpoint.compressing") { [self] in
             do {
                 guard let folders else { throw CancellationError() }
                 let stored = try await images.store(
@@ -183,7 +183,7 @@ actor CheckpointShell {
         then event: CheckpointEvent,
         _ body: @escaping @Sendable () async throws -> Void
     ) {
-        step = Task(name: "checkpoint.\(phase.rawValue)") { [events] in
+        currentTask = Task(name: "checkpoint.\(phase.rawValue)") { [events] in
             do {
                 try await body()
                 events.send(event)
@@ -193,7 +193,7 @@ actor CheckpointShell {
         }
     }
 
-    private func keep(_ made: CheckpointFolders) { folders = made }
+    private func keep(_ newFolders: CheckpointFolders) { folders = newFolders }
     private func keep(hasLayer captured: Bool) { hasLayer = captured }
 
     private func didFreeze() async {

@@ -30,7 +30,7 @@ import Telemetry
             }
             let candidate = CheckpointRecord(entry, of: key.job)
             var backoff = settings.restoreRetry
-            var otherCopies = Self.copyTries
+            var copyTriesLeft = Self.copyTries
             var isReported = false
             while true {
                 let (outcome, awaited, obstacle, code) = await restoreOnce(candidate, plan, of: record)
@@ -41,15 +41,15 @@ import Telemetry
                     if await runner.driver(ofContainer: key).declineStart(key, code, because: reason) { return }
                     return await restoreFailed(key, generation, Self.sentence(reason), outside: .restoreBlocked)
                 case .startOver(let skippedCheckpoints)
-                where await canRetryWithAnotherCopy(key, generation, skippedCheckpoints, tries: otherCopies):
-                    otherCopies -= 1
+                where await canRetryWithAnotherCopy(key, generation, skippedCheckpoints, tries: copyTriesLeft):
+                    copyTriesLeft -= 1
                 case .failed(_, let skippedCheckpoints)
-                where await canRetryWithAnotherCopy(key, generation, skippedCheckpoints, tries: otherCopies):
-                    otherCopies -= 1
+                where await canRetryWithAnotherCopy(key, generation, skippedCheckpoints, tries: copyTriesLeft):
+                    copyTriesLeft -= 1
                 case .running:
                     metrics.restores.increment()
                     metrics.restoreRunning.record(duration: began.duration(to: .now))
-                    if let awaited { follow(key, candidate, awaited) }
+                    if let awaited { trackPostCopy(key, candidate, awaited) }
                     let duration = began.duration(to: .now)
                     await ContainerDriver(runner: runner).reportStart(plan, of: record, isRestored: true)
                     return await reportRestore(key, candidate, awaited, obstacle, after: duration)
@@ -93,7 +93,7 @@ import Telemetry
     /// A service instance below this size is restored without post-copy.
     ///
     /// A request touches so many pages that faulting them in would be slower.
-    private static let eagerWakeLimit = ByteCount.gibibytes(1)
+    private static let instancePostCopyMinimum = ByteCount.gibibytes(1)
 
     /// Makes one attempt to restore.
     ///
@@ -127,7 +127,7 @@ import Telemetry
             return (.failed(reason: "\(error)", skippedCheckpoints: []), nil, nil, .checkpointUnavailable)
         }
         // Roll back before the gang's barrier, so that no member runs while another is still rolling back files.
-        if let (outcome, code) = await putBackFiles(to: candidate.generation, plan, of: record, on: host) {
+        if let (outcome, code) = await rollBackFiles(to: candidate.generation, plan, of: record, on: host) {
             return (outcome, nil, nil, code)
         }
         if plan.specification.type.isCoscheduled, await !runner.waitToRestoreWithGang(candidate.generation, plan.key) {
@@ -141,7 +141,7 @@ import Telemetry
             host: host,
             images: images,
             logger: logger,
-            lazyObstacle: plan.specification.type.servesRequests && candidate.rawBytes < Self.eagerWakeLimit
+            lazyObstacle: plan.specification.type.servesRequests && candidate.rawBytes < Self.instancePostCopyMinimum
                 ? "page faults would delay its first request" : nil,
             onDamage: { generation, reason in await self.noteDamage(generation, reason) }
         )
@@ -151,7 +151,7 @@ import Telemetry
     }
 
     /// Rolls back the job's mounted files; returns the outcome of the restore if it may not proceed.
-    private func putBackFiles(
+    private func rollBackFiles(
         to generation: CheckpointGeneration,
         _ plan: ContainerPlan,
         of record: JobRecord,
@@ -223,8 +223,8 @@ import Telemetry
 
     /// Capitalises a reason and ends it with a full stop.
     private static func sentence(_ reason: String) -> String {
-        let isEnded = reason.last.map { ".?!".contains($0) } ?? true
-        return "\(reason.prefix(1).uppercased())\(reason.dropFirst())\(isEnded ? "" : ".")"
+        let hasFullStop = reason.last.map { ".?!".contains($0) } ?? true
+        return "\(reason.prefix(1).uppercased())\(reason.dropFirst())\(hasFullStop ? "" : ".")"
     }
 
     private func restoreFailed(
@@ -280,19 +280,19 @@ import Telemetry
     // MARK: Post-copy
 
     /// Tracks the post-copy of a restored container; no checkpoint starts until that has ended.
-    private func follow(_ key: ContainerKey, _ checkpoint: CheckpointRecord, _ awaited: ByteCount) {
-        runner.followPostCopy(key) { await self.arrived(key, checkpoint, awaited, $0) }
+    private func trackPostCopy(_ key: ContainerKey, _ checkpoint: CheckpointRecord, _ awaited: ByteCount) {
+        runner.followPostCopy(key) { await self.postCopyEnded(key, checkpoint, awaited, $0) }
     }
 
-    private func arrived(
+    private func postCopyEnded(
         _ key: ContainerKey,
         _ checkpoint: CheckpointRecord,
         _ awaited: ByteCount,
-        _ arrival: PostCopyResult?
+        _ result: PostCopyResult?
     ) async {
-        switch arrival?.end {
+        switch result?.end {
         case .complete:
-            let duration = arrival?.duration ?? .zero
+            let duration = result?.duration ?? .zero
             metrics.memoryArrival.record(duration: duration)
             logger.info(
                 "restore.memory.arrived",

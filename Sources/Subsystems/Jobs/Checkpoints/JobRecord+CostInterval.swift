@@ -9,17 +9,17 @@ extension JobRecord {
     /// container's current usage.
     package func costInterval(memory: ByteCount?, now: Timestamp) -> CostInterval? {
         guard specification.checkpoint.interval == nil, specification.checkpoint.recovery == .restore,
-            !specification.resources.checkpointsGPUs, let first = firstStarted
+            !specification.resources.checkpointsGPUs, let firstStart = firstStarted
         else { return nil }
-        let newest = catalog.last
+        let newestCheckpoint = catalog.last
         // The first start, each retry and each iteration use one incarnation. Any further one follows a loss or a
         // restore.
         let losses = Int(incarnation.rawValue) - 1 - retriesUsed - completedIterations
         return CostInterval(
-            frozen: newest?.frozen,
-            total: newest?.total,
+            frozen: newestCheckpoint?.frozen,
+            total: newestCheckpoint?.total,
             memory: memory,
-            running: now - first,
+            running: now - firstStart,
             losses: losses
         )
     }

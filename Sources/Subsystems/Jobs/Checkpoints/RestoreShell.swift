@@ -23,7 +23,7 @@ actor RestoreShell {
     private var extracted = ExtractedImages(hasLayer: false)
     /// Why post-copy cannot be used; nil if it can.
     private(set) var lazyObstacle: String?
-    private var step: Task<Void, Never>?
+    private var currentTask: Task<Void, Never>?
     private var outcome: RestoreOutcome?
 
     /// `onDamage` writes into the catalog that a generation is damaged.
@@ -43,9 +43,9 @@ actor RestoreShell {
         self.images = images
         self.logger = logger
         self.onDamage = onDamage
-        let own = plan.specification.lazyRestoreObstacle(hasUnixUser: plan.securityContext != nil)
+        let jobObstacle = plan.specification.lazyRestoreObstacle(hasUnixUser: plan.securityContext != nil)
         job = request.job
-        self.lazyObstacle = lazyObstacle ?? own ?? host.lazyRestoreObstacle
+        self.lazyObstacle = lazyObstacle ?? jobObstacle ?? host.lazyRestoreObstacle
     }
 
     /// Aborts the restore if that is still possible; the partial container is then removed.
@@ -73,9 +73,9 @@ actor RestoreShell {
         case .extract(let generation):
             let lazily = lazyObstacle == nil
             begin(.extracting, then: .extracted) { [self] in
-                let made = try await host.makeRestoreFolders(plan.key)
-                await keep(made)
-                await keep(try await images.extract(job: job, generation: generation, into: made, lazily: lazily))
+                let newFolders = try await host.makeRestoreFolders(plan.key)
+                await keep(newFolders)
+                await keep(try await images.extract(job: job, generation: generation, into: newFolders, lazily: lazily))
             }
         case .restore:
             begin(.restoring, then: .restored) { [self] in
@@ -98,8 +98,8 @@ actor RestoreShell {
             }
             await onDamage(generation, reason)
         case .cleanUp:
-            step?.cancel()
-            await step?.value
+            currentTask?.cancel()
+            await currentTask?.value
             extracted.pages?.close()
             // A restore that failed with post-copy may succeed without it.
             if extracted.pages != nil { lazyObstacle = "an attempt without all of its memory failed" }
@@ -120,7 +120,7 @@ actor RestoreShell {
         then event: RestoreEvent,
         _ body: @escaping @Sendable () async throws -> Void
     ) {
-        step = Task(name: "restore.\(phase.rawValue)") { [events] in
+        currentTask = Task(name: "restore.\(phase.rawValue)") { [events] in
             do {
                 try await body()
                 events.send(event)
@@ -138,6 +138,6 @@ actor RestoreShell {
         }
     }
 
-    private func keep(_ made: CheckpointFolders) { folders = made }
+    private func keep(_ newFolders: CheckpointFolders) { folders = newFolders }
     private func keep(_ images: ExtractedImages) { extracted = images }
 }

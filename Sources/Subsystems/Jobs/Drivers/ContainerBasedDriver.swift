@@ -40,11 +40,11 @@ extension ContainerBasedDriver {
     ) async -> Bool {
         let key = plan.key
         // A separate task, so that a stop can cancel a start that waits for its image.
-        let starting = Task(name: "container.start") { [initialPlan = plan] in
+        let startTask = Task(name: "container.start") { [initialPlan = plan] in
             var plan = initialPlan
             if plan.network != nil, host.network == nil { throw MissingAbility.network }
-            if let denied = settings.hostAccess.denial(of: plan.specification) {
-                throw RPCFailure(.forbidden, "node \(node) does not allow \(denied)")
+            if let deniedAccess = settings.hostAccess.denial(of: plan.specification) {
+                throw RPCFailure(.forbidden, "node \(node) does not allow \(deniedAccess)")
             }
             try await runner.checkMounts(of: record)
             for hook in controller.hooks { try await hook.prestart(&plan, of: record, in: runner.hookContext) }
@@ -52,9 +52,9 @@ extension ContainerBasedDriver {
             try await host.start(plan)
             return plan.image
         }
-        await runner.onAbort { _ in starting.cancel() }
+        await runner.onAbort { _ in startTask.cancel() }
         do {
-            plan.image = try await starting.value
+            plan.image = try await startTask.value
             metrics.containerStart.record(duration: began.duration(to: .now))
             return true
         } catch let failure as RPCFailure where failure.code == .unavailable {
@@ -62,12 +62,12 @@ extension ContainerBasedDriver {
             logger.warning("job.start.postponed", metadata: ["job": "\(key.job)", "reason": "\(failure)"])
             await runner.cleanUp(key)
         } catch let fault as MountFault {
-            await startFailed(key, throughNode: fault.code, "\(fault)")
+            await startFailed(key, nodeFault: fault.code, "\(fault)")
         } catch is StartFenced {
             await startFailed(key, .fenced)
         } catch {
             if let problem = settings.diskProblem() {
-                await startFailed(key, throughNode: .diskFull, "\(problem) (\(error))")
+                await startFailed(key, nodeFault: .diskFull, "\(problem) (\(error))")
             } else {
                 await startFailed(key, error is CancellationError ? "it was being stopped" : "\(error)")
             }
@@ -81,7 +81,7 @@ extension ContainerBasedDriver {
     }
 
     /// Handles a start that failed because of this node, which costs no retry and lets another node take the job.
-    private func startFailed(_ key: ContainerKey, throughNode code: Reason.Code, _ reason: String) async {
+    private func startFailed(_ key: ContainerKey, nodeFault code: Reason.Code, _ reason: String) async {
         if await declineStart(key, code, because: reason) { return await runner.cleanUp(key) }
         await note(.notStarted(on: node, code, reason))
         await startFailed(key, .lost)

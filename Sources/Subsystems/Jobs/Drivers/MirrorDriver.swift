@@ -58,7 +58,7 @@ import Waiting
         let intent = await controller.intent(for: key)
         guard intent == .run else { return intent == .cancel ? MirrorCore.Journal() : nil }
         let state = await newestState
-        let preparing = Task(name: "mirror.prepare") {
+        let prepareTask = Task(name: "mirror.prepare") {
             guard mirroring.isEnabled, state.node(node)?.owner != nil || state.isStandalone else {
                 throw MirrorScript.Problem(description: "node \(node) needs `batch.mirror`, and in a cluster an owner")
             }
@@ -66,9 +66,9 @@ import Waiting
             for hook in controller.hooks { try await hook.prestart(&plan, of: record, in: runner.hookContext) }
             try await tryOnThread { [plan] in try folder.prepare(plan) }
         }
-        await runner.onAbort { _ in preparing.cancel() }
+        await runner.onAbort { _ in prepareTask.cancel() }
         do {
-            try await preparing.value
+            try await prepareTask.value
             return MirrorCore.Journal()
         } catch let failure as RPCFailure where failure.code == .unavailable {
             logger.warning("job.start.postponed", metadata: ["job": "\(job)", "reason": "\(failure)"])
@@ -88,11 +88,11 @@ import Waiting
     /// The commands that bring the record up to date.
     private func changes(_ progress: MirrorCore.Progress, to record: JobRecord, at time: Timestamp) -> [Command] {
         var commands = [Command]()
-        var known = record.mirror
+        var recordedStatus = record.mirror
         func mirror(_ status: MirrorStatus, at time: Timestamp) {
-            guard status != known else { return }
+            guard status != recordedStatus else { return }
             commands.append(.flow(.mirror(job: job, incarnation: record.incarnation, status: status, time: time)))
-            known = status
+            recordedStatus = status
         }
         if record.state == .starting, let started = progress.started {
             // Cores are charged from the start, even if the batch job ended before a query saw it run.

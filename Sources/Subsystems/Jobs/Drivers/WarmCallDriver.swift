@@ -22,7 +22,7 @@ import class Containers.WritePermit
             let began = now()
             let limit = record.specification.scheduling.timeLimit ?? Self.defaultTimeLimit
             let host = host as? any CallHost
-            let calling = Task(name: "call.warm") {
+            let callTask = Task(name: "call.warm") {
                 guard let host else { throw WarmCallFailure(description: "this node cannot call services") }
                 guard
                     let warnings = try await runner.writePermit(for: key).run({
@@ -35,20 +35,20 @@ import class Containers.WritePermit
             }
             let timer = Task(name: "call.warm.limit") {
                 try await Task.sleep(for: limit)
-                calling.cancel()
+                callTask.cancel()
             }
-            await runner.onAbort { _ in calling.cancel() }
-            let outcome = await calling.result
+            await runner.onAbort { _ in callTask.cancel() }
+            let outcome = await callTask.result
             timer.cancel()
             var commands: [Command] = [.job(.started(job: job, incarnation: key.incarnation, time: began))]
             var exit = ContainerExit.exited(code: 0)
             switch outcome {
             case .success(let warnings): commands += Command.resultWarnings(warnings, of: key, at: now())
             case .failure(let error):
-                let isLate = (try? await timer.value) != nil
-                let reason = calling.isCancelled ? "it was being stopped" : "\(error)"
+                let hasTimedOut = (try? await timer.value) != nil
+                let reason = callTask.isCancelled ? "it was being stopped" : "\(error)"
                 commands = []
-                exit = .notStarted(reason: isLate ? "there was none within \(limit.text); raise `timeLimit`" : reason)
+                exit = .notStarted(reason: hasTimedOut ? "there was none within \(limit.text); raise `timeLimit`" : reason)
             }
             commands.append(
                 .job(.exited(job: job, incarnation: key.incarnation, exit: exit, consumed: nil, time: now()))

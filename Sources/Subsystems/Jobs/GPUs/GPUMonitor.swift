@@ -68,12 +68,12 @@ package final class GPUMonitor: Sendable {
         }
         await probeMPS()
         state.withLock { state in
-            let before = state.devices.map(\.record)
+            let previousRecords = state.devices.map(\.record)
             var seen: Set<String> = []
             // A duplicate GPU ID would make the node's whole registration invalid.
-            let unique = state.health.devices.filter { seen.insert($0.uuid).inserted }
-            state.devices = unique.map { [state] in Device(sample: $0, record: record(of: $0, state)) }
-            guard !errors.isEmpty || before != state.devices.map(\.record) else { return }
+            let uniqueSamples = state.health.devices.filter { seen.insert($0.uuid).inserted }
+            state.devices = uniqueSamples.map { [state] in Device(sample: $0, record: record(of: $0, state)) }
+            guard !errors.isEmpty || previousRecords != state.devices.map(\.record) else { return }
             do {
                 let bytes = try StateCoding.encode(state.health)
                 try FileSystem.replace(healthFile, with: String(decoding: bytes, as: UTF8.self))
@@ -88,9 +88,9 @@ package final class GPUMonitor: Sendable {
     private func probeMPS() async {
         let (samples, last) = state.withLock { ($0.health.devices, $0.mps?.time) }
         guard configuration.mpsFolder != nil, last.map({ .now - $0 >= .seconds(10) }) ?? true else { return }
-        var answering: Set<String> = []
-        for sample in samples where await mpsDaemon(of: sample)?.answers() == true { answering.insert(sample.uuid) }
-        state.withLock { $0.mps = (answering, .now) }
+        var mpsDevices: Set<String> = []
+        for sample in samples where await mpsDaemon(of: sample)?.answers() == true { mpsDevices.insert(sample.uuid) }
+        state.withLock { $0.mps = (mpsDevices, .now) }
     }
 
     private func record(of sample: DeviceSample, _ state: State) -> GPUDevice {

@@ -27,18 +27,18 @@ struct GPUSupervisor: Service {
     }
 
     @NodeActor private func supervise(_ monitor: GPUMonitor) async {
-        var registered = monitor.records
+        var registeredDevices = monitor.records
         while !Task.isCancelled {
             await monitor.refresh()
-            if exchange(&registered, with: monitor.records) != monitor.records { await register() }
+            if exchange(&registeredDevices, with: monitor.records) != monitor.records { await register() }
             let state = await controller.newestState
-            let holders = controller.runners.values.filter { $0.claim?.devices.isEmpty == false }
-            for runner in holders { runner.superviseGPUs(state) }
-            if registered.isEmpty {
+            let runnersWithGPUs = controller.runners.values.filter { $0.claim?.devices.isEmpty == false }
+            for runner in runnersWithGPUs { runner.superviseGPUs(state) }
+            if registeredDevices.isEmpty {
                 try? await Ticker.wait(.seconds(60))
             } else {
                 let period = controller.settings.period
-                try? await controller.replica.idleBackoff.wait(period, minding: holders.isEmpty ? .jobs : nil)
+                try? await controller.replica.idleBackoff.wait(period, minding: runnersWithGPUs.isEmpty ? .jobs : nil)
             }
         }
     }

@@ -23,35 +23,35 @@ extension SystemContainerHost: GPUHost {
 
     /// The GPUs of a new container; a job that shares a GPU becomes an MPS client if the GPU has an MPS daemon.
     func containerDevices(of plan: ContainerPlan) -> [ContainerDevice] {
-        var found = containerDevices(plan.devices)
+        var result = containerDevices(plan.devices)
         let resources = plan.specification.resources
         // The clients of MPS share memory with each other, and cannot be checkpointed.
         guard let share = resources.gpuShare, plan.isolation == nil, !resources.checkpointsGPUs,
             let device = gpus.devices.first(where: { [$0.sample.index] == plan.devices }),
             device.record.enforcement == .mps, let daemon = gpus.mpsDaemon(of: device.sample)
-        else { return found }
-        found[0].folders = [Self.mpsPipeFolder: daemon.pipeFolder, "/dev/shm": daemon.sharedMemoryFolder]
-        found[0].variables = MPSDaemon.variables(limit: share, pipeFolder: Self.mpsPipeFolder)
-        return found
+        else { return result }
+        result[0].folders = [Self.mpsPipeFolder: daemon.pipeFolder, "/dev/shm": daemon.sharedMemoryFolder]
+        result[0].variables = MPSDaemon.variables(limit: share, pipeFolder: Self.mpsPipeFolder)
+        return result
     }
 
     func containerDevices(_ indexes: [Int]) -> [ContainerDevice] {
-        let present = gpus.devices.map(\.sample)
+        let samples = gpus.devices.map(\.sample)
         return indexes.map { index in
-            var found = ContainerDevice(number: index, name: String(index), files: [])
-            guard let device = present.first(where: { $0.index == index }) else { return found }
+            var result = ContainerDevice(number: index, name: String(index), files: [])
+            guard let device = samples.first(where: { $0.index == index }) else { return result }
             // Each vendor's CDI specification numbers its own devices from zero.
-            let first = present.first { $0.vendor == device.vendor }?.card ?? 0
+            let firstCard = samples.first { $0.vendor == device.vendor }?.card ?? 0
             let files: [String?] =
                 switch device.vendor {
                 case .amd:
                     [device.minor.map { "/dev/dri/card\($0)" }, device.renderMinor.map { "/dev/dri/renderD\($0)" }]
                 case .nvidia: [device.minor.map { "/dev/nvidia\($0)" }]
                 }
-            found.name = device.slice.map { "\($0.card):\($0.slot)" } ?? String(index - first)
-            found.uuid = device.uuid
-            found.files = files.compactMap(\.self)
-            return found
+            result.name = device.slice.map { "\($0.card):\($0.slot)" } ?? String(index - firstCard)
+            result.uuid = device.uuid
+            result.files = files.compactMap(\.self)
+            return result
         }
     }
 }

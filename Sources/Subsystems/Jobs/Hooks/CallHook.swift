@@ -18,17 +18,17 @@ struct CallHook: JobHook {
             let record = await call(of: key, in: context)
         else { return [] }
         let permit = context.writePermit(for: key)
-        let storing = Task(name: "call.result") {
+        let storeTask = Task(name: "call.result") {
             try await permit.run {
                 // The call may have been cancelled during the wait for a lease.
                 await call(of: key, in: context) == nil ? [] : try await host.storeResult(of: key, for: record)
             }
         }
-        context.container?.abandonOutput = { storing.cancel() }
+        context.container?.abandonOutput = { storeTask.cancel() }
         do {
             let warnings = try await withTaskCancellationHandler(
-                operation: { try await storing.value },
-                onCancel: { storing.cancel() }
+                operation: { try await storeTask.value },
+                onCancel: { storeTask.cancel() }
             )
             return Command.resultWarnings(warnings ?? [], of: key, at: context.now())
         } catch {

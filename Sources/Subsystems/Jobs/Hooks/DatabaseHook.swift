@@ -6,13 +6,13 @@ struct DatabaseHook: JobHook {
     let host: any ContainerHost
 
     func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async {
-        guard let moved = await host.checkpoints?.takeMovedDatabases(of: key), !moved.isEmpty else { return }
+        guard let walModeByPath = await host.checkpoints?.takeMovedDatabases(of: key), !walModeByPath.isEmpty else { return }
         let text =
             "An open SQLite database has a new device number. Its connections keep working, but a process that opens "
             + "another one before it has closed them can lose writes: "
-            + moved.keys.sorted().prefix(8).joined(separator: ", ")
+            + walModeByPath.keys.sorted().prefix(8).joined(separator: ", ")
         // Without WAL, only overlapping transactions can lose writes, so a note in the history is enough.
-        if moved.values.contains(true) {
+        if walModeByPath.values.contains(true) {
             await context.warnAboutFiles(text)
         } else {
             await context.note(JobEvent(.warned, String(text.prefix(1000))))

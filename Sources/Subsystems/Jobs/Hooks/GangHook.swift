@@ -14,7 +14,7 @@ struct GangHook: JobHook {
         guard let member = record.member else { return }
         let secret = try await gangSecret(record)
         if !member.isReady { try await reportReady(record, in: context) }
-        let state = try await released(record, in: context)
+        let state = try await waitForRelease(record, in: context)
         let listeners = state.siblings(of: record).compactMap(\.listener)
         guard listeners.count == record.specification.memberCount else {
             throw RPCFailure(.conflict, "node \(context.node) does not know the addresses of all members")
@@ -53,7 +53,7 @@ struct GangHook: JobHook {
     /// Waits until all members are ready.
     ///
     /// There is no timeout here, because the leader stops the member at the start timeout.
-    private func released(_ record: JobRecord, in context: HookContext) async throws -> ClusterState {
+    private func waitForRelease(_ record: JobRecord, in context: HookContext) async throws -> ClusterState {
         let (changes, signal) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         context.onRecordChange { _ in signal.yield() }
         signal.yield()
@@ -98,19 +98,19 @@ extension ClusterState {
     /// An IP address of this machine.
     ///
     /// The advertised address alone is not enough: it may be a host name, a loopback address or a router's address.
-    fileprivate func hostAddress(of own: NodeID) -> IPv4Address? {
-        let local = Machine.addresses().compactMap { IPv4Address($0) }
-        let advertised = node(own).flatMap { IPv4Address(String($0.address.prefix { $0 != ":" })) }
-        let preferred = network.attachment(of: own)?.report.underlay.ipv4 ?? advertised
-        return local.first { $0 == preferred } ?? local.first
+    fileprivate func hostAddress(of nodeID: NodeID) -> IPv4Address? {
+        let localAddresses = Machine.addresses().compactMap { IPv4Address($0) }
+        let advertised = node(nodeID).flatMap { IPv4Address(String($0.address.prefix { $0 != ":" })) }
+        let preferred = network.attachment(of: nodeID)?.report.underlay.ipv4 ?? advertised
+        return localAddresses.first { $0 == preferred } ?? localAddresses.first
     }
 }
 
 extension [JobSpecification.EnvironmentVariable] {
     /// Adds the variables that the job does not set itself.
     mutating func add(defaults: [String: String]) {
-        let given = Set(map(\.name))
-        for (name, value) in defaults.sorted(by: <) where !given.contains(name) {
+        let definedNames = Set(map(\.name))
+        for (name, value) in defaults.sorted(by: <) where !definedNames.contains(name) {
             append(Element(name: name, value: value))
         }
     }

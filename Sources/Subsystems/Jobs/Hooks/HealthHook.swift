@@ -21,7 +21,7 @@ struct HealthHook: JobHook {
         guard context.container?.isChecked == false, context.mayCheck(key, record) else { return }
         context.container?.isChecked = true
         if let command = settings.workspace?.busyCommand {
-            Task(name: "workspace.busy") { await watch(command, idleTime: settings.sleep.after, of: key, in: context) }
+            Task(name: "workspace.busy") { await pollBusyCommand(command, idleTime: settings.sleep.after, of: key, in: context) }
         }
         let wasReady = instance.readySince != nil
         for (check, purpose) in [
@@ -30,14 +30,14 @@ struct HealthHook: JobHook {
             guard let check = check?.addressed(to: settings.routes) else { continue }
             let progress = CheckProgress(check, for: purpose, hasPassed: wasReady)
             Task(name: "health.check") {
-                await follow(progress, port: check.port ?? settings.port, of: key, in: context)
+                await runChecks(progress, port: check.port ?? settings.port, of: key, in: context)
             }
         }
     }
 
-    private func follow(_ first: CheckProgress, port: Int?, of key: ContainerKey, in context: HookContext) async {
-        var progress = first
-        var reported: (reason: String, at: ContinuousClock.Instant)?
+    private func runChecks(_ initialProgress: CheckProgress, port: Int?, of key: ContainerKey, in context: HookContext) async {
+        var progress = initialProgress
+        var lastReport: (reason: String, at: ContinuousClock.Instant)?
         let began = ContinuousClock.now
         while context.container?.key == key, context.isRunning, !context.isAgentStopping {
             let age = ContinuousClock.now - began
@@ -49,9 +49,9 @@ struct HealthHook: JobHook {
                 switch (progress.purpose, progress.verdict) {
                 case (.readiness, .passing) where !isReady && failure == nil: await report(.ready, key, context)
                 case (.readiness, .failing(let reason)):
-                    guard isReady || reported.map({ $0.reason != reason && $0.at + Self.reasonPeriod < .now }) ?? true
+                    guard isReady || lastReport.map({ $0.reason != reason && $0.at + Self.reasonPeriod < .now }) ?? true
                     else { break }
-                    reported = (reason, .now)
+                    lastReport = (reason, .now)
                     await report(.notReady(reason), key, context)
                 case (.liveness, .failing(let reason)): await report(.notAlive(reason), key, context)
                 default: break
@@ -62,7 +62,7 @@ struct HealthHook: JobHook {
     }
 
     /// Runs a work space's busy command several times per idle timeout.
-    private func watch(_ command: [String], idleTime: Duration, of key: ContainerKey, in context: HookContext) async {
+    private func pollBusyCommand(_ command: [String], idleTime: Duration, of key: ContainerKey, in context: HookContext) async {
         var check = HealthCheck(.command(command))
         check.timeout = .seconds(30)
         while context.container?.key == key, context.isRunning, !context.isAgentStopping {

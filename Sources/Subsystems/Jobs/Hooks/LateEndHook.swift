@@ -15,12 +15,12 @@ struct LateEndHook: JobHook {
             // it declared.
             record.metDeadline == true || record.ledger.total.inSeconds > amount.inSeconds * 1.1
         else { return }
-        let outside = describeExternalLoad(key.job)
+        let externalLoad = describeExternalLoad(key.job)
         let event = JobEvent.endedLate(
             by: ended - deadline,
             used: record.ledger.total,
             declared: amount,
-            outside: outside
+            outside: externalLoad
         )
         await context.note(event)
     }

@@ -30,14 +30,14 @@ struct OutputHook: JobHook {
         let output = record.specification.files.output
         let place = record.outputPlace + (record.specification.outputFolder == nil ? "" : " of node \(node)")
         let permit = context.writePermit(for: key)
-        let storing = Task(name: "job.output") {
+        let storeTask = Task(name: "job.output") {
             await permit.run { await host.storeOutput(of: key, for: record, under: state.securityContext(of: record)) }
         }
         // A job that was cancelled before its end still gets its output.
-        if record.state != .stopping { context.container?.abandonOutput = { storing.cancel() } }
+        if record.state != .stopping { context.container?.abandonOutput = { storeTask.cancel() } }
         let stored = await withTaskCancellationHandler(
-            operation: { await storing.value },
-            onCancel: { storing.cancel() }
+            operation: { await storeTask.value },
+            onCancel: { storeTask.cancel() }
         )
         guard var report = stored else { return [] }
         if record.specification.allowedSites != nil || record.specification.datasets != nil {
@@ -47,13 +47,13 @@ struct OutputHook: JobHook {
         var commands = [Command]()
         var warnings = [String]()
         if let reason = report.failure {
-            let retry = output == nil || isDataset ? "" : "`godwit output retry \(key)` stores it, "
-            let fate =
+            let retryHint = output == nil || isDataset ? "" : "`godwit output retry \(key)` stores it, "
+            let consequence =
                 report.isKept
-                ? "Node \(node) keeps it: \(retry)`godwit output fetch \(key)` copies it."
+                ? "Node \(node) keeps it: \(retryHint)`godwit output fetch \(key)` copies it."
                 : "It is lost."
             warnings.append(
-                "Its output was not stored in \(place): \(reason)\(reason.hasSuffix(".") ? "" : ".") \(fate)"
+                "Its output was not stored in \(place): \(reason)\(reason.hasSuffix(".") ? "" : ".") \(consequence)"
             )
         } else if output == nil {
             commands.append(note(.outputStaged(report.staging)))
@@ -62,15 +62,15 @@ struct OutputHook: JobHook {
         }
         // In most gangs only the first member writes results.
         let missing = record.member?.number ?? 0 == 0 ? report.missing : []
-        let required = missing.filter { output?.requiredPaths?.contains($0) == true }
-        let optional = missing.filter { !required.contains($0) }
-        if !required.isEmpty { warnings.append("It wrote nothing at \(listed(required)), which is required.") }
-        if !optional.isEmpty { warnings.append("It wrote nothing at \(listed(optional)).") }
+        let missingRequired = missing.filter { output?.requiredPaths?.contains($0) == true }
+        let missingOptional = missing.filter { !missingRequired.contains($0) }
+        if !missingRequired.isEmpty { warnings.append("It wrote nothing at \(pathList(missingRequired)), which is required.") }
+        if !missingOptional.isEmpty { warnings.append("It wrote nothing at \(pathList(missingOptional)).") }
         let sentence = (warnings + report.warnings).joined(separator: " ")
         guard !sentence.isEmpty else { return commands }
         let job = key.job
         let incarnation = key.incarnation
-        let fails = report.failure != nil || !required.isEmpty
+        let fails = report.failure != nil || !missingRequired.isEmpty
         let warning = Command.flow(.warnOfOutput(job: job, incarnation: incarnation, sentence: sentence, time: now()))
         if state.objection(to: warning) == nil {
             commands.append(warning)
@@ -84,7 +84,7 @@ struct OutputHook: JobHook {
     }
 
     /// Lists the first paths only, because the text is stored in the job's record.
-    private func listed(_ paths: [String]) -> String {
+    private func pathList(_ paths: [String]) -> String {
         paths.prefix(3).map { $0.prefix(200) }.joined(separator: ", ")
             + (paths.count > 3 ? " and \(paths.count - 3) more" : "")
     }
@@ -108,7 +108,7 @@ extension JobRecord {
         guard state.mayHaveContainer, !exit.isInterruption, datasets?.denial == nil else { return false }
         if case .cancel = request { return true }
         // A stopping checkpoint, a migration and a restore all end the old container with SIGKILL.
-        let isTaken = state == .stopping || openCheckpoint != nil || migration != nil
-        return migration?.handover == nil && !(isTaken && exit == .killed)
+        let expectsKill = state == .stopping || openCheckpoint != nil || migration != nil
+        return migration?.handover == nil && !(expectsKill && exit == .killed)
     }
 }

@@ -5,9 +5,9 @@ import JobModel
 /// Records the image digest of a job that uses data sets, before its program can read or write them.
 struct ProvenanceHook: JobHook {
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
-        guard let known = record.datasets?.imageDigests else { return }
-        let upload = record.specification.files.imageDigest.map { "sha256:\($0)" }
-        guard let digest = plan.image?.pin.manifestDigest ?? upload, !known.contains(digest) else { return }
+        guard let recordedDigests = record.datasets?.imageDigests else { return }
+        let uploadDigest = record.specification.files.imageDigest.map { "sha256:\($0)" }
+        guard let digest = plan.image?.pin.manifestDigest ?? uploadDigest, !recordedDigests.contains(digest) else { return }
         await context.report([.dataset(.reportImage(job: record.id, digest: digest))])
         try Task.checkCancellation()
     }

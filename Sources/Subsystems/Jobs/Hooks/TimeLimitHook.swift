@@ -27,8 +27,8 @@ struct TimeLimitHook: JobHook {
         }
         var warning = record.specification.scheduling.warning
         // A warning signal that was due earlier was sent to the job's previous container.
-        let moved = record.migration?.handover?.frozen ?? record.lastMove.map { $0.at - $0.downtime } ?? began
-        if let grace = warning?.grace, end - grace < max(began, moved) { warning = nil }
+        let migrationTime = record.migration?.handover?.frozen ?? record.lastMove.map { $0.at - $0.downtime } ?? began
+        if let grace = warning?.grace, end - grace < max(began, migrationTime) { warning = nil }
         setAlarm(
             ContainerAlarm(end: end, warning: warning, overtime: record.specification.overtime),
             of: status.key,

@@ -18,12 +18,12 @@ final class FrameEndpoint: Sendable {
         /// The job has not been handed over yet.
         case pending
         case open(to: NodeID, HandOver)
-        case given(to: NodeID, Task<HeldFrames, any Error>)
+        case handedOver(to: NodeID, Task<HeldFrames, any Error>)
     }
 
     private let offers = Mutex<[MigrationEndpoint.Key: Offer]>([:])
     /// The requests that wait for the hand-over, with a timeout longer than the destination's.
-    private let waiting = KeyedWaiters<MigrationEndpoint.Key>(timeout: .seconds(5))
+    private let waiters = KeyedWaiters<MigrationEndpoint.Key>(timeout: .seconds(5))
 
     /// The approximate size of one message, in bytes.
     private static let partSize = 256 << 10
@@ -34,24 +34,24 @@ final class FrameEndpoint: Sendable {
     func expect(_ key: MigrationEndpoint.Key) { offers.withLock { if $0[key] == nil { $0[key] = .pending } } }
 
     /// Makes the frames available to one node; later offers are ignored.
-    func offer(_ key: MigrationEndpoint.Key, to node: NodeID, _ give: @escaping HandOver) {
+    func offer(_ key: MigrationEndpoint.Key, to node: NodeID, _ handOver: @escaping HandOver) {
         offers.withLock { offers in
             switch offers[key] {
-            case .open, .given: break
-            case .pending, nil: offers[key] = .open(to: node, give)
+            case .open, .handedOver: break
+            case .pending, nil: offers[key] = .open(to: node, handOver)
             }
         }
-        waiting.wake(key)
+        waiters.wake(key)
     }
 
     /// Stops serving an offered address, even if the destination has not asked for the frames.
-    func leave(_ key: MigrationEndpoint.Key) { _ = give(key, to: nil) }
+    func leave(_ key: MigrationEndpoint.Key) { _ = handOver(key, to: nil) }
 
     /// Ends the offer, and returns the frames that were already taken from the buffer.
     func withdraw(_ key: MigrationEndpoint.Key) async -> HeldFrames {
         let offer = offers.withLock { $0.removeValue(forKey: key) }
-        waiting.wake(key)
-        guard case .given(_, let frames) = offer else { return HeldFrames() }
+        waiters.wake(key)
+        guard case .handedOver(_, let frames) = offer else { return HeldFrames() }
         return (try? await frames.value) ?? HeldFrames()
     }
 
@@ -60,18 +60,18 @@ final class FrameEndpoint: Sendable {
     /// - Throws: `RPCFailure`; `notFound` if they were not offered to that node.
     func send(_ request: MigrationRequest, to node: NodeID, _ sink: (HeldFrames) async throws -> Void) async throws {
         let key = MigrationEndpoint.Key(job: request.job, number: request.number)
-        try await waiting.wait(for: key) { isPending(key) }
-        guard let frames = give(key, to: node) else {
+        try await waiters.wait(for: key) { isPending(key) }
+        guard let frames = handOver(key, to: node) else {
             throw RPCFailure(.notFound, "this node holds nothing for job \(request.job) and node \(node)")
         }
-        let held: HeldFrames
-        do { held = try await frames.value } catch {
+        let bufferedFrames: HeldFrames
+        do { bufferedFrames = try await frames.value } catch {
             throw RPCFailure(.unavailable, "the network of job \(request.job) cannot be handed over: \(error)")
         }
         var part = HeldFrames()
         var size = 0
-        part.droppedCount = held.droppedCount
-        for frame in held.frames {
+        part.droppedCount = bufferedFrames.droppedCount
+        for frame in bufferedFrames.frames {
             part.frames.append(frame)
             size += frame.count
             guard size >= Self.partSize else { continue }
@@ -82,14 +82,14 @@ final class FrameEndpoint: Sendable {
         if !part.isEmpty { try await sink(part) }
     }
 
-    private func give(_ key: MigrationEndpoint.Key, to node: NodeID?) -> Task<HeldFrames, any Error>? {
+    private func handOver(_ key: MigrationEndpoint.Key, to node: NodeID?) -> Task<HeldFrames, any Error>? {
         offers.withLock { offers in
             switch offers[key] {
-            case .open(let destination, let give) where node == nil || node == destination:
-                let frames = Task(name: "migration.frames") { try await give() }
-                offers[key] = .given(to: destination, frames)
+            case .open(let destination, let handOver) where node == nil || node == destination:
+                let frames = Task(name: "migration.frames") { try await handOver() }
+                offers[key] = .handedOver(to: destination, frames)
                 return frames
-            case .given(let destination, let frames) where node == nil || node == destination: return frames
+            case .handedOver(let destination, let frames) where node == nil || node == destination: return frames
             default: return nil
             }
         }

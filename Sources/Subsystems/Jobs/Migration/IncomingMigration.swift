@@ -30,7 +30,7 @@ import Telemetry
             return runner.operate(.migrate) { [self] in await decline(number, obstacle) }
         }
         runner.operate(.migrate) { [self] in
-            let preparing = Task(name: "migration.prepare") {
+            let prepareTask = Task(name: "migration.prepare") {
                 let facts = try await factsOfSource(migration, host)
                 runner.width = facts.width
                 // Ignore a missing folder here, because `prepareDestination` reports it.
@@ -44,16 +44,16 @@ import Telemetry
                     under: newestState.securityContext(of: record)
                 )
             }
-            await runner.onAbort { _ in preparing.cancel() }
-            await runner.observeRecord { record in if record?.migration?.number != number { preparing.cancel() } }
-            let limit = Task(name: "migration.prepare.limit") {
+            await runner.onAbort { _ in prepareTask.cancel() }
+            await runner.observeRecord { record in if record?.migration?.number != number { prepareTask.cancel() } }
+            let timer = Task(name: "migration.prepare.limit") {
                 try? await Task.sleep(for: Migration.preparationLimit)
-                if !Task.isCancelled { preparing.cancel() }
+                if !Task.isCancelled { prepareTask.cancel() }
             }
-            defer { limit.cancel() }
-            do { try await preparing.value } catch {
-                let isLate = error is CancellationError
-                return await decline(number, isLate ? "it was not ready in time" : "\(error)")
+            defer { timer.cancel() }
+            do { try await prepareTask.value } catch {
+                let hasTimedOut = error is CancellationError
+                return await decline(number, hasTimedOut ? "it was not ready in time" : "\(error)")
             }
             await report([.migration(.migrationPrepared(job: job, number: number, time: now()))])
         }
@@ -65,20 +65,20 @@ import Telemetry
         let obstacle = record?.specification.lazyRestoreObstacle(hasUnixUser: record?.account != nil)
         // Avoid post-copy if CRIU locks connections on the host network, since an aborted lazy dump would leave its
         // packet filter rules behind.
-        let locksNode = record?.specification.checkpoint.tcpEstablished == true && record?.specification.network == nil
+        let locksHostNetwork = record?.specification.checkpoint.tcpEstablished == true && record?.specification.network == nil
         let request = MigrationRequest(
             job: job,
             number: migration.number,
             isInquiry: true,
-            takesLazily: record != nil && host.lazyRestoreObstacle == nil && obstacle == nil && !locksNode
+            takesLazily: record != nil && host.lazyRestoreObstacle == nil && obstacle == nil && !locksHostNetwork
         )
-        let answer = Answer()
-        try await controller.link.fetchMigration(request, from: migration.source) { part in await answer.set(part.facts)
+        let box = FactsBox()
+        try await controller.link.fetchMigration(request, from: migration.source) { part in await box.set(part.facts)
         }
-        return await answer.facts
+        return await box.facts
     }
 
-    private actor Answer {
+    private actor FactsBox {
         private(set) var facts = MigrationFacts()
         func set(_ facts: MigrationFacts) { self.facts = facts }
     }
@@ -100,19 +100,19 @@ import Telemetry
         runner.operate(.migrate) { [self] in
             var plan = await runner.plan(record, key)
             plan.staysLocked = plan.network != nil
-            let planned = plan
+            let finalPlan = plan
             let shell = MigrationDestinationShell(
                 MigrationDestinationOperation(
                     isHandedOver: migration.isHandedOver,
                     isLazy: migration.handover?.isLazy ?? false,
-                    hasAddress: planned.network != nil,
+                    hasAddress: finalPlan.network != nil,
                     now: .now
                 ),
-                plan: planned,
+                plan: finalPlan,
                 migration: number,
                 from: migration.source,
                 ownDump: migration.isRollback ? ContainerKey(job: job, incarnation: migration.incarnation) : nil,
-                proposals: proposals(of: planned, migration: number),
+                proposals: proposals(of: finalPlan, migration: number),
                 host: host,
                 link: controller.link,
                 mayRun: { [fence] in fence.mayRun },
@@ -122,11 +122,11 @@ import Telemetry
                     // Treat the memory limit as not yet set, as after any restore, so that the next pass sets it.
                     await runner.watch(
                         key,
-                        allocation: planned.allocation,
-                        cpuLimit: planned.cpuLimit,
+                        allocation: finalPlan.allocation,
+                        cpuLimit: finalPlan.cpuLimit,
                         memoryLimit: nil
                     )
-                    if let memory { await follow(key, memory, from: migration.source, sent: sent) }
+                    if let memory { await trackPostCopy(key, memory, from: migration.source, sent: sent) }
                 }
             )
             await runner.onAbort { shell.send(.cancelled(reason: $0)) }
@@ -205,20 +205,20 @@ import Telemetry
     /// Tracks the post-copy from the source, which is needed until all pages have arrived.
     ///
     /// `sent` is the amount that was transferred before the container resumed.
-    private func follow(_ key: ContainerKey, _ memory: RemoteMemory, from source: NodeID, sent: ByteCount) {
-        runner.followPostCopy(key) { await self.arrived(key, memory, from: source, sent: sent, $0) }
+    private func trackPostCopy(_ key: ContainerKey, _ memory: RemoteMemory, from source: NodeID, sent: ByteCount) {
+        runner.followPostCopy(key) { await self.postCopyEnded(key, memory, from: source, sent: sent, $0) }
     }
 
-    private func arrived(
+    private func postCopyEnded(
         _ key: ContainerKey,
         _ memory: RemoteMemory,
         from source: NodeID,
         sent: ByteCount,
-        _ arrival: PostCopyResult?
+        _ result: PostCopyResult?
     ) async {
-        switch arrival?.end {
+        switch result?.end {
         case .complete:
-            let duration = arrival?.duration ?? .zero
+            let duration = result?.duration ?? .zero
             metrics.memoryArrival.record(duration: duration)
             logger.info(
                 "migration.memory.arrived",
@@ -227,7 +227,7 @@ import Telemetry
                     "duration": "\(duration.text)",
                 ]
             )
-            runner.migrated = (sent + memory.sentBytes, arrival?.pageWait ?? .zero)
+            runner.migrated = (sent + memory.sentBytes, result?.pageWait ?? .zero)
             runner.postCopy = nil
             await controller.reconcile([key.job])
         case .failed(let problem):

@@ -15,12 +15,12 @@ import JobModel
 
     /// Starts the step that the migration requires of this node; false if the job's ordinary task applies instead.
     func carryOut(_ task: MigrationTask, _ record: JobRecord, _ migration: Migration) -> Bool {
-        let status = runner.container
+        let containerStatus = runner.container
         switch task {
         case .prepare, .await:
             // A container from the job's earlier run on this node must be gone first.
-            if let status {
-                if status.exit == nil { runner.stop(status.key, grace: .zero) }
+            if let containerStatus {
+                if containerStatus.exit == nil { runner.stop(containerStatus.key, grace: .zero) }
             } else if task == .prepare {
                 if controller.mayBegin { incoming.prepare(record, migration) }
             } else {
@@ -29,22 +29,22 @@ import JobModel
             return true
         case .handOver(let incarnation):
             // A user's pending request, such as a checkpoint, comes first.
-            guard record.request == nil, let status, status.key.incarnation == incarnation, status.exit == nil else {
+            guard record.request == nil, let containerStatus, containerStatus.key.incarnation == incarnation, containerStatus.exit == nil else {
                 return false
             }
             // A container cannot be dumped until its own post-copy has ended.
-            if runner.postCopy == nil { outgoing.handOver(record, status.key, migration) }
+            if runner.postCopy == nil { outgoing.handOver(record, containerStatus.key, migration) }
             return true
         case .hold(let incarnation):
-            if let status, status.key.incarnation == incarnation, status.exit == nil {
-                outgoing.hold(status.key, migration: migration.number, record)
+            if let containerStatus, containerStatus.key.incarnation == incarnation, containerStatus.exit == nil {
+                outgoing.hold(containerStatus.key, migration: migration.number, record)
             }
             return true
         case .receive(let incarnation):
-            if let status {
-                if status.key.incarnation != incarnation {
-                    if status.exit == nil { runner.stop(status.key, grace: .zero) }
-                } else if status.exit == nil {
+            if let containerStatus {
+                if containerStatus.key.incarnation != incarnation {
+                    if containerStatus.exit == nil { runner.stop(containerStatus.key, grace: .zero) }
+                } else if containerStatus.exit == nil {
                     // A previous agent restored the container, but did not report it.
                     let started = Command.job(.started(job: record.id, incarnation: incarnation, time: now()))
                     runner.operate(.report) { [self] in await report([started]) }
@@ -54,13 +54,13 @@ import JobModel
             }
             return true
         case .drain(let incarnation):
-            guard let status, status.key.incarnation == incarnation, status.exit == nil else { return false }
+            guard let containerStatus, containerStatus.key.incarnation == incarnation, containerStatus.exit == nil else { return false }
             // During the post-copy the job is reconciled like any other.
             guard runner.postCopy == nil else { return false }
-            let measured = runner.migrated.take()
-            let sent = measured?.sent ?? migration.handover?.bytes ?? .zero
+            let postCopyTotals = runner.migrated.take()
+            let sent = postCopyTotals?.sent ?? migration.handover?.bytes ?? .zero
             runner.operate(.report) { [self] in
-                let wait = await newestState.mayUse(.lockMigration) ? measured?.pageWait : nil
+                let wait = await newestState.mayUse(.lockMigration) ? postCopyTotals?.pageWait : nil
                 await report([
                     .migration(
                         .migrationDrained(

@@ -9,7 +9,7 @@ final class KeyedWaiters<Key: Hashable & Sendable>: Sendable {
     private struct State {
         var wakers: [Key: [UInt64: AsyncStream<Void>.Continuation]] = [:]
         var count = 0
-        var last: UInt64 = 0
+        var lastID: UInt64 = 0
     }
 
     private let timeout: Duration
@@ -56,9 +56,9 @@ final class KeyedWaiters<Key: Hashable & Sendable>: Sendable {
         state.withLock { state in
             guard state.count < limit else { return nil }
             state.count += 1
-            state.last += 1
-            state.wakers[key, default: [:]][state.last] = waker
-            return state.last
+            state.lastID += 1
+            state.wakers[key, default: [:]][state.lastID] = waker
+            return state.lastID
         }
     }
 

@@ -17,8 +17,8 @@ struct DrainController: LeaderController {
     func steps(_ view: LeaderView) -> [LeaderStep] {
         guard view.state.keepsCopies else { return [] }
         // Live migrations are proposed first. The state then refuses the fallback, a final checkpoint of the same job.
-        let moves = MigrationPlan().commands(view.state, suspects: view.suspects, now: view.now)
-        return (moves + DrainPlan().commands(view.state, suspects: view.suspects, now: view.now)).map { .propose($0) }
+        let migrations = MigrationPlan().commands(view.state, suspects: view.suspects, now: view.now)
+        return (migrations + DrainPlan().commands(view.state, suspects: view.suspects, now: view.now)).map { .propose($0) }
     }
 }
 
@@ -42,8 +42,8 @@ struct RescueController: LeaderController {
                     notice: "deadline.rescue.moved",
                     metadata: ["job": "\(order.job)", "to": "\(order.to)"]
                 )
-            case .migration(.preempt(let job, let other, _, _)):
-                .propose(command, notice: "deadline.rescue.preempted", metadata: ["job": "\(job)", "for": "\(other)"])
+            case .migration(.preempt(let job, let beneficiary, _, _)):
+                .propose(command, notice: "deadline.rescue.preempted", metadata: ["job": "\(job)", "for": "\(beneficiary)"])
             default: .propose(command)
             }
         }

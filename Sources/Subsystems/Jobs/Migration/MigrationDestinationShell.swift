@@ -40,7 +40,7 @@ actor MigrationDestinationShell {
     private var folders: CheckpointFolders?
     private var writer: DumpWriter?
     /// The number of regions received, from which an interrupted fetch resumes.
-    private var skip = 0
+    private var receivedRegionCount = 0
     private var sent: ByteCount = .zero
     private var lastProgress: ContinuousClock.Instant?
     private static let progressPeriod: Duration = .milliseconds(500)
@@ -48,7 +48,7 @@ actor MigrationDestinationShell {
     private var memory: RemoteMemory?
     /// Whether the container has run here, if only for a moment.
     private var hasRun = false
-    private var step: Task<Void, Never>?
+    private var currentTask: Task<Void, Never>?
     private var outcome: MigrationDestinationOutcome?
 
     /// Creates a shell with its callbacks.
@@ -89,7 +89,7 @@ actor MigrationDestinationShell {
     /// Runs the destination's side to its end.
     func run() async -> MigrationDestinationOutcome {
         await events.drive(deadline: { await self.core.deadline }) { event in await self.advance(event) }
-        await step?.value
+        await currentTask?.value
         if let folders { await host.removeFolders(folders) }
         return outcome ?? .failed(reason: "the agent stops")
     }
@@ -108,8 +108,8 @@ actor MigrationDestinationShell {
         switch effect {
         case .fetch: fetch()
         case .cancelFetch:
-            step?.cancel()
-            await step?.value
+            currentTask?.cancel()
+            await currentTask?.value
         case .restore:
             begin(.restoring, then: .restored) { [self] in try await restore() }
         case .fetchPackets where ownDump != nil: events.send(.packetsFetched)
@@ -150,7 +150,7 @@ actor MigrationDestinationShell {
                 return .accepted
             }
         case .cleanUp:
-            step?.cancel()
+            currentTask?.cancel()
             begin(.cleaningUp, then: .cleanedUp) { [self] in
                 // After a failed restore there may be no container to disconnect.
                 try? await host.network?.cutNetwork(plan.key)
@@ -175,7 +175,7 @@ actor MigrationDestinationShell {
         guard mayRun() else { throw RestoreProblem.unavailable(reason: "the node may run nothing at the moment") }
         guard let folders else { throw CancellationError() }
         let layer = host.hasLayer(folders) ? folders.layer : nil
-        memory = await isLazy() ? try findMemory(folders.images) : nil
+        memory = await isLazy() ? try makeRemoteMemory(folders.images) : nil
         do { try await host.restore(plan, images: folders.images, layer: layer, pages: memory) } catch {
             hasRun = host.mayHaveRun(plan.key)
             memory?.close()
@@ -186,7 +186,7 @@ actor MigrationDestinationShell {
     }
 
     /// Prepares to fetch the pages that the dump omits, according to its page maps.
-    private func findMemory(_ images: String) throws -> RemoteMemory {
+    private func makeRemoteMemory(_ images: String) throws -> RemoteMemory {
         if let obstacle = host.lazyRestoreObstacle { throw RestoreProblem.unavailable(reason: obstacle) }
         let link = link
         let source = source
@@ -212,11 +212,11 @@ actor MigrationDestinationShell {
             else { return events.send(.failed(during: .fetching, reason: "its dump is gone", isFinal: true)) }
             return events.send(.fetched(bytes: dump.bytes))
         }
-        step = Task(name: "migration.fetch") { [step] in
-            await step?.value
+        currentTask = Task(name: "migration.fetch") { [currentTask] in
+            await currentTask?.value
             do {
-                let request = MigrationRequest(job: plan.key.job, number: number, skip: skip)
-                try await link.fetchMigration(request, from: source) { part in try await self.take(part) }
+                let request = MigrationRequest(job: plan.key.job, number: number, skip: receivedRegionCount)
+                try await link.fetchMigration(request, from: source) { part in try await self.storePart(part) }
                 events.send(.fetched(bytes: fetchedBytes))
             } catch let error as ImageStoreError {
                 let isFinal = error.code != .damaged
@@ -234,12 +234,12 @@ actor MigrationDestinationShell {
         ByteCount(rawValue: writer?.files.reduce(0) { $0 + Int64(clamping: $1.size) } ?? 0)
     }
 
-    private func take(_ part: MigrationPart) async throws {
+    private func storePart(_ part: MigrationPart) async throws {
         try Task.checkCancellation()
         if writer == nil, !part.files.isEmpty {
-            let made = try await host.makeRestoreFolders(plan.key)
-            folders = made
-            writer = try DumpWriter(part.files, imagesFolder: made.images, layerArchive: made.layer)
+            let newFolders = try await host.makeRestoreFolders(plan.key)
+            folders = newFolders
+            writer = try DumpWriter(part.files, imagesFolder: newFolders.images, layerArchive: newFolders.layer)
         } else if !part.files.isEmpty, writer?.files != part.files {
             throw ImageStoreError(.unsuitable, "The source has another dump now than the one that was being fetched.")
         }
@@ -248,7 +248,7 @@ actor MigrationDestinationShell {
             try await writer.write(part.pieces)
             sent = sent + ByteCount(rawValue: Int64(part.pieces.reduce(0) { $0 + $1.stored.count }))
         }
-        skip = max(skip, part.next)
+        receivedRegionCount = max(receivedRegionCount, part.next)
         // Progress events are throttled, so that they cannot push other events out of the buffer.
         guard lastProgress.map({ .now - $0 >= Self.progressPeriod }) ?? true else { return }
         lastProgress = .now
@@ -257,8 +257,8 @@ actor MigrationDestinationShell {
 
     private func propose(_ body: @escaping @Sendable (Proposals) async -> MigrationDestinationEvent) {
         let proposals = proposals
-        step = Task(name: "migration.say") { [events, step] in
-            await step?.value
+        currentTask = Task(name: "migration.say") { [events, currentTask] in
+            await currentTask?.value
             events.send(await body(proposals))
         }
     }
@@ -269,8 +269,8 @@ actor MigrationDestinationShell {
         then event: MigrationDestinationEvent,
         _ body: @escaping @Sendable () async throws -> Void
     ) {
-        step = Task(name: "migration.\(phase.rawValue)") { [events, step] in
-            await step?.value
+        currentTask = Task(name: "migration.\(phase.rawValue)") { [events, currentTask] in
+            await currentTask?.value
             do {
                 try await body()
                 events.send(event)

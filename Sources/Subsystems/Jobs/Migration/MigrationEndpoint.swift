@@ -104,7 +104,7 @@ package final class MigrationEndpoint: Sendable {
             /// The dump is being served; after a lazy dump, so is the container's memory.
             case open(DumpReader, memory: (any HeldMemory)?)
             /// The dump was withdrawn.
-            case over
+            case withdrawn
         }
 
         let number: UInt64
@@ -123,7 +123,7 @@ package final class MigrationEndpoint: Sendable {
     let frames = FrameEndpoint()
     private let migrations = Mutex<[JobID: Outgoing]>([:])
     /// The requests that wait for the state to show a migration, or for its dump.
-    private let waiting: KeyedWaiters<Key>
+    private let waiters: KeyedWaiters<Key>
     private let knownWithin: Duration
     private let rate: Mutex<ByteRate>
     private let facts: @Sendable (JobID) -> MigrationFacts
@@ -141,34 +141,34 @@ package final class MigrationEndpoint: Sendable {
         knownWithin: Duration = .seconds(5),
         facts: @escaping @Sendable (JobID) -> MigrationFacts
     ) {
-        waiting = KeyedWaiters(timeout: dumpTimeout)
+        waiters = KeyedWaiters(timeout: dumpTimeout)
         self.knownWithin = knownWithin
         rate = Mutex(ByteRate(bytesPerSecond: bytesPerSecond))
         self.facts = facts
     }
 
     /// The number of waiting requests.
-    var waitingCount: Int { waiting.count }
+    var waitingCount: Int { waiters.count }
 
     /// Records a job's outgoing migration as the state shows it, or nil for none; `width` is passed to the destination.
     func learn(_ migration: Migration?, of job: JobID, width: VCPUCount? = nil) {
-        let (earlier, isNew) = migrations.withLock { migrations -> (UInt64?, Bool) in
-            let known = migrations[job]
+        let (previousNumber, isNew) = migrations.withLock { migrations -> (UInt64?, Bool) in
+            let existing = migrations[job]
             guard let migration else {
                 // Keep an offer that the state has not confirmed yet. The source's shell withdraws that itself.
-                if known?.destination != nil { migrations[job] = nil }
-                return (known?.number, false)
+                if existing?.destination != nil { migrations[job] = nil }
+                return (existing?.number, false)
             }
-            if known?.number == migration.number {
+            if existing?.number == migration.number {
                 migrations[job]?.destination = migration.destination
                 migrations[job]?.width = width
-                return (nil, known?.destination == nil)
+                return (nil, existing?.destination == nil)
             }
             migrations[job] = Outgoing(number: migration.number, destination: migration.destination, width: width)
-            return (known?.number, true)
+            return (existing?.number, true)
         }
-        if let earlier { waiting.wake(Key(job: job, number: earlier)) }
-        if isNew, let migration { waiting.wake(Key(job: job, number: migration.number)) }
+        if let previousNumber { waiters.wake(Key(job: job, number: previousNumber)) }
+        if isNew, let migration { waiters.wake(Key(job: job, number: migration.number)) }
     }
 
     /// Whether the destination has said that it supports post-copy.
@@ -186,16 +186,16 @@ package final class MigrationEndpoint: Sendable {
             migrations[key.job]?.stage = .open(dump, memory: memory)
             migrations[key.job]?.whenSent = whenSent
         }
-        waiting.wake(key)
+        waiters.wake(key)
     }
 
     /// Stops serving a dump.
     func withdraw(_ key: Key) {
         migrations.withLock { migrations in
             guard let outgoing = migrations[key.job], outgoing.number == key.number else { return }
-            if outgoing.destination == nil { migrations[key.job] = nil } else { migrations[key.job]?.stage = .over }
+            if outgoing.destination == nil { migrations[key.job] = nil } else { migrations[key.job]?.stage = .withdrawn }
         }
-        waiting.wake(key)
+        waiters.wake(key)
     }
 
     /// Sends a dump in parts.
@@ -203,7 +203,7 @@ package final class MigrationEndpoint: Sendable {
     /// - Throws: `RPCFailure`; `notFound` for an unknown migration, `unavailable` if the dump is not ready in time.
     func send(_ request: MigrationRequest, to node: NodeID, _ sink: (MigrationPart) async throws -> Void) async throws {
         let key = Key(job: request.job, number: request.number)
-        try await waiting.wait(for: key, within: knownWithin) { mayBecomeKnown(key) }
+        try await waiters.wait(for: key, within: knownWithin) { mayBecomeKnown(key) }
         try check(key, node)
         if request.isInquiry {
             if request.takesLazily { note(lazyTaker: key) }
@@ -216,21 +216,21 @@ package final class MigrationEndpoint: Sendable {
         let whenSent = outgoing(key)?.whenSent
         var part = MigrationPart(facts: facts(request.job), files: dump.files, next: request.skip)
         try await sink(part)
-        var at = max(0, request.skip)
-        while at < dump.regionCount {
+        var nextRegion = max(0, request.skip)
+        while nextRegion < dump.regionCount {
             let pieces: [DumpPiece]
-            do { pieces = try await dump.pieces(from: at, count: Self.regionCount) } catch {
+            do { pieces = try await dump.pieces(from: nextRegion, count: Self.regionCount) } catch {
                 throw RPCFailure(.unavailable, "the dump of job \(request.job) cannot be read: \(error)")
             }
-            at = min(at + Self.regionCount, dump.regionCount)
-            part = MigrationPart(pieces: pieces, next: at)
-            guard case .open? = outgoing(key)?.stage else { throw Self.notHere(key) }
+            nextRegion = min(nextRegion + Self.regionCount, dump.regionCount)
+            part = MigrationPart(pieces: pieces, next: nextRegion)
+            guard case .open? = outgoing(key)?.stage else { throw Self.dumpNotFound(key) }
             try await sink(part)
             let count = pieces.reduce(0) { $0 + $1.stored.count }
             let pause = rate.withLock { $0.pause(after: count, now: .now) }
             if pause > .zero { try await Task.sleep(for: pause) }
         }
-        if await whenSent?() == false { throw Self.notHere(key) }
+        if await whenSent?() == false { throw Self.dumpNotFound(key) }
     }
 
     /// Reads pages from the frozen container.
@@ -289,17 +289,17 @@ package final class MigrationEndpoint: Sendable {
     }
 
     private func dump(_ key: Key) async throws(RPCFailure) -> DumpReader {
-        try await waiting.wait(for: key) { if case .pending? = outgoing(key)?.stage { true } else { false } }
+        try await waiters.wait(for: key) { if case .pending? = outgoing(key)?.stage { true } else { false } }
         switch outgoing(key)?.stage {
         case .open(let dump, _): return dump
         case .pending:
             throw RPCFailure(.unavailable, "job \(key.job) is still being dumped for its migration \(key.number)")
         // In a post-copy migration, the destination treats this error as final.
-        case .over, nil: throw Self.notHere(key)
+        case .withdrawn, nil: throw Self.dumpNotFound(key)
         }
     }
 
-    private static func notHere(_ key: Key) -> RPCFailure {
+    private static func dumpNotFound(_ key: Key) -> RPCFailure {
         RPCFailure(.notFound, "this node has no dump of job \(key.job) for its migration \(key.number)")
     }
 }
@@ -308,14 +308,14 @@ extension HeldMemory {
     /// Appends a whole run of pages.
     fileprivate func read(_ run: PageRun, of process: UInt64, into output: inout [UInt8]) throws {
         var address = run.address
-        var left = run.pageCount
-        while left > 0 {
-            let count = try read(process: process, address: address, pageCount: left, into: &output)
-            guard count > 0, UInt64(count) <= left else {
-                throw RPCFailure(.notFound, "it gives \(count) pages where \(left) were asked for")
+        var remainingPages = run.pageCount
+        while remainingPages > 0 {
+            let count = try read(process: process, address: address, pageCount: remainingPages, into: &output)
+            guard count > 0, UInt64(count) <= remainingPages else {
+                throw RPCFailure(.notFound, "it gives \(count) pages where \(remainingPages) were asked for")
             }
             address += UInt64(count * Machine.pageBytes)
-            left -= UInt64(count)
+            remainingPages -= UInt64(count)
         }
     }
 }

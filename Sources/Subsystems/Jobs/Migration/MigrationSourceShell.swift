@@ -50,14 +50,14 @@ actor MigrationSourceShell {
     private let onFreeze: @Sendable (Bool) async -> Void
     private let events = OperationEvents<Event>()
 
-    private var early: EarlyDump<(any HeldMemory)?>?
+    private var earlyDump: EarlyDump<(any HeldMemory)?>?
     private var folders: CheckpointFolders?
     private var dump: DumpReader?
     /// The memory that a lazy dump has left in the container.
     private var memory: (any HeldMemory)?
     private var frozen: Timestamp?
     private var consumed: Duration?
-    private var step: Task<Void, Never>?
+    private var currentTask: Task<Void, Never>?
     private var lockRelease: Task<Bool, Never>?
     private var outcome: MigrationSourceOutcome?
     /// The frames that were taken for the destination; the container gets them back after an abort.
@@ -115,7 +115,7 @@ actor MigrationSourceShell {
         if core.request.hasAddress { endpoint.frames.expect(endpointKey) }
         await events.drive(deadline: { await self.core.deadline }) { event in await self.advance(event) }
         // Wait for the last step, so that a late thaw cannot disturb the next migration.
-        await step?.value
+        await currentTask?.value
         endpoint.withdraw(endpointKey)
         _ = await endpoint.frames.withdraw(endpointKey)
         return outcome ?? .keptRunning(reason: "the agent stops")
@@ -158,9 +158,9 @@ actor MigrationSourceShell {
                 )
             }
         case .freeze:
-            let early = beginDump()
+            let earlyDump = beginDump()
             begin(.freezing) { [self] in
-                try await early.waitUntilReady()
+                try await earlyDump.waitUntilReady()
                 try await host.freeze(key)
                 await didFreeze()
                 let hasLocks = try await host.requireMigratableFiles(of: key, hasOlderNodes: subject.hasOlderNodes)
@@ -169,8 +169,8 @@ actor MigrationSourceShell {
         case .liftQuota:
             do { try host.setCPULimit(nil, of: key) } catch { warn("migration.quota.lift.failed", error) }
         case .dump:
-            begin(.dumping, then: .dumped) { [self, early] in
-                if let held = try await early?.finish() { await keep(held) }
+            begin(.dumping, then: .dumped) { [self, earlyDump] in
+                if let held = try await earlyDump?.finish() { await keep(held) }
             }
         case .captureLayer:
             begin(.capturingLayer, then: .layerCaptured) { [self] in
@@ -213,8 +213,8 @@ actor MigrationSourceShell {
         case .resolveOwner: propose("the agent was restarted") { await $0.settle() }
         case .giveUp(let reason):
             let proposals = proposals
-            step = Task(name: "migration.give-up") { [events, step] in
-                await step?.value
+            currentTask = Task(name: "migration.give-up") { [events, currentTask] in
+                await currentTask?.value
                 await proposals.abort(reason)
                 events.send(.core(.isOurs(reason: reason)))
             }
@@ -232,9 +232,9 @@ actor MigrationSourceShell {
                 try await host.stop(key, grace: .zero)
             }
         case .cancelDump:
-            step?.cancel()
-            await step?.value
-            await early.take()?.cancel()
+            currentTask?.cancel()
+            await currentTask?.value
+            await earlyDump.take()?.cancel()
         case .removeWorkFiles:
             dump = nil
             if await proposals.keepDump() { break }
@@ -249,14 +249,14 @@ actor MigrationSourceShell {
         let key = subject.key
         let job = subject.specification
         let isLazy = core.request.isLazy
-        let begun = EarlyDump { [host, folders] whenReady -> (any HeldMemory)? in
+        let newDump = EarlyDump { [host, folders] whenReady -> (any HeldMemory)? in
             guard let folders else { throw CancellationError() }
             if isLazy { return try await host.dumpLazily(key, into: folders, specification: job, whenReady: whenReady) }
             try await host.dump(key, into: folders, specification: job, whenReady: whenReady)
             return nil
         }
-        early = begun
-        return begun
+        earlyDump = newDump
+        return newDump
     }
 
     /// Offers the dump to the destination; after an agent restart it is reopened first.
@@ -293,8 +293,8 @@ actor MigrationSourceShell {
 
     private func propose(_ reason: String, _ body: @escaping @Sendable (Proposals) async -> MigrationVerdict) {
         let proposals = proposals
-        step = Task(name: "migration.ask") { [events, step] in
-            await step?.value
+        currentTask = Task(name: "migration.ask") { [events, currentTask] in
+            await currentTask?.value
             switch await body(proposals) {
             case .handedOver: events.send(.core(.handedOver))
             case .isOurs: events.send(.core(.isOurs(reason: reason)))
@@ -321,8 +321,8 @@ actor MigrationSourceShell {
         _ phase: MigrationSourcePhase,
         _ body: @escaping @Sendable () async throws -> MigrationSourceEvent
     ) {
-        step = Task(name: "migration.\(phase.rawValue)") { [events, step] in
-            await step?.value
+        currentTask = Task(name: "migration.\(phase.rawValue)") { [events, currentTask] in
+            await currentTask?.value
             do {
                 events.send(.core(try await body()))
             } catch {
@@ -331,7 +331,7 @@ actor MigrationSourceShell {
         }
     }
 
-    private func keep(_ made: CheckpointFolders) { folders = made }
+    private func keep(_ newFolders: CheckpointFolders) { folders = newFolders }
     private func keep(_ held: any HeldMemory) { memory = held }
 
     private func takeMemory() -> (any HeldMemory)? {

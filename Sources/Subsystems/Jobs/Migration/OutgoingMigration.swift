@@ -61,13 +61,13 @@ import ResourceSamples
     ) {
         let cpuLimit = record?.cpuLimit
         let number = core.request.number
-        let unknown = JobSpecification(name: "forgotten", kind: .batch, image: .rootFolder(path: "/"))
+        let placeholderJob = JobSpecification(name: "forgotten", kind: .batch, image: .rootFolder(path: "/"))
         runner.operate(.migrate) { [self] in
             let shell = MigrationSourceShell(
                 core,
                 of: .init(
                     key: key,
-                    specification: record?.specification ?? unknown,
+                    specification: record?.specification ?? placeholderJob,
                     cpuLimit: cpuLimit,
                     destination: destination,
                     hasOlderNodes: await !newestState.mayUse(.lockMigration)

@@ -29,10 +29,10 @@ struct PageCache: Sendable {
     /// The total pages of the cached or in-flight batches that are not fully read.
     private var unreadPages = 0
     /// The fully read batches, oldest first, kept because a newly forked process reads the same pages again.
-    private var consumed: [Int] = []
+    private var consumedBatches: [Int] = []
     private var consumedPages = 0
     private var inFlightCount = 0
-    private var exact: (fetch: Fetch, bytes: [UInt8]?)?
+    private var exactFetch: (fetch: Fetch, bytes: [UInt8]?)?
 
     /// The number of batches in flight at which read-ahead stops.
     private static let requestLimit = 6
@@ -47,7 +47,7 @@ struct PageCache: Sendable {
     /// Appends the cached pages at the start of the range, and returns their number.
     mutating func read(_ pages: Range<Int>, of batch: Int, into output: inout [UInt8]) -> Int {
         var count = 0
-        if let exact, let bytes = exact.bytes, exact.fetch.batch == batch, exact.fetch.pages.elementsEqual(pages) {
+        if let exactFetch, let bytes = exactFetch.bytes, exactFetch.fetch.batch == batch, exactFetch.fetch.pages.elementsEqual(pages) {
             output += bytes
             count = pages.count
         } else if !batches[batch].pages.isEmpty {
@@ -57,7 +57,7 @@ struct PageCache: Sendable {
             }
         }
         guard count > 0 else { return 0 }
-        exact = nil
+        exactFetch = nil
         if batches[batch].isRead.isEmpty {
             batches[batch].isRead = Array(repeating: false, count: batches[batch].pageCount)
         }
@@ -71,7 +71,7 @@ struct PageCache: Sendable {
 
     /// The fetch that serves a cache miss; nil if one is already in flight.
     mutating func demand(_ pages: Range<Int>, of batch: Int, isFault: Bool) -> Fetch? {
-        guard exact == nil else { return nil }
+        guard exactFetch == nil else { return nil }
         if let inFlight = batches[batch].inFlight, inFlight.pages.contains(pages.lowerBound) {
             // A page fault gets its own urgent request, since the bandwidth limit may delay the one in flight.
             if inFlight.isUrgent || !isFault { return nil }
@@ -79,7 +79,7 @@ struct PageCache: Sendable {
             return fetch
         }
         let fetch = Fetch(batch: batch, pages: Array(pages), isUrgent: isFault, isExact: true)
-        exact = (fetch, nil)
+        exactFetch = (fetch, nil)
         return fetch
     }
 
@@ -91,7 +91,7 @@ struct PageCache: Sendable {
     /// Stores the reply to a fetch.
     mutating func store(_ bytes: [UInt8], for fetch: Fetch) {
         guard !fetch.isExact else {
-            if exact?.fetch == fetch { exact?.bytes = bytes }
+            if exactFetch?.fetch == fetch { exactFetch?.bytes = bytes }
             return
         }
         var pages = [ArraySlice<UInt8>?](repeating: nil, count: batches[fetch.batch].pageCount)
@@ -131,10 +131,10 @@ struct PageCache: Sendable {
         }
         batches[batch].isReserved = false
         unreadPages -= count
-        consumed.append(batch)
+        consumedBatches.append(batch)
         consumedPages += count
         while consumedPages > pageLimit / 4 {
-            let oldest = consumed.removeFirst()
+            let oldest = consumedBatches.removeFirst()
             consumedPages -= batches[oldest].pageCount
             batches[oldest].pages = []
         }

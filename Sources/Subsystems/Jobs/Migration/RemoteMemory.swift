@@ -94,17 +94,17 @@ final class RemoteMemory: PageSource {
             var batch = Batch(process: process, runs: [], byteCount: 0)
             for run in map.runs where !run.flags.contains(.present) {
                 var address = run.address
-                var left = run.pageCount
-                while left > 0 {
+                var remainingPages = run.pageCount
+                while remainingPages > 0 {
                     let freePages = pageLimit - UInt64(batch.byteCount) / pageBytes
-                    let part = PageRun(address: address, pageCount: min(left, freePages))
+                    let part = PageRun(address: address, pageCount: min(remainingPages, freePages))
                     locations[process, default: []].append(
                         Location(run: part, batch: batches.count, offset: batch.byteCount)
                     )
                     batch.runs.append(part)
                     batch.byteCount += Int(part.pageCount * pageBytes)
                     address += part.pageCount * pageBytes
-                    left -= part.pageCount
+                    remainingPages -= part.pageCount
                     if UInt64(batch.byteCount) == pageLimit * pageBytes {
                         batches.append(batch)
                         batch = Batch(process: process, runs: [], byteCount: 0)
@@ -183,9 +183,9 @@ final class RemoteMemory: PageSource {
         guard state.failure == nil, let first = locations[process]?.first, let last = locations[process]?.last else {
             return
         }
-        let front = state.readPositions[process] ?? first.batch
-        let end = min(last.batch + 1, front + max(2, min(16, 48 / locations.count)))
-        for fetch in state.cache?.readAhead(front..<end) ?? [] { start(fetch, &state) }
+        let readPosition = state.readPositions[process] ?? first.batch
+        let end = min(last.batch + 1, readPosition + max(2, min(16, 48 / locations.count)))
+        for fetch in state.cache?.readAhead(readPosition..<end) ?? [] { start(fetch, &state) }
     }
 
     private func start(_ fetch: PageCache.Fetch, _ state: inout State) {
@@ -209,25 +209,25 @@ final class RemoteMemory: PageSource {
         return runs
     }
 
-    private func fetchWithRetries(_ wanted: PageCache.Fetch, _ id: Int) async {
-        let process = batches[wanted.batch].process
+    private func fetchWithRetries(_ pageFetch: PageCache.Fetch, _ id: Int) async {
+        let process = batches[pageFetch.batch].process
         let request = PagesRequest(
             job: job,
             number: number,
             process: process,
-            runs: runs(of: wanted),
-            isUrgent: wanted.isUrgent
+            runs: runs(of: pageFetch),
+            isUrgent: pageFetch.isUrgent
         )
         while !Task.isCancelled {
             do {
                 let pieces = try await fetch(request)
-                let bytes = try await PagePieces.decode(pieces, byteCount: wanted.pages.count * Int(pageBytes))
+                let bytes = try await PagePieces.decode(pieces, byteCount: pageFetch.pages.count * Int(pageBytes))
                 let sent = pieces.reduce(0) { $0 + $1.stored.count }
                 state.withLock { state in
                     state.tasks[id] = nil
                     state.lastReply = .now
                     state.sent = state.sent + .bytes(Int64(sent))
-                    state.cache?.store(bytes, for: wanted)
+                    state.cache?.store(bytes, for: pageFetch)
                     readAhead(in: process, &state)
                 }
                 return replyEvent.signal()

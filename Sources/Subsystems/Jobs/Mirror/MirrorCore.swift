@@ -56,7 +56,7 @@ struct MirrorCore: Sendable {
     /// The time of the last submission, which an earlier queue listing may not show.
     private var lastAttempt: Timestamp
     /// When the batch job was first seen as ended although it has no exit file.
-    private var overSince: Timestamp?
+    private var endedSince: Timestamp?
     private var lastProblem = "the agent was restarted"
 
     init(_ journal: Journal, now: Timestamp) {
@@ -88,24 +88,24 @@ struct MirrorCore: Sendable {
         guard journal.end == nil else { return [] }
         // The clock was set back.
         if lastAttempt - time > .seconds(3600) { lastAttempt = time }
-        let live = jobs.filter { !$0.state.isFinal }
-        let claimed = jobs.first { $0.id == traces.claim?.id }
-        let known = { [journal] (job: BatchJob) in job.id == journal.progress?.status.id }
+        let liveJobs = jobs.filter { !$0.state.isFinal }
+        let claimingJob = jobs.first { $0.id == traces.claim?.id }
+        let isRecordedJob = { [journal] (job: BatchJob) in job.id == journal.progress?.status.id }
         // Once a batch job has claimed the script, ignore the end of any duplicate submission.
-        let ended = traces.claim == nil ? jobs.first(where: known) ?? jobs.first : nil
-        guard let job = claimed ?? live.first(where: known) ?? live.first ?? ended
+        let endedJob = traces.claim == nil ? jobs.first(where: isRecordedJob) ?? jobs.first : nil
+        guard let job = claimingJob ?? liveJobs.first(where: isRecordedJob) ?? liveJobs.first ?? endedJob
         else { return time < lastAttempt ? [] : receiveAbsence(at: time, traces, intent) }
         // An older listing may lack the last submission.
-        guard time >= lastAttempt || claimed != nil || known(job) else { return [] }
-        follow(job, traces, at: time)
-        guard live.isEmpty else {
-            overSince = nil
+        guard time >= lastAttempt || claimingJob != nil || isRecordedJob(job) else { return [] }
+        updateProgress(job, traces, at: time)
+        guard liveJobs.isEmpty else {
+            endedSince = nil
             // Cancel duplicates only once one has claimed the script, since until then any of them may run it.
-            let unwanted = live.filter { intent == .cancel || claimed != nil && $0.id != job.id }
-            return unwanted.map { .cancel(id: $0.id) }
+            let jobsToCancel = liveJobs.filter { intent == .cancel || claimingJob != nil && $0.id != job.id }
+            return jobsToCancel.map { .cancel(id: $0.id) }
         }
         let hasExited = job.state == .completed || job.state == .failed && job.signal == nil
-        if hasExited, traces.exit == nil, !isOver(for: Self.fileDelay, at: time) { return [] }
+        if hasExited, traces.exit == nil, !hasBeenEnded(for: Self.fileDelay, at: time) { return [] }
         // Trust the exit file only if the batch system agrees, since after a requeue it may be from an earlier run.
         if hasExited, let exit = traces.exit, job.exitCode.map({ $0 == exit.code }) ?? true,
             job.state == .completed || exit.code != 0
@@ -130,7 +130,7 @@ struct MirrorCore: Sendable {
         if let exit = traces.exit {
             conclude(exit)
         } else if journal.progress != nil {
-            if intent == .cancel || isOver(for: Self.fileDelay, at: time) { end(.lost, at: time) }
+            if intent == .cancel || hasBeenEnded(for: Self.fileDelay, at: time) { end(.lost, at: time) }
         } else if journal.attempts == 0 || time - lastAttempt >= Self.submissionDelay {
             return submit(intent, now: time)
         }
@@ -150,7 +150,7 @@ struct MirrorCore: Sendable {
         return []
     }
 
-    private mutating func follow(_ job: BatchJob, _ traces: Traces, at time: Timestamp) {
+    private mutating func updateProgress(_ job: BatchJob, _ traces: Traces, at time: Timestamp) {
         var progress = Progress(status: MirrorStatus(id: job.id, state: job.state.rawValue))
         progress.started = journal.progress?.started
         if job.state == .pending {
@@ -168,9 +168,9 @@ struct MirrorCore: Sendable {
         journal.progress = progress
     }
 
-    private mutating func isOver(for duration: Duration, at time: Timestamp) -> Bool {
-        let since = min(overSince ?? time, time)
-        overSince = since
+    private mutating func hasBeenEnded(for duration: Duration, at time: Timestamp) -> Bool {
+        let since = min(endedSince ?? time, time)
+        endedSince = since
         return time - since >= duration
     }
 

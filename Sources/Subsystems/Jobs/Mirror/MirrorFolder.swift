@@ -31,18 +31,18 @@ struct MirrorFolder: Sendable {
 
     func traces() throws -> MirrorCore.Traces {
         // A line without a newline is still being written.
-        func read(_ name: String) throws -> (words: [Substring], time: Timestamp)? {
+        func read(_ name: String) throws -> (fields: [Substring], time: Timestamp)? {
             guard let line = try text(of: "\(path)/\(name)"), line.hasSuffix("\n"),
                 let time = FileSystem.status("\(path)/\(name)")?.modified
             else { return nil }
             return (line.prefix(200).split(whereSeparator: \.isWhitespace), time)
         }
         var traces = MirrorCore.Traces()
-        if let (words, time) = try read("exit"), let code = words.first.flatMap({ UInt8($0) }) {
+        if let (fields, time) = try read("exit"), let code = fields.first.flatMap({ UInt8($0) }) {
             traces.exit = (Int32(code), time)
         }
-        if let (words, time) = try read("claim"), words.count == 2 {
-            traces.claim = (escapingControls(String(words[0])), Int(UInt16(words[1]) ?? 1), time)
+        if let (fields, time) = try read("claim"), fields.count == 2 {
+            traces.claim = (escapingControls(String(fields[0])), Int(UInt16(fields[1]) ?? 1), time)
         }
         return traces
     }
@@ -93,10 +93,10 @@ struct MirrorFolder: Sendable {
     private func put(_ file: ContainerFile) throws {
         let target = work + file.target
         // Remove links in the path, with which an unpacked archive could redirect a later file.
-        var above = FileSystem.parent(of: target)
-        while above.utf8.count > work.utf8.count {
-            if FileSystem.linkTarget(above) != nil { try FileSystem.removeAll(above) }
-            above = FileSystem.parent(of: above)
+        var ancestor = FileSystem.parent(of: target)
+        while ancestor.utf8.count > work.utf8.count {
+            if FileSystem.linkTarget(ancestor) != nil { try FileSystem.removeAll(ancestor) }
+            ancestor = FileSystem.parent(of: ancestor)
         }
         try FileSystem.createFolder(FileSystem.parent(of: target))
         switch file.content {
@@ -114,22 +114,22 @@ struct MirrorFolder: Sendable {
     ///
     /// If that fails, the working folder is set aside, since it has the only copy.
     func copyOut(_ paths: [String], withholding secrets: [String], to target: String) throws -> OutputPlan {
-        let aside = "\(path).unstored"
-        if FileSystem.exists(aside) { try FileSystem.move(aside, to: work) }
+        let unstoredFolder = "\(path).unstored"
+        if FileSystem.exists(unstoredFolder) { try FileSystem.move(unstoredFolder, to: work) }
         do {
             for secret in secrets { try FileSystem.removeAll(work + secret) }
             let plan = try OutputPlan(paths: paths, layer: work) { FileSystem.exists(work + $0) ? $0 : nil }
             for item in plan.items {
                 try FileSystem.createFolder(FileSystem.parent(of: "\(target)/\(item.name)"))
                 // Resolve symbolic links, because jobs often link to results on a scratch file system.
-                let real = (try? HeldFile(work + item.source))?.realPath ?? work + item.source
-                try Self.copy(real, to: "\(target)/\(item.name)")
+                let resolvedPath = (try? HeldFile(work + item.source))?.realPath ?? work + item.source
+                try Self.copy(resolvedPath, to: "\(target)/\(item.name)")
             }
             return plan
         } catch let error as SystemError {
-            bestEffort("set a mirrored job's files aside") { try FileSystem.move(work, to: aside) }
+            bestEffort("set a mirrored job's files aside") { try FileSystem.move(work, to: unstoredFolder) }
             let reason = "It cannot be copied from the job's folder: \(error.reason)."
-            throw ContainerError(.settingInvalid, reason, remedy: "Its files stay in \(aside).")
+            throw ContainerError(.settingInvalid, reason, remedy: "Its files stay in \(unstoredFolder).")
         }
     }
 

@@ -87,8 +87,8 @@ enum MirrorScript {
             line.first { !" \t".utf8.contains($0) }.map { $0 == UInt8(ascii: "#") } ?? true
         }.map { String(decoding: $0, as: UTF8.self) }
         for line in header where line.hasPrefix("#SBATCH") {
-            let words = line.dropFirst().prefix { $0 != "#" }.split(whereSeparator: \.isWhitespace)
-            guard words.contains(where: { $0.hasPrefix("--ar") || $0.hasPrefix("-a") }) else { continue }
+            let options = line.dropFirst().prefix { $0 != "#" }.split(whereSeparator: \.isWhitespace)
+            guard options.contains(where: { $0.hasPrefix("--ar") || $0.hasPrefix("-a") }) else { continue }
             throw Problem(
                 description: "its `batchScript` has #SBATCH --array; write `array` in the job file, and read "
                     + "$GODWIT_TASK_INDEX in the script"

@@ -28,12 +28,12 @@ import Waiting
         var lastListing = Timestamp?.none
         var isFailureReported = false
         while core.journal.end == nil {
-            let wanted = await intent()
-            let before = core.journal
+            let currentIntent = await intent()
+            let previousJournal = core.journal
             var failures: [String] = []
-            if wanted != lastIntent {
-                lastIntent = wanted
-                failures = await carryOut(core.receive(wanted, now: now()), in: &core)
+            if currentIntent != lastIntent {
+                lastIntent = currentIntent
+                failures = await carryOut(core.receive(currentIntent, now: now()), in: &core)
             } else {
                 do {
                     let listing = try await mirroring.queue.listing()
@@ -57,12 +57,12 @@ import Waiting
             }
             // Best effort: only the attempt count must be durable, and `submit` has stored it. The rest can mostly be
             // queried again.
-            if core.journal != before {
+            if core.journal != previousJournal {
                 await bestEffort("store a mirrored job's journal", of: key) { try await store(core.journal) }
             }
             guard core.journal.end == nil else { break }
             if core.journal.progress?.started != nil { await copyLog(isLast: false) }
-            if let known = core.journal.progress { await progress(known) }
+            if let currentProgress = core.journal.progress { await progress(currentProgress) }
             try? await Task.sleep(for: min(Self.period, max(.milliseconds(10), mirroring.queue.timeUntilNextQuery)))
         }
         await copyLog(isLast: true)

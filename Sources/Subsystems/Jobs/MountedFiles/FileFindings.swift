@@ -5,7 +5,7 @@ import JobModel
 struct FileFindings {
     typealias Action = JobSpecification.CheckpointRules.OnConflict
 
-    private static let namedLimit = 12
+    private static let listedPathLimit = 12
 
     /// The job's own changes that cannot be undone.
     var conflicts: [String] = []
@@ -32,18 +32,18 @@ struct FileFindings {
     ///
     /// Paths come last, because they are cut off for a job with restricted data.
     func text(since point: String) -> String {
-        let what =
+        let summary =
             conflicts.isEmpty
             ? "files may have changed since \(point), and Godwit cannot tell whether the job alone changed them"
             : "its changes to files since \(point) cannot be undone\(failure.map { " (\($0))" } ?? "")"
         var named: Set<String> = []
-        return "\(what): \(Self.list((conflicts + doubts).filter { named.insert($0).inserted }))."
+        return "\(summary): \(Self.list((conflicts + doubts).filter { named.insert($0).inserted }))."
     }
 
     /// Names the first paths, and the folders that hold the rest.
     static func list(_ paths: [String]) -> String {
-        let named = paths.prefix(namedLimit).joined(separator: ", ")
-        let rest = paths.dropFirst(namedLimit).map { $0.split(separator: "/").dropLast() }
+        let named = paths.prefix(listedPathLimit).joined(separator: ", ")
+        let rest = paths.dropFirst(listedPathLimit).map { $0.split(separator: "/").dropLast() }
         guard let first = rest.first else { return named }
         let common = rest.reduce(first) { common, path in common.prefix(zip(common, path).prefix(while: ==).count) }
         return "\(named) and \(rest.count) more in \(common.map { "/" + $0 }.joined())/"

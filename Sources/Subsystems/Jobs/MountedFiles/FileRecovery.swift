@@ -51,7 +51,7 @@ import LinuxSystem
         let origin = record.resumption?.origin ?? .recovery
         var findings = Self.findings(of: rollbacks)
         if findings.action(rule, for: origin) ?? .continue == .continue {
-            try await putBack(rollbacks, to: name, &findings)
+            try await rollBack(rollbacks, to: name, &findings)
         }
         let text = findings.text(since: name)
         switch findings.action(rule, for: origin) {
@@ -80,7 +80,7 @@ import LinuxSystem
             at: (owner.firstStarted ?? owner.submitted) - Duration.seconds(2)
         )
         var findings = Self.findings(of: rollbacks)
-        try await putBack(rollbacks, to: "its start", &findings)
+        try await rollBack(rollbacks, to: "its start", &findings)
         guard !findings.isEmpty else { return }
         await context.warnAboutFiles("Check its results. It ran again although \(findings.text(since: "its start"))")
     }
@@ -126,12 +126,12 @@ import LinuxSystem
         FileFindings(conflicts: rollbacks.flatMap(\.conflicts), doubts: rollbacks.flatMap(\.doubts))
     }
 
-    private func putBack(_ rollbacks: [MountRollback], to point: String, _ findings: inout FileFindings) async throws {
+    private func rollBack(_ rollbacks: [MountRollback], to point: String, _ findings: inout FileFindings) async throws {
         // With conflicts, change nothing: a partial rollback could delete the only result of an input that is gone.
         guard findings.conflicts.isEmpty else { return findings.doubts += rollbacks.flatMap(\.changes) }
         for rollback in rollbacks {
-            let present = await context.newestState.job(record.id)
-            guard present?.incarnation == plan.key.incarnation, present?.state != .stopping else {
+            let currentRecord = await context.newestState.job(record.id)
+            guard currentRecord?.incarnation == plan.key.incarnation, currentRecord?.state != .stopping else {
                 throw CancellationError()
             }
             guard !plan.isFenced || context.hasLease else { throw StartFenced() }

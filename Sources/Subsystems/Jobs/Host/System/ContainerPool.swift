@@ -20,7 +20,7 @@ struct ContainerPool {
         var devices: [Int]
         var cpuLimit: VCPUCount?
         var memoryLimit: ByteCount?
-        var terms: SchedulingOptions
+        var scheduling: SchedulingOptions
         var securityContext: SecurityContext?
 
         init(_ plan: ContainerPlan, image: ImageKey) {
@@ -34,7 +34,7 @@ struct ContainerPool {
             devices = plan.devices
             cpuLimit = plan.cpuLimit
             memoryLimit = plan.memoryLimit
-            terms = job.scheduling
+            scheduling = job.scheduling
             securityContext = plan.securityContext
         }
     }

@@ -15,13 +15,13 @@ final class JobImages: Sendable {
     init(folder: String) throws(SystemError) {
         self.folder = folder
         try FileSystem.createFolder(folder, mode: 0o700)
-        var known: [JobID: PinnedImage] = [:]
+        var storedPins: [JobID: PinnedImage] = [:]
         for name in try FileSystem.list(folder) {
             // A machine crash may have emptied the file. The job's image is then resolved again.
             guard let image = try? PinnedImage(text: FileSystem.readText("\(folder)/\(name)")) else { continue }
-            known[JobID(rawValue: name)] = image
+            storedPins[JobID(rawValue: name)] = image
         }
-        images = Mutex(known)
+        images = Mutex(storedPins)
     }
 
     func image(of job: JobID) -> PinnedImage? { images.withLock { $0[job] } }

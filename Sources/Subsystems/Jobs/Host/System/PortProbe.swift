@@ -21,10 +21,10 @@ struct PortProbe: Sendable {
 
     /// The request for a path, in which the given headers replace the standard ones.
     func request(_ path: String) -> String {
-        let given = headers.map { ($0.key, $0.value) }
-        let standard = [("Host", "\(address):\(port)"), ("User-Agent", "godwit-health"), ("Connection", "close")]
-        let kept = standard.filter { name, _ in !given.contains { $0.0.lowercased() == name.lowercased() } }
-        return "GET \(path) HTTP/1.1\r\n" + (given + kept).map { "\($0): \($1)\r\n" }.joined() + "\r\n"
+        let customHeaders = headers.map { ($0.key, $0.value) }
+        let standardHeaders = [("Host", "\(address):\(port)"), ("User-Agent", "godwit-health"), ("Connection", "close")]
+        let remainingHeaders = standardHeaders.filter { name, _ in !customHeaders.contains { $0.0.lowercased() == name.lowercased() } }
+        return "GET \(path) HTTP/1.1\r\n" + (customHeaders + remainingHeaders).map { "\($0): \($1)\r\n" }.joined() + "\r\n"
     }
 
     /// Why the connection was refused, judging by the container's listening sockets.
@@ -35,9 +35,9 @@ struct PortProbe: Sendable {
             let place = onPort.allSatisfy(\.isLoopback) ? "only on localhost" : "but not on \(address)"
             return "the program listens on port \(port) \(place); it must listen on 0.0.0.0"
         }
-        let others = Set(listeners.map { "\($0.isLoopback ? "localhost:" : "")\($0.port)" }).sorted().prefix(8)
-        if others.isEmpty { return "nothing listens on port \(port), or on any other port" }
-        return "nothing listens on port \(port); the program listens on \(others.joined(separator: ", ")), "
+        let otherPorts = Set(listeners.map { "\($0.isLoopback ? "localhost:" : "")\($0.port)" }).sorted().prefix(8)
+        if otherPorts.isEmpty { return "nothing listens on port \(port), or on any other port" }
+        return "nothing listens on port \(port); the program listens on \(otherPorts.joined(separator: ", ")), "
             + "so change `port` or the program's setting"
     }
 
@@ -50,10 +50,10 @@ struct PortProbe: Sendable {
     /// Why the check failed; nil if it passed.
     func run() -> String? {
         let deadline = ContinuousClock.now + timeout
-        let number = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue), 0)
-        guard number >= 0 else { return "\(SystemError.last("open", "a socket"))" }
-        defer { close(number) }
-        if let code = connect(number, until: deadline) {
+        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue), 0)
+        guard descriptor >= 0 else { return "\(SystemError.last("open", "a socket"))" }
+        defer { close(descriptor) }
+        if let code = connect(descriptor, until: deadline) {
             if code == ECONNREFUSED {
                 return explainsRefusal ? refusal(among: Self.listeners) : "nothing listens on port \(port)"
             }
@@ -61,10 +61,10 @@ struct PortProbe: Sendable {
         }
         guard let path else { return nil }
         let bytes = Array(request(path).utf8)
-        guard unsafe send(number, bytes, bytes.count, Int32(MSG_NOSIGNAL)) == bytes.count else {
+        guard unsafe send(descriptor, bytes, bytes.count, Int32(MSG_NOSIGNAL)) == bytes.count else {
             return "GET \(path): the connection was closed"
         }
-        guard let status = Self.status(of: response(number, until: deadline)) else {
+        guard let status = Self.status(of: response(descriptor, until: deadline)) else {
             return "GET \(path) got no HTTP response" + (.now >= deadline ? " within \(timeout.text)" : "")
         }
         return (200..<400).contains(status) ? nil : "GET \(path) returned status \(status)"
@@ -72,8 +72,8 @@ struct PortProbe: Sendable {
 
     /// The status code in the first bytes of a response.
     static func status(of head: [UInt8]) -> Int? {
-        let words = String(decoding: head, as: UTF8.self).split(whereSeparator: \.isWhitespace)
-        return words.count > 1 && words[0].hasPrefix("HTTP/1.") && words[1].count == 3 ? Int(words[1]) : nil
+        let fields = String(decoding: head, as: UTF8.self).split(whereSeparator: \.isWhitespace)
+        return fields.count > 1 && fields[0].hasPrefix("HTTP/1.") && fields[1].count == 3 ? Int(fields[1]) : nil
     }
 
     /// Connects the socket; returns the errno of a failure.
@@ -115,8 +115,8 @@ struct PortProbe: Sendable {
 
     private static func wait(_ descriptor: Int32, for event: Int32, until deadline: ContinuousClock.Instant) -> Bool {
         var watched = pollfd(fd: descriptor, events: Int16(event), revents: 0)
-        while case let left = ContinuousClock.now.duration(to: deadline), left > .zero {
-            if unsafe poll(&watched, 1, Int32(clamping: left.nanoseconds / 1_000_000 + 1)) > 0 { return true }
+        while case let timeLeft = ContinuousClock.now.duration(to: deadline), timeLeft > .zero {
+            if unsafe poll(&watched, 1, Int32(clamping: timeLeft.nanoseconds / 1_000_000 + 1)) > 0 { return true }
         }
         return false
     }

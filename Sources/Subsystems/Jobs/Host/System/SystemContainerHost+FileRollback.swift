@@ -52,15 +52,15 @@ extension SystemContainerHost: FileRollbackHost {
     package func writableMounts(of plan: ContainerPlan, images: String?) async throws -> [TrackedMount] {
         try await tryOnThread { [self] in
             let job = plan.specification
-            let named = mounts(of: plan)
-            let targets = named.map(\.target) + job.volumes.map(\.target) + (job.datasets ?? []).map(\.target)
-            let own = journals[plan.key.job.rawValue]
+            let jobMounts = mounts(of: plan)
+            let targets = jobMounts.map(\.target) + job.volumes.map(\.target) + (job.datasets ?? []).map(\.target)
+            let jobJournals = journals[plan.key.job.rawValue]
             let user = plan.securityContext.map {
                 FileCredentials(user: $0.unixUser.uid, group: $0.unixUser.gid, groups: $0.unixUser.groups)
             }
-            let folders = try named.filter { !$0.isReadOnly }.compactMap { mount -> TrackedMount? in
+            let folders = try jobMounts.filter { !$0.isReadOnly }.compactMap { mount -> TrackedMount? in
                 let source = try runtime.userFiles.openWritable(mount, under: plan.securityContext)
-                return try TrackedMount(source, target: mount.target, otherTargets: targets, user: user, journals: own)
+                return try TrackedMount(source, target: mount.target, otherTargets: targets, user: user, journals: jobJournals)
             }
             let volumes = try zip(job.volumes, plan.volumes.get()).filter { !$0.0.isReadOnly }.compactMap {
                 mount,
@@ -70,7 +70,7 @@ extension SystemContainerHost: FileRollbackHost {
                     target: mount.target,
                     otherTargets: targets,
                     user: nil,
-                    journals: own,
+                    journals: jobJournals,
                     sharedFolder: folder.recoveryPath
                 )
             }
@@ -101,8 +101,8 @@ extension SystemContainerHost: FileRollbackHost {
 
     /// Removes the journals of a job whose record was deleted before a sweep saw its end.
     func removeJournals(of job: JobID) async throws {
-        let own = journals[job.rawValue]
-        if own.exists { try await tryOnThread { try own.remove() } }
+        let jobJournals = journals[job.rawValue]
+        if jobJournals.exists { try await tryOnThread { try jobJournals.remove() } }
     }
 
     private func sweep(_ body: @escaping @Sendable () throws -> Void) async {

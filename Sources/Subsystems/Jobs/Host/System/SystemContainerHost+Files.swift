@@ -13,11 +13,11 @@ extension SystemContainerHost {
     ///
     /// A job on the node's root file system also gets the host folders that its user is allowed to use.
     func mounts(of plan: ContainerPlan) -> [JobSpecification.Mount] {
-        let own = plan.specification.mounts
-        guard plan.specification.runsOnNodeFiles, let securityContext = plan.securityContext else { return own }
+        let jobMounts = plan.specification.mounts
+        guard plan.specification.runsOnNodeFiles, let securityContext = plan.securityContext else { return jobMounts }
         // Skip an allowed folder that this node lacks or the user cannot reach, since the job did not ask for it.
-        return own
-            + securityContext.openFolders(beside: own).filter { folder in
+        return jobMounts
+            + securityContext.openFolders(beside: jobMounts).filter { folder in
                 do { try runtime.userFiles.requireMounts([folder], under: securityContext) } catch {
                     logger.notice("job.folder.skipped", metadata: ["job": "\(plan.key.job)", "reason": "\(error)"])
                     return false
@@ -68,20 +68,20 @@ extension SystemContainerHost {
                 try await keptOutputs.discard(id)
             }
             // The only output of a task in a reused container is its stdout and stderr.
-            let reused = reusedLogs(of: key)?.folder
-            let plan = reused == nil ? try await takeOut(files.outputPaths, of: key, for: job) : nil
+            let reusedLogFolder = reusedLogs(of: key)?.folder
+            let plan = reusedLogFolder == nil ? try await takeOut(files.outputPaths, of: key, for: job) : nil
             report.missing = plan?.missing ?? []
             report.warnings = plan?.warnings ?? []
             // Check the file servers first: after a failure the output is kept, but a hanging copy cannot be cancelled.
-            let staged = files.stagedNodePaths.filter(\.isWritten).map(\.path)
-            try await waitUntilResponsive(staged + [job.specification.outputFolder].compactMap(\.self), for: job)
+            let stageOutPaths = files.stagedNodePaths.filter(\.isWritten).map(\.path)
+            try await waitUntilResponsive(stageOutPaths + [job.specification.outputFolder].compactMap(\.self), for: job)
             var links: [String] = []
             if let output = files.output {
                 if let mirrored = mirrorFolder(of: key, for: job) {
                     try await tryOnThread { try mirrored.copyStreams(to: folder) }
                 } else if job.specification.outputDataset == nil {
-                    if let doubt = try await writeStreams(of: key, for: job, into: folder) {
-                        report.warnings.append(doubt)
+                    if let streamWarning = try await writeStreams(of: key, for: job, into: folder) {
+                        report.warnings.append(streamWarning)
                     }
                 }
                 switch output.destination {

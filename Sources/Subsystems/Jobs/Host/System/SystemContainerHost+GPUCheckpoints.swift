@@ -86,10 +86,10 @@ extension SystemContainerHost: GPUCheckpointHost {
         let group = try runtime.group(of: id(key))
         if try group.processes().isEmpty { return }
         try requireThawed(group)
-        if let earlier = suspension.helper,
-            try await !CUDAHelper.waitForExit(of: earlier, within: gpuTimeouts(suspension).copy + .seconds(3))
+        if let previousHelper = suspension.helper,
+            try await !CUDAHelper.waitForExit(of: previousHelper, within: gpuTimeouts(suspension).copy + .seconds(3))
         {
-            throw CUDAError("the helper, \(earlier), hangs in the driver")
+            throw CUDAError("the helper, \(previousHelper), hangs in the driver")
         }
         do { try await resume(suspension, of: key, with: startedHelper()) } catch {
             try requireThawed(group)
@@ -123,9 +123,9 @@ extension SystemContainerHost: GPUCheckpointHost {
             helper = try await startedHelper()
             try suspension.write(to: gpuSuspensionFile(plan.key))
         } catch { throw RestoreProblem.unavailable(reason: "its GPU state cannot be restored: \(error)") }
-        var raised = plan
-        raised.memoryLimit = plan.memoryLimit.map { $0 + suspension.hostMemory }
-        try await body(raised)
+        var raisedPlan = plan
+        raisedPlan.memoryLimit = plan.memoryLimit.map { $0 + suspension.hostMemory }
+        try await body(raisedPlan)
         do { try await resume(suspension, of: plan.key, with: helper) } catch {
             runtime.noteRun(of: id(plan.key))
             let reason = "its GPU state could not be restored: \(error)"
@@ -150,14 +150,14 @@ extension SystemContainerHost: GPUCheckpointHost {
         var mapping: [String: String] = [:]
         if stored.processes == nil { mapping = try await gpuMapping(stored, onto: indexes, processes: processes) }
         let transition = GPUTransition(processes, to: .running(devices: mapping), timeouts: gpuTimeouts(stored))
-        let found = try await helper.carryOut(transition, isMember: { try group.processes().contains($0) }) { request in
+        let resumedCount = try await helper.carryOut(transition, isMember: { try group.processes().contains($0) }) { request in
             // Restoring onto a device without enough free memory would corrupt the process.
             if case .restore = request { _ = try await gpuMapping(stored, onto: indexes, processes: processes) }
         }
         // Count the processes, because the driver gives the same answer for one without CUDA and for a suspended one
         // that it cannot reach. The latter would hang.
-        let left: Int = Set(processes).intersection(try group.processes()).count
-        guard found >= (stored.processes == nil ? min(1, left) : left) else {
+        let survivorCount: Int = Set(processes).intersection(try group.processes()).count
+        guard resumedCount >= (stored.processes == nil ? min(1, survivorCount) : survivorCount) else {
             throw CUDAError("the driver does not find the suspended processes")
         }
         try FileSystem.removeAll(gpuSuspensionFile(key))

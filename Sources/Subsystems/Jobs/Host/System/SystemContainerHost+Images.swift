@@ -37,12 +37,12 @@ extension SystemContainerHost {
     func prepareImage(_ plan: ContainerPlan) async throws -> PreparedImage {
         let owner = plan.array ?? plan.key.job
         let access = await supplier.imageAccess(of: plan.key.job)
-        if let known = jobImages.image(of: plan.key.job) ?? jobImages.image(of: owner),
-            let image = await images.image(known.key)
+        if let existingPin = jobImages.image(of: plan.key.job) ?? jobImages.image(of: owner),
+            let image = await images.image(existingPin.key)
         {
             // The cluster's image policy may have changed since the image was pinned.
-            if access.denial != nil || access.needsSignature { return try await prepareImage(plan, pinned: known) }
-            nodeFiles.pin(known, of: plan.key.job, isStored: image.size > .zero)
+            if access.denial != nil || access.needsSignature { return try await prepareImage(plan, pinned: existingPin) }
+            nodeFiles.pin(existingPin, of: plan.key.job, isStored: image.size > .zero)
             return image
         }
         let image = try await images.prepare(plan.specification.image, under: plan.securityContext, access: access)

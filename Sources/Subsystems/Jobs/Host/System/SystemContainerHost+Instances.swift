@@ -18,7 +18,7 @@ extension SystemContainerHost: InstanceHost {
         do {
             var path: String?
             switch check.probe {
-            case .command(let words): return try await run(words, in: key, timeout: check.timeout)
+            case .command(let arguments): return try await run(arguments, in: key, timeout: check.timeout)
             case .http(let target): path = target
             case .tcp: break
             }
@@ -37,22 +37,22 @@ extension SystemContainerHost: InstanceHost {
         } catch { return "the check could not be run: \(error)" }
     }
 
-    private func run(_ words: [String], in key: ContainerKey, timeout: Duration) async throws -> String? {
-        let command = try runtime.run(words, in: id(key), terminal: nil)
+    private func run(_ arguments: [String], in key: ContainerKey, timeout: Duration) async throws -> String? {
+        let command = try runtime.run(arguments, in: id(key), terminal: nil)
         defer { command.end() }
         command.program.closeInput()
         // Discard the command's output, which may hold secrets, but read it so that a full pipe cannot block.
         for case let stream? in [command.program.output, command.program.errors] {
             Task(name: "health.output") { while await stream.read() != nil {} }
         }
-        let limit = Task(name: "health.timeout") {
+        let timer = Task(name: "health.timeout") {
             try await Task.sleep(for: timeout)
             command.end()
         }
         let status = await command.status()
-        limit.cancel()
+        timer.cancel()
         if status == 0 { return nil }
-        if case .success = await limit.result { return "the command did not end within \(timeout.text)" }
+        if case .success = await timer.result { return "the command did not end within \(timeout.text)" }
         return status == 255
             ? "the command could not be started, or exited with 255" : "the command exited with \(status)"
     }

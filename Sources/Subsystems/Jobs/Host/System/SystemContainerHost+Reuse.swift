@@ -27,15 +27,15 @@ extension SystemContainerHost {
         _ shape: ContainerPool.Shape,
         image: PreparedImage
     ) async throws -> ContainerPool.Container {
-        var shared = plan
+        var sharedPlan = plan
         // Each task has a log of its own, from which its output is stored.
-        shared.storesStreams = false
-        shared.specification.name = splitIndex(plan.specification.name)?.parent ?? plan.specification.name
+        sharedPlan.storesStreams = false
+        sharedPlan.specification.name = splitIndex(plan.specification.name)?.parent ?? plan.specification.name
         // Keep the task index as a placeholder in the init's path options, so that `send` can fill it in per task.
-        shared.specification.environment = plan.specification.environment.map {
+        sharedPlan.specification.environment = plan.specification.environment.map {
             $0.name == Self.indexVariable ? .init(name: $0.name, value: "$" + $0.name) : $0
         }
-        var request = try await startRequest(shared, image: image)
+        var request = try await startRequest(sharedPlan, image: image)
         request.id = request.id.reused
         // The ID is taken if a previous agent created the container but stopped before it started this task.
         if pool.withLock({ $0.containers[request.id] != nil }) { request.id = request.id.reused }
@@ -57,7 +57,7 @@ extension SystemContainerHost {
             pool.containers[id] = container
             pool.place(plan.key, in: id)
         }
-        removeWhenSpent(id)
+        removeWhenRetired(id)
         return container
     }
 
@@ -67,14 +67,14 @@ extension SystemContainerHost {
         let key = plan.key
         let channel = container.channel
         let index = job.environment.last { $0.name == Self.indexVariable }?.value ?? ""
-        let changed = zip(job.environment, container.environment).filter { $0 != $1 }.map(\.0)
+        let changedVariables = zip(job.environment, container.environment).filter { $0 != $1 }.map(\.0)
         let prefix = container.prefix.map {
             $0.hasPrefix("--std") ? $0.replacing("$" + Self.indexVariable, with: index) : $0
         }
         do {
             try channel.start(
                 ownID(key),
-                variables: changed.map { "\($0.name)=\($0.value)" },
+                variables: changedVariables.map { "\($0.name)=\($0.value)" },
                 arguments: prefix + job.command + job.arguments,
                 earlierCPUTime: container.counters?.foreignTime ?? .zero
             )
@@ -102,41 +102,41 @@ extension SystemContainerHost {
 
     private func end(of key: ContainerKey, through channel: TaskChannel) async -> ClusterModel.ContainerExit {
         let id = channel.container
-        var own = try? await channel.exit(of: ownID(key))
-        var whole: Containers.ContainerExit?
-        if own == nil {
+        var taskExit = try? await channel.exit(of: ownID(key))
+        var containerExit: Containers.ContainerExit?
+        if taskExit == nil {
             await kill(id)
-            whole = try? await runtime.exit(of: id)
+            containerExit = try? await runtime.exit(of: id)
         }
-        let last = sample(key)
-        own?.memoryKillCount = Int(last?.memoryKills ?? 0)
+        let finalSample = sample(key)
+        taskExit?.memoryKillCount = Int(finalSample?.memoryKills ?? 0)
         open.withLock { $0[key] = nil }
         // Retire the container after an OOM kill, since the kernel counts kills per container and not per task.
-        let isSound = own?.memoryKillCount == 0
+        let isReusable = taskExit?.memoryKillCount == 0
         let isSpent = pool.withLock { pool in
-            if !isSound { pool.retire(containerOf: key) }
-            pool.processes[key]?.lastSample = last
-            pool.containers[id]?.counters?.foreignTime += last?.cpuTime ?? .zero
+            if !isReusable { pool.retire(containerOf: key) }
+            pool.processes[key]?.lastSample = finalSample
+            pool.containers[id]?.counters?.foreignTime += finalSample?.cpuTime ?? .zero
             pool.containers[id]?.task = nil
             pool.containers[id]?.lastUse = .now
             return pool.isSpent(id)
         }
         if isSpent { await kill(id) }
-        return Self.exit(ofTask: own, in: whole, isMachineOutOfMemory: last?.isMachineOutOfMemory ?? false)
+        return Self.exit(ofTask: taskExit, in: containerExit, isMachineOutOfMemory: finalSample?.isMachineOutOfMemory ?? false)
     }
 
     /// A task's exit, or else its container's.
     ///
     /// If only the container's init exited, with a code below 128, the task counts as lost.
     private static func exit(
-        ofTask own: Containers.ContainerExit?,
-        in whole: Containers.ContainerExit?,
+        ofTask taskExit: Containers.ContainerExit?,
+        in containerExit: Containers.ContainerExit?,
         isMachineOutOfMemory: Bool = false
     ) -> ClusterModel.ContainerExit {
-        guard let end = (own ?? whole).map({ exit($0, isMachineOutOfMemory: isMachineOutOfMemory) }) else {
+        guard let end = (taskExit ?? containerExit).map({ exit($0, isMachineOutOfMemory: isMachineOutOfMemory) }) else {
             return .lost
         }
-        if own == nil, case .exited(let code) = end, code < 128 { return .lost }
+        if taskExit == nil, case .exited(let code) = end, code < 128 { return .lost }
         return end
     }
 
@@ -147,7 +147,7 @@ extension SystemContainerHost {
 
     /// Kills a container once it is retired, but removes it only after its tasks, because it holds their exits and
     /// logs.
-    private func removeWhenSpent(_ id: ContainerID) {
+    private func removeWhenRetired(_ id: ContainerID) {
         Task(name: "container.reused") {
             while !pool.withLock({ $0.isSpent(id) }) { try? await Task.sleep(for: ContainerPool.idleLimit / 2) }
             await kill(id)
@@ -167,15 +167,15 @@ extension SystemContainerHost {
         var container = ContainerPool.Container(channel: try runtime.tasks(of: id))
         container.owner = runtime.isolation(of: id)?.owner
         pool.withLock { $0.containers[id] = container }
-        defer { removeWhenSpent(id) }
+        defer { removeWhenRetired(id) }
         let entries = container.channel.journal()
         return try entries.enumerated().compactMap { position, entry in
             guard let parts = entry.task.parts else { return nil }
             let key = ContainerKey(job: parts.job, incarnation: parts.incarnation)
             var found = FoundContainer(key: key, state: .running)
             found.startedAt = entry.startedAt
-            let isOpen = entry.exit == nil && position == entries.count - 1
-            if isOpen, case .running = adopted.state {
+            let isUnfinished = entry.exit == nil && position == entries.count - 1
+            if isUnfinished, case .running = adopted.state {
                 container.counters = try counters(of: id)
                 container.counters?.foreignTime = entry.earlierCPUTime
                 pool.withLock { $0.place(key, in: id) }
@@ -183,10 +183,10 @@ extension SystemContainerHost {
                 found.devices = adopted.devices
                 return found
             }
-            var whole: Containers.ContainerExit?
-            if isOpen, case .exited(let exit) = adopted.state { whole = exit }
-            found.state = .ended(Self.exit(ofTask: entry.exit, in: whole))
-            found.endedAt = (entry.exit ?? whole)?.endedAt
+            var containerExit: Containers.ContainerExit?
+            if isUnfinished, case .exited(let exit) = adopted.state { containerExit = exit }
+            found.state = .ended(Self.exit(ofTask: entry.exit, in: containerExit))
+            found.endedAt = (entry.exit ?? containerExit)?.endedAt
             pool.withLock { $0.processes[key] = .init(container: id) }
             return found
         }

@@ -90,14 +90,14 @@ extension SystemContainerHost {
         if case .iterations(let count, _, _, _) = job.specification.objective,
             try await runtime.exit(of: id(key)).cause == .code(0)
         {
-            let done = job.completedIterations + 1
-            if done < count { try await tryOnThread { try streams.link(to: .afterIterations(done, in: logs)) } }
+            let completedCount = job.completedIterations + 1
+            if completedCount < count { try await tryOnThread { try streams.link(to: .afterIterations(completedCount, in: logs)) } }
             // Keep the previous iteration's copy, in case this iteration must be repeated.
-            for old in self.streams(of: key.job, afterIterations: done - 2) { try old.remove() }
+            for old in self.streams(of: key.job, afterIterations: completedCount - 2) { try old.remove() }
         }
         if streams.isComplete { return nil }
-        let moved = job.completedIterations > 0 ? "earlier iterations ran on another node, " : ""
-        return "\(incomplete)\(moved)\(causes). \(remedy)"
+        let migrationCause = job.completedIterations > 0 ? "earlier iterations ran on another node, " : ""
+        return "\(incomplete)\(migrationCause)\(causes). \(remedy)"
     }
 
     private func writeLog(of job: JobID, only incarnation: Incarnation?, into folder: String) async throws {

@@ -136,13 +136,13 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     }
 
     package func adopt() async throws -> [FoundContainer] {
-        let held = heldMigrations()
-        let adopted = try await runtime.adopt(holding: Set(held.keys))
-        let frozen = adopted.filter { if case .running = $0.state { held[$0.id] != nil } else { false } }
-        let kept = Set((frozen.map(\.id) + heldDumpsWithLocks().map(ownID)).map { "\($0)\(Self.migrationSuffix)" })
+        let migrationNumbers = heldMigrations()
+        let adopted = try await runtime.adopt(holding: Set(migrationNumbers.keys))
+        let frozenContainers = adopted.filter { if case .running = $0.state { migrationNumbers[$0.id] != nil } else { false } }
+        let keptFolders = Set((frozenContainers.map(\.id) + heldDumpsWithLocks().map(ownID)).map { "\($0)\(Self.migrationSuffix)" })
         // Adoption has ended the previous agent's dumps and restores, so their folders can be removed. Only dumps that
         // may have been handed over are still needed.
-        for name in (try? FileSystem.list(scratch)) ?? [] where Self.isFolderName(name) && !kept.contains(name) {
+        for name in (try? FileSystem.list(scratch)) ?? [] where Self.isFolderName(name) && !keptFolders.contains(name) {
             bestEffort("remove a dump folder") { try FileSystem.removeAll("\(scratch)/\(name)") }
         }
         var found: [FoundContainer] = []
@@ -158,7 +158,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             case .running:
                 try openCounters(key)
                 let devices = container.devices
-                if let number = held[container.id] {
+                if let number = migrationNumbers[container.id] {
                     found.append(FoundContainer(key: key, state: .running, devices: devices, heldMigration: number))
                     continue
                 }
@@ -319,9 +319,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     /// Waits until a container's post-copy has ended; nil if it has none.
     package func waitForPostCopy(of key: ContainerKey) async -> PostCopyResult? {
-        guard let arrival = runtime.postCopyServer(of: id(key)) else { return nil }
+        guard let server = runtime.postCopyServer(of: id(key)) else { return nil }
         let pageWait = await runtime.pageWait(of: id(key))
-        let (result, duration) = await arrival.end()
+        let (result, duration) = await server.end()
         let end: PostCopyResult.End =
             switch result {
             case .complete: .complete
@@ -329,7 +329,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             case .failed(let problem as RestoreProblem): .failed(problem)
             case .failed(let error): .failed(.unavailable(reason: "\(error)"))
             }
-        return PostCopyResult(end: end, bytes: arrival.bytesServed, duration: duration, pageWait: pageWait)
+        return PostCopyResult(end: end, bytes: server.bytesServed, duration: duration, pageWait: pageWait)
     }
 
     package func exit(of key: ContainerKey) async -> ClusterModel.ContainerExit {
@@ -447,8 +447,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     }
 
     /// Starts a program in a job's container; nil when it has none here.
-    package func run(_ words: [String], in job: JobID, terminal: TerminalSize?) throws -> ContainerCommand? {
-        try openContainers.filter { $0.job == job }.max().map { try runtime.run(words, in: id($0), terminal: terminal) }
+    package func run(_ arguments: [String], in job: JobID, terminal: TerminalSize?) throws -> ContainerCommand? {
+        try openContainers.filter { $0.job == job }.max().map { try runtime.run(arguments, in: id($0), terminal: terminal) }
     }
 
     package func sample(_ key: ContainerKey) -> CgroupSample? {
