@@ -133,9 +133,15 @@ struct SitePoolsTests {
         let facts = NodeFacts(version: 3, bytes: [5])
         pool.membership.mergeBridged([Self.claim(9, 1, .alive, facts: facts)], now: pool.now)
         #expect(changes().map(\.pool) == [Self.coast])
-        pool.membership.mergeBridged([Self.claim(9, 1, .alive, facts: NodeFacts(version: 4, bytes: [5]))], now: pool.now)
+        pool.membership.mergeBridged(
+            [Self.claim(9, 1, .alive, facts: NodeFacts(version: 4, bytes: [5]))],
+            now: pool.now
+        )
         #expect(changes() == [])
-        pool.membership.mergeBridged([Self.claim(9, 1, .alive, facts: NodeFacts(version: 5, bytes: [6]))], now: pool.now)
+        pool.membership.mergeBridged(
+            [Self.claim(9, 1, .alive, facts: NodeFacts(version: 5, bytes: [6]))],
+            now: pool.now
+        )
         #expect(changes().map(\.entry.member.facts.version) == [5])
     }
 

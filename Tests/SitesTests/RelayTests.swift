@@ -185,7 +185,9 @@ struct RelayTests {
             let worker = try await bench.start("aw", joining: [gateway])
             try await until { await !gateway.relay.linked.isEmpty }
             worker.following.cancel()
-            try await until { await !worker.relay.follow(Roster(overlayNodes: [overlayNode("a1"), overlayNode("aw")])) }
+            try await until {
+                await !worker.relay.follow(Roster(overlayNodes: [overlayNode("a1"), overlayNode("aw")]))
+            }
             try await until { await gateway.relay.ticker == nil }
         }
     }

@@ -80,7 +80,9 @@ struct ForegroundJob {
         in context: CommandContext
     ) async -> ExitStatus? {
         for await status in interruptions {
-            context.diagnostics.write("godwit: cancelling \(printable(job.name)); press Ctrl-C again to exit immediately\n")
+            context.diagnostics.write(
+                "godwit: cancelling \(printable(job.name)); press Ctrl-C again to exit immediately\n"
+            )
             do { try await cancel(job.id, in: context) } catch {
                 (error as? CommandFailure)?.report(in: context)
             }

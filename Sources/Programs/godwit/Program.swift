@@ -31,7 +31,9 @@ enum Program {
     /// A wrong guess only costs time.
     static func likelyIdentity(in arguments: [String]) -> String? {
         let leadingArguments = arguments.prefix { $0 != "--" }
-        if let index = leadingArguments.firstIndex(of: "--identity") { return leadingArguments.dropFirst(index + 1).first }
+        if let index = leadingArguments.firstIndex(of: "--identity") {
+            return leadingArguments.dropFirst(index + 1).first
+        }
         return leadingArguments.first { $0.hasPrefix("--identity=") }.map { String($0.dropFirst("--identity=".count)) }
     }
 

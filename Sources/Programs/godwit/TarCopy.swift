@@ -16,7 +16,8 @@ struct TarCopy {
         let packsContents = isContent || source.hasSuffix("/") || !isFolder && destination.hasSuffix("/")
         origin = packsContents ? (Self.explicitPath(source), ".") : (from.folder, "./" + from.name)
         target =
-            isFolder ? (Self.explicitPath(destination), isContent ? "." : "./" + from.name) : (to.folder, "./" + to.name)
+            isFolder
+            ? (Self.explicitPath(destination), isContent ? "." : "./" + from.name) : (to.folder, "./" + to.name)
     }
 
     /// Splits a path into its parent folder and last component.

@@ -30,7 +30,9 @@ package struct LinkHealth: Sendable {
         sampleCount += 1
         longestSilence = longestSilence * 99 / 100
         let minimums = minimumRoundTrips ?? (time, time)
-        minimumRoundTrips = sampleCount.isMultiple(of: Self.windowHeartbeats) ? (time, minimums.now) : (min(time, minimums.now), minimums.before)
+        minimumRoundTrips =
+            sampleCount.isMultiple(of: Self.windowHeartbeats)
+            ? (time, minimums.now) : (min(time, minimums.now), minimums.before)
     }
 
     /// The round trip without queueing; nil before the first reply.

@@ -175,7 +175,9 @@ extension RaftNode {
         let commit = plantedBugs.contains(.commitsUnmatched) ? commitIndex : min(commitIndex, progress.match)
         asLeader.progress[position].sentCommit = max(progress.sentCommit, commit)
         // A reply to this heartbeat does not prove that the member knows the full commit index.
-        if commit < commitIndex { asLeader.progress[position].recordUpdate(round: asLeader.round, at: progress.updatedAt) }
+        if commit < commitIndex {
+            asLeader.progress[position].recordUpdate(round: asLeader.round, at: progress.updatedAt)
+        }
         sendImmediately(heartbeat(commit: commit), to: progress.id)
     }
 

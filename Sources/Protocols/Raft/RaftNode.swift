@@ -275,7 +275,8 @@ extension RaftNode {
             countVote(kind, isGranted: isGranted, from: message.from)
         case .append(let append): receiveAppend(append, from: message.from)
         case .heartbeat(let commit, let round): receiveHeartbeat(commit: commit, round: round, from: message.from)
-        case .quiescentHeartbeat(let commit, let round): receiveQuiescentHeartbeat(commit: commit, round: round, from: message.from)
+        case .quiescentHeartbeat(let commit, let round):
+            receiveQuiescentHeartbeat(commit: commit, round: round, from: message.from)
         case .snapshotChunk(let chunk): receiveChunk(chunk, from: message.from)
         case .timeoutNow: if mayCampaign, !isLeader { campaign(.transfer) }
         case .appendResponse(let round, let outcome):
@@ -304,7 +305,8 @@ extension RaftNode {
             if request.kind == .transfer { transferTerm = term }
         // Drop pre-votes that were granted for a different campaign.
         case .voteResponse(.preVote, isGranted: true): return message.term == term.next
-        case .append, .heartbeat, .quiescentHeartbeat, .snapshotChunk: becomeFollower(term: message.term, leader: message.from)
+        case .append, .heartbeat, .quiescentHeartbeat, .snapshotChunk:
+            becomeFollower(term: message.term, leader: message.from)
         default: becomeFollower(term: message.term, leader: nil)
         }
         return true

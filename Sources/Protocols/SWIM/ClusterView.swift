@@ -51,7 +51,8 @@ package struct PoolSnapshot: Sendable {
         let direct = Set(snapshots.map(\.pool))
         for snapshot in snapshots {
             for member in snapshot.members { take(member, snapshot.pool, isDirect: true) }
-            for (pool, members) in snapshot.otherPoolTables.sorted(by: { $0.key < $1.key }) where !direct.contains(pool) {
+            for (pool, members) in snapshot.otherPoolTables.sorted(by: { $0.key < $1.key }) where !direct.contains(pool)
+            {
                 for member in members { take(member, pool, isDirect: false) }
             }
         }

@@ -60,7 +60,10 @@ extension Membership {
     mutating func speedUpAntiEntropy() {
         equalViewsInRow = 0
         compareGeneration &+= 1
-        after(timings.fastAntiEntropyPeriod / 2 + random(timings.fastAntiEntropyPeriod), .compareViews(generation: compareGeneration))
+        after(
+            timings.fastAntiEntropyPeriod / 2 + random(timings.fastAntiEntropyPeriod),
+            .compareViews(generation: compareGeneration)
+        )
     }
 
     mutating func compareBuckets(_ buckets: [UInt32], from source: MemberEndpoint) {
@@ -223,7 +226,8 @@ extension Membership {
         let age = Int64(entry.ageSeconds) * 1_000_000_000
         let remainingRetention = configuration.deadRetention.wholeNanoseconds - age
         // Skips old tombstones, which would otherwise circulate for ever among nodes that have just dropped them.
-        guard remainingRetention > configuration.deadRetention.wholeNanoseconds / 2, members.count < configuration.memberLimit
+        guard remainingRetention > configuration.deadRetention.wholeNanoseconds / 2,
+            members.count < configuration.memberLimit
         else { return }
         var member = Member(
             node: entry.member.node,

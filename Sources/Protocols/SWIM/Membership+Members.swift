@@ -64,7 +64,8 @@ extension Membership {
         guard !tombstones.isEmpty else { return nil }
         var oldest: Member?
         for _ in 0..<8 {
-            guard let member = members[tombstones[Int(truncatingIfNeeded: generator.next() % UInt64(tombstones.count))]],
+            guard
+                let member = members[tombstones[Int(truncatingIfNeeded: generator.next() % UInt64(tombstones.count))]],
                 member.key != key
             else { continue }
             if oldest.map({ member.changedAt < $0.changedAt }) ?? true { oldest = member }

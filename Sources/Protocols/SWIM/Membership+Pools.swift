@@ -82,7 +82,9 @@ extension Membership {
     /// Applies entries from the node's other pool, and gossips them in this one.
     package mutating func mergeBridged(_ entries: [PoolEntry], now: ContinuousClock.Instant) {
         advance(to: now)
-        for entry in entries { mergePoolEntry(entry, shouldGossip: entries.count <= Self.gossipBatchLimit, acceptsSameFacts: false) }
+        for entry in entries {
+            mergePoolEntry(entry, shouldGossip: entries.count <= Self.gossipBatchLimit, acceptsSameFacts: false)
+        }
     }
 
     // MARK: Merging
@@ -97,13 +99,16 @@ extension Membership {
         guard update.facts.bytes.count <= configuration.factsByteLimit else { return }
         let key = MemberKey(update.node)
         let age = Int64(poolEntry.entry.ageSeconds) * 1_000_000_000
-        guard let member = otherPoolTables[poolEntry.pool]?[key] else { return admit(poolEntry, age: age, shouldGossip: shouldGossip) }
+        guard let member = otherPoolTables[poolEntry.pool]?[key] else {
+            return admit(poolEntry, age: age, shouldGossip: shouldGossip)
+        }
         guard member.node == update.node else { return }
         let isLater =
             update.incarnation > member.incarnation
             || update.incarnation == member.incarnation && poolEntry.entry.status.order > member.status.order
         let hasFacts =
-            update.facts.version > member.facts.version && (acceptsSameFacts || update.facts.bytes != member.facts.bytes)
+            update.facts.version > member.facts.version
+            && (acceptsSameFacts || update.facts.bytes != member.facts.bytes)
         guard isLater || hasFacts else { return }
         let before = member.status
         let moment = clock - age
@@ -136,7 +141,8 @@ extension Membership {
     private mutating func admit(_ poolEntry: PoolEntry, age: Int64, shouldGossip: Bool) {
         let remainingRetention = configuration.deadRetention.wholeNanoseconds - age
         // Skip old tombstones, which would otherwise circulate forever, as `storeTombstone` does for this pool.
-        guard poolEntry.entry.status.isLive || remainingRetention > configuration.deadRetention.wholeNanoseconds / 2 else { return }
+        guard poolEntry.entry.status.isLive || remainingRetention > configuration.deadRetention.wholeNanoseconds / 2
+        else { return }
         guard otherPoolMemberCount < configuration.memberLimit,
             otherPoolTables[poolEntry.pool] != nil || otherPoolTables.count < GossipLimits.poolCount
         else { return report(.tableFull(refused: poolEntry.entry.member.node)) }

@@ -115,7 +115,8 @@ extension Membership {
 
     /// Repeats the suspicion to the suspect, because only the suspect can refute it.
     mutating func remindSuspect(_ target: MemberKey, stamp: UInt32) {
-        guard let suspicion = suspicions[target], suspicion.stamp == stamp, suspicion.reminderCount < Self.reminderLimit,
+        guard let suspicion = suspicions[target], suspicion.stamp == stamp,
+            suspicion.reminderCount < Self.reminderLimit,
             let member = members[target], member.status == .suspect, let accusation = accusation(of: target)
         else { return }
         suspicions[target]?.reminderCount += 1

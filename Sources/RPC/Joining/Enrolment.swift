@@ -125,7 +125,8 @@ package struct Enrolment: Sendable {
         )
     }
 
-    private func requestCertificate(_ client: RPCClient, _ request: [UInt8], _ tls: TLSContext) async throws -> [UInt8] {
+    private func requestCertificate(_ client: RPCClient, _ request: [UInt8], _ tls: TLSContext) async throws -> [UInt8]
+    {
         do {
             let method = Method.enrol
             let payload = try method.payload(.with { $0.request = Data(request) }, signedBy: tls)
@@ -142,7 +143,9 @@ package struct Enrolment: Sendable {
     ///
     /// With a token, the handshake did not authenticate the agent, so this check is the only protection.
     func complete(_ pending: PendingCertificate, with answer: [UInt8]) throws -> IdentityBundle {
-        let pinnedAuthorities = try readAuthorities(pem: answer, place: "the answer").filter { $0.fingerprintDigits == caFingerprint }
+        let pinnedAuthorities = try readAuthorities(pem: answer, place: "the answer").filter {
+            $0.fingerprintDigits == caFingerprint
+        }
         return try pending.completed(with: answer, trusting: pinnedAuthorities, now: WallClock.now())
     }
 }

@@ -3,7 +3,12 @@ import TLS
 
 extension Method<WireAccessShowRequest, WireAccessReply> {
     /// The security settings.
-    package static let accessShow = Self(.accessShow, place: .leaderElseHere, right: .user(.read), idempotentForm: { $0 })
+    package static let accessShow = Self(
+        .accessShow,
+        place: .leaderElseHere,
+        right: .user(.read),
+        idempotentForm: { $0 }
+    )
 }
 
 extension Method<WireAccessGatesRequest, WireAccessReply> {

@@ -3,17 +3,32 @@ import TLS
 
 extension Method<WireDatasetListRequest, WireDatasetListReply> {
     /// The data sets that the user may use.
-    package static let datasetList = Self(.datasetList, place: .leaderElseHere, right: .user(.read), idempotentForm: { $0 })
+    package static let datasetList = Self(
+        .datasetList,
+        place: .leaderElseHere,
+        right: .user(.read),
+        idempotentForm: { $0 }
+    )
 }
 
 extension Method<WireDatasetShowRequest, WireDatasetReply> {
     /// A data set with its versions and grants.
-    package static let datasetShow = Self(.datasetShow, place: .leaderElseHere, right: .user(.read), idempotentForm: { $0 })
+    package static let datasetShow = Self(
+        .datasetShow,
+        place: .leaderElseHere,
+        right: .user(.read),
+        idempotentForm: { $0 }
+    )
 }
 
 extension Method<WireLineageRequest, WireLineageReply> {
     /// One page of the lineage of versions: their sources and their derivatives.
-    package static let datasetLineage = Self(.lineage, place: .leaderElseHere, right: .user(.read), idempotentForm: { $0 })
+    package static let datasetLineage = Self(
+        .lineage,
+        place: .leaderElseHere,
+        right: .user(.read),
+        idempotentForm: { $0 }
+    )
 }
 
 extension Method<WireDatasetGrantRequest, WireDatasetReply> {

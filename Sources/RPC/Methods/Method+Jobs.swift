@@ -14,7 +14,13 @@ extension Method<WireJobSubmitRequest, WireJobSubmitReply> {
 
 extension Method<WireJobPlanRequest, WireJobPlanReply> {
     /// A dry run of a submission.
-    package static let jobPlan = Self(.jobPlan, place: .leader, right: .user(.read), effect: .read, idempotentForm: { $0 })
+    package static let jobPlan = Self(
+        .jobPlan,
+        place: .leader,
+        right: .user(.read),
+        effect: .read,
+        idempotentForm: { $0 }
+    )
 }
 
 extension Method<WireJobListRequest, WireJobListReply> {

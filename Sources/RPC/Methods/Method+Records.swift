@@ -6,7 +6,12 @@ import TLS
 
 extension Method<WireAuditSearchRequest, WireAuditSearchReply> {
     /// One page of the audit log on disk.
-    package static let auditSearch = Self(.auditSearch, place: .leaderElseHere, right: .user(.read), idempotentForm: { $0 })
+    package static let auditSearch = Self(
+        .auditSearch,
+        place: .leaderElseHere,
+        right: .user(.read),
+        idempotentForm: { $0 }
+    )
 }
 
 extension Method<WireRecordRetentionRequest, WireRecordRetentionReply> {

@@ -3,7 +3,12 @@ import TLS
 
 extension Method<WireSharesShowRequest, WireSharesReply> {
     /// Accounts with their usage, queues and reservations.
-    package static let sharesShow = Self(.sharesShow, place: .leaderElseHere, right: .user(.read), idempotentForm: { $0 })
+    package static let sharesShow = Self(
+        .sharesShow,
+        place: .leaderElseHere,
+        right: .user(.read),
+        idempotentForm: { $0 }
+    )
 }
 
 extension Method<WireAccountSetRequest, WireSharesReply> {

@@ -3,7 +3,12 @@ import TLS
 
 extension Method<WireKeyringListRequest, WireKeyringListReply> {
     /// The gossip encryption keys, without their secrets.
-    package static let keyringList = Self(.keyringList, place: .leaderElseHere, right: .user(.admin), idempotentForm: { $0 })
+    package static let keyringList = Self(
+        .keyringList,
+        place: .leaderElseHere,
+        right: .user(.admin),
+        idempotentForm: { $0 }
+    )
 }
 
 extension Method<WireKeyringRotateRequest, WireKeyringRotateReply> {

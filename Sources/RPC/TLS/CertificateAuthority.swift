@@ -345,7 +345,9 @@ struct CertificateDraft {
         var bytes = [UInt8](repeating: 0, count: 16)
         guard unsafe RAND_bytes(&bytes, 16) == 1 else { throw TLSError.library("generating a serial number") }
         bytes[0] &= 0x7f
-        guard let number = unsafe BN_bin2bn(bytes, 16, nil) else { throw TLSError.library("generating a serial number") }
+        guard let number = unsafe BN_bin2bn(bytes, 16, nil) else {
+            throw TLSError.library("generating a serial number")
+        }
         defer { unsafe BN_free(number) }
         guard unsafe BN_to_ASN1_INTEGER(number, X509_get_serialNumber(pointer)) != nil else {
             throw TLSError.library("generating a serial number")

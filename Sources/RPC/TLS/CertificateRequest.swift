@@ -151,9 +151,13 @@ package struct PendingCertificate: Sendable {
         let identity = try certificate.identity
         // An autoscaled machine requests a worker identity, but gets an owned one if its machine class belongs to a
         // user.
-        let isOwnedInstead = identity.owner != nil && identity.uri == requestedIdentity.uri && requestedIdentity != oldBundle.identity
-        guard identity == requestedIdentity || isOwnedInstead else { throw refuse("its certificate is for \(identity)") }
-        guard certificate.notAfter > oldBundle.certificate.notAfter || requestedIdentity != oldBundle.identity, certificate.notAfter > now
+        let isOwnedInstead =
+            identity.owner != nil && identity.uri == requestedIdentity.uri && requestedIdentity != oldBundle.identity
+        guard identity == requestedIdentity || isOwnedInstead else {
+            throw refuse("its certificate is for \(identity)")
+        }
+        guard certificate.notAfter > oldBundle.certificate.notAfter || requestedIdentity != oldBundle.identity,
+            certificate.notAfter > now
         else {
             throw refuse("its certificate expires at \(certificate.notAfter), no later than the current one")
         }

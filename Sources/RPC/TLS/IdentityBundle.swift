@@ -111,7 +111,8 @@ package struct IdentityBundle: Sendable {
     /// (`newcomer`) identity.
     package func replace(_ path: String) throws {
         let old = try IdentityBundle.load(path)
-        let replacesBootstrapIdentity = if case .newcomer(_, _, let node, _) = old.identity { node == identity.node } else { false }
+        let replacesBootstrapIdentity =
+            if case .newcomer(_, _, let node, _) = old.identity { node == identity.node } else { false }
         guard old.identity == identity || replacesBootstrapIdentity else {
             throw TLSError(
                 .argument,

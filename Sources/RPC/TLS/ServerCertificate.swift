@@ -12,7 +12,8 @@ package struct ServerCertificate: Sendable {
     /// Reads a certificate chain and its key from PEM files, which may be the same file.
     package init(certificateFile: String, keyFile: String) throws {
         let remedy = "name a PEM file"
-        let certificates = try PEMContents(SecretFile.read(certificateFile, isSecret: false, missingHint: remedy)).certificates
+        let certificates = try PEMContents(SecretFile.read(certificateFile, isSecret: false, missingHint: remedy))
+            .certificates
         // The file's mode is not checked, because administrators often make HTTPS keys group-readable.
         guard let key = try PEMContents(SecretFile.read(keyFile, isSecret: false, missingHint: remedy)).key else {
             throw TLSError(.file, "\(keyFile) holds no private key: name a PEM file without a passphrase")

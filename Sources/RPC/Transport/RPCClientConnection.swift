@@ -214,7 +214,8 @@ final class RPCClientConnection: ChannelInboundHandler {
             )
             return
         }
-        let agentVersions = ProtocolVersion(rawValue: hello.minimumVersion)...ProtocolVersion(rawValue: hello.maximumVersion)
+        let agentVersions =
+            ProtocolVersion(rawValue: hello.minimumVersion)...ProtocolVersion(rawValue: hello.maximumVersion)
         guard let version = ProtocolVersion.negotiate(configuration.versions, agentVersions) else {
             let older = agentVersions.upperBound < configuration.versions.lowerBound ? "agent" : "client"
             abandon(

@@ -78,10 +78,13 @@ struct ForwardCommand: GodwitCommand {
             try context.output.send(
                 options.outputOptions.output == .json
                     ? "\"\(boundAddress)\"\n"
-                    : oneLine("Forwarding \(boundAddress) to \(target) through node \(pass.node). Ctrl-C ends it.") + "\n"
+                    : oneLine("Forwarding \(boundAddress) to \(target) through node \(pass.node). Ctrl-C ends it.")
+                        + "\n"
             )
             if listener.channel.localAddress?.isLoopback != true {
-                context.diagnostics.write("godwit: warning: every machine that reaches \(boundAddress) uses your access\n")
+                context.diagnostics.write(
+                    "godwit: warning: every machine that reaches \(boundAddress) uses your access\n"
+                )
             }
             try await withThrowingTaskGroup(of: Void.self) { group in
                 var count = 0
@@ -108,9 +111,11 @@ struct ForwardCommand: GodwitCommand {
     private func listen(on loop: any EventLoop) async throws -> NIOAsyncChannel<TunnelledSocket?, Never> {
         do {
             return try await ServerBootstrap(group: loop).serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-                .bind(host: local.name, port: Int(local.port)) { [anyUser] channel -> EventLoopFuture<TunnelledSocket?> in
+                .bind(host: local.name, port: Int(local.port)) {
+                    [anyUser] channel -> EventLoopFuture<TunnelledSocket?> in
                     let acceptsAnyUser = anyUser || channel.parent?.localAddress?.isLoopback == false
-                    guard acceptsAnyUser || LoopbackClient(from: channel.remoteAddress, to: channel.localAddress).isOwn else {
+                    guard acceptsAnyUser || LoopbackClient(from: channel.remoteAddress, to: channel.localAddress).isOwn
+                    else {
                         // Defer the close, because the listener has not registered the channel yet.
                         channel.eventLoop.execute { channel.close(promise: nil) }
                         return channel.eventLoop.makeSucceededFuture(nil)

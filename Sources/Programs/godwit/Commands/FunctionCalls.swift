@@ -50,7 +50,9 @@ struct FunctionCallCommand: GodwitCommand {
         if !parameters.allSatisfy({ $0.dropFirst().contains("=") }) {
             throw ValidationError("give --set a name and a value, as in --set THRESHOLD=0.8")
         }
-        if noWait, results.to != nil { throw ValidationError("--to cannot be used with --no-wait; pass it to 'godwit function result'") }
+        if noWait, results.to != nil {
+            throw ValidationError("--to cannot be used with --no-wait; pass it to 'godwit function result'")
+        }
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
@@ -167,7 +169,9 @@ struct ResultOptions: ParsableArguments {
         var attempts = 0
         while ["queued", "running"].contains(reply.call.state) {
             let secondsLeft = deadline - context.now()
-            guard secondsLeft > 0 else { throw CommandFailure(.timedOut, "call \(first.call.name) has not ended; \(fetchHint)") }
+            guard secondsLeft > 0 else {
+                throw CommandFailure(.timedOut, "call \(first.call.name) has not ended; \(fetchHint)")
+            }
             let seconds = min(20, secondsLeft, (options.timeout?.inSeconds ?? .infinity) / 2)
             let request = WireFunctionCallShowRequest.with {
                 $0.call = first.call.id

@@ -27,7 +27,9 @@ struct InviteOptions: ParsableArguments {
         in context: CommandContext
     ) async throws -> ExitStatus {
         guard address.count <= 8 else { throw CommandFailure(.usage, "give --address at most 8 times") }
-        let addresses = try mappingLocalErrors { try address.map { try AgentAddress($0, place: "--address").description } }
+        let addresses = try mappingLocalErrors {
+            try address.map { try AgentAddress($0, place: "--address").description }
+        }
         let key = try mappingTLSErrors { try TokenKey.random() }
         var request = request
         request.keyHash = key.hash

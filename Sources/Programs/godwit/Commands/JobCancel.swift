@@ -90,7 +90,9 @@ struct JobCancel: GodwitCommand {
             }
             var userFilter = filter
             userFilter.user = user
-            let list = try await WireJobListRequest().allPages { [userFilter] in try await userFilter.page($0, on: connection) }
+            let list = try await WireJobListRequest().allPages { [userFilter] in
+                try await userFilter.page($0, on: connection)
+            }
             return (printable(user), list.jobs)
         }
         // Cancelling an array or a workflow also cancels its jobs.
@@ -98,7 +100,9 @@ struct JobCancel: GodwitCommand {
         let selectedJobs = matchingJobs.filter { !ids.contains($0.parentID) && !$0.isServiceOrFunction }
         let skippedNames = matchingJobs.filter { $0.isServiceOrFunction && $0.parentID.isEmpty }.map(\.name)
         if !skippedNames.isEmpty {
-            context.diagnostics.write("godwit: services and functions are not cancelled: \(abbreviatedList(skippedNames))\n")
+            context.diagnostics.write(
+                "godwit: services and functions are not cancelled: \(abbreviatedList(skippedNames))\n"
+            )
         }
         let selectionText =
             "\(selectedJobs.count) \(selectedJobs.count == 1 ? "job" : "jobs") of \(user) (\(abbreviatedList(selectedJobs.map(\.name))))"
@@ -106,7 +110,10 @@ struct JobCancel: GodwitCommand {
             context.diagnostics.write("godwit: \(user) has no such jobs; nothing was cancelled\n")
         } else if !yes {
             guard let answer = context.ask("Cancel \(selectionText)? [y/N] ") else {
-                throw CommandFailure(.usage, "this would cancel \(selectionText), and there is no terminal to ask on; add --yes")
+                throw CommandFailure(
+                    .usage,
+                    "this would cancel \(selectionText), and there is no terminal to ask on; add --yes"
+                )
             }
             guard ["y", "yes"].contains(trimmed(answer).lowercased()) else {
                 throw CommandFailure(.failure, "nothing was cancelled")
@@ -114,7 +121,9 @@ struct JobCancel: GodwitCommand {
         }
         // Cancel queued jobs first, or they would start on the capacity that the others free.
         let queuedState = JobState.queued.rawValue
-        return (selectedJobs.filter { $0.state == queuedState } + selectedJobs.filter { $0.state != queuedState }).map { ($0.id, $0.name) }
+        return (selectedJobs.filter { $0.state == queuedState } + selectedJobs.filter { $0.state != queuedState }).map {
+            ($0.id, $0.name)
+        }
     }
 
     /// Tries to cancel every job, and returns the exit status of the last failure.

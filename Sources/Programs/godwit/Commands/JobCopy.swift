@@ -102,7 +102,8 @@ struct JobCopy: GodwitCommand {
             let localErrors = await localErrorTail
             guard status != 0 || localStatus != 0 else { return .success }
             let errorText =
-                status == 0 ? "here: \(localErrors)" : "in the container: \(String(decoding: errorOutput, as: UTF8.self))"
+                status == 0
+                ? "here: \(localErrors)" : "in the container: \(String(decoding: errorOutput, as: UTF8.self))"
             throw CommandFailure(
                 .failure,
                 "\(TarCopy.split(source.path).name) was not copied, or only in part; \(errorText)"

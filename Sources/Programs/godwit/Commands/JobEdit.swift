@@ -42,7 +42,8 @@ struct JobEdit: GodwitCommand {
             throw CommandFailure(.failure, "\(details.job.name) belongs to a \(kind); use 'godwit \(kind) apply'")
         }
         let now = Timestamp(seconds: context.now())
-        guard details.job.parentID.isEmpty, let old = Self.parse(Array(details.specificationJson.utf8), in: "/", now: now),
+        guard details.job.parentID.isEmpty,
+            let old = Self.parse(Array(details.specificationJson.utf8), in: "/", now: now),
             !details.job.hasCounts || old.array != nil || old.schedule != nil,
             try await !hasTemplates(details.job, old, in: context)
         else {
@@ -181,14 +182,18 @@ struct JobEdit: GodwitCommand {
             )
         }
         if let placeholder = new?.privateParts.first(where: ["(sealed)", "(not kept)"].contains) {
-            throw CommandFailure(.failure, "a text or URL is not known here; replace '\(placeholder)', and submit the file")
+            throw CommandFailure(
+                .failure,
+                "a text or URL is not known here; replace '\(placeholder)', and submit the file"
+            )
         }
         guard job.hasEnded || new?.name ?? old.name == old.name else {
             throw CommandFailure(.failure, "a job cannot be renamed; submit the file to create a new job")
         }
         let previous = Self.uploads(of: old)
         let newUploads = new.map(Self.uploads) ?? []
-        if let renamedUpload = newUploads.first(where: { upload in !previous.contains { $0 == upload } && previous.contains { $0.digest == upload.digest }
+        if let renamedUpload = newUploads.first(where: { upload in
+            !previous.contains { $0 == upload } && previous.contains { $0.digest == upload.digest }
         }) {
             throw CommandFailure(
                 .failure,

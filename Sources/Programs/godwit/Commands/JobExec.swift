@@ -48,7 +48,13 @@ struct JobExec: GodwitCommand {
             // Catch Ctrl-C, because the terminal must be restored before exiting.
             context.divertInterrupt(receiver)
             return try await Session(interactive: interactive, tty: tty, isRaw: options.outputOptions.raw)
-                .run(Array(commandLine.dropFirst()), in: commandLine[0], through: agent, until: interruptions, in: context)
+                .run(
+                    Array(commandLine.dropFirst()),
+                    in: commandLine[0],
+                    through: agent,
+                    until: interruptions,
+                    in: context
+                )
         }
     }
 }

@@ -108,7 +108,9 @@ struct JobList: GodwitCommand {
                     if !page.nextPageToken.isEmpty { layout.isContinued = true }
                     guard !page.jobs.isEmpty || page.nextPageToken.isEmpty && !hasJobs else { return }
                     hasJobs = true
-                    try options.print(withoutStalenessNote(page), in: context) { lines(page.jobs, or: emptyMessage, $0, &layout) }
+                    try options.print(withoutStalenessNote(page), in: context) {
+                        lines(page.jobs, or: emptyMessage, $0, &layout)
+                    }
                 }
             }
             return .success

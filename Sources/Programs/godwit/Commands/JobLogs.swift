@@ -126,7 +126,9 @@ struct LogReader {
         var wasConnected = isJobKnown
         var hadEnded = false
         var partialLines: [Int: WireLogLine] = [:]
-        defer { try? show(partialLines.keys.sorted().compactMap { partialLines[$0] }, of: job, &isMidLine, style, context) }
+        defer {
+            try? show(partialLines.keys.sorted().compactMap { partialLines[$0] }, of: job, &isMidLine, style, context)
+        }
         while true {
             do {
                 let finalRequest = request

@@ -87,7 +87,8 @@ struct LoginCommand: GodwitCommand {
                 right: UserRight(role: token.role) ?? .read
             )
             // Store the CAs that a verified agent has sent, so that the next login works after a CA rotation.
-            let authorities = (try? readAuthorities(pem: Array(loginOptions.caPem.utf8), place: "")) ?? endpoint.authorities
+            let authorities =
+                (try? readAuthorities(pem: Array(loginOptions.caPem.utf8), place: "")) ?? endpoint.authorities
             let identity = try AccessToken(reply.secret).key
                 .bundle(as: user, trusting: authorities, until: Timestamp(seconds: token.expiresUnixSeconds + 1))
             try contexts.save(name, identity: identity, agents: endpoint.agents.map(\.description))
@@ -103,10 +104,16 @@ struct LoginCommand: GodwitCommand {
     private func endpoint(_ contexts: Contexts, _ name: String) async throws -> ClusterEndpoint {
         let addresses = try agents.flatMap { $0.split(separator: ",") }.map { try AgentAddress($0, place: "--agent") }
         if let cluster, let caFingerprint {
-            let unverifiedEndpoint = ClusterEndpoint(cluster: ClusterID(rawValue: cluster), authorities: [], agents: addresses)
+            let unverifiedEndpoint = ClusterEndpoint(
+                cluster: ClusterID(rawValue: cluster),
+                authorities: [],
+                agents: addresses
+            )
             let loginOptions = try await unverifiedEndpoint.loginOptions(software: Self.software)
             let expectedFingerprint = caFingerprint.lowercased().filter { $0 != ":" }
-            let matchingCAs = try readCertificates(pem: Array(loginOptions.caPem.utf8)).filter { $0.fingerprintDigits == expectedFingerprint }
+            let matchingCAs = try readCertificates(pem: Array(loginOptions.caPem.utf8)).filter {
+                $0.fingerprintDigits == expectedFingerprint
+            }
             guard !matchingCAs.isEmpty else {
                 throw RPCFailure(
                     .forbidden,

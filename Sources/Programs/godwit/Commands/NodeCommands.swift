@@ -95,7 +95,8 @@ struct NodeCordon: GodwitCommand {
         let reply = try await options.withConnection(in: context) { try await $0.call(.nodeCordon, finalRequest) }
         try options.print(reply, in: context) { style in
             let count = reply.node.runningJobs
-            let runningNote = count == 0 ? "" : "; \(style.count(count, "job")) on it \(count == 1 ? "keeps" : "keep") running"
+            let runningNote =
+                count == 0 ? "" : "; \(style.count(count, "job")) on it \(count == 1 ? "keeps" : "keep") running"
             return ["\(node.node) takes no new jobs\(runningNote)"]
         }
         return .success

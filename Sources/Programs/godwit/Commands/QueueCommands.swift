@@ -276,7 +276,9 @@ struct NodeLabel: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = try request()
-        let status = try await options.callAndPrint(.nodeLabel, request, in: context, warnings: \.warnings) { style, reply in
+        let status = try await options.callAndPrint(.nodeLabel, request, in: context, warnings: \.warnings) {
+            style,
+            reply in
             ["\(node) has \(reply.labels.isEmpty ? "no labels" : printable(style.labels(reply.labels)))"]
         }
         if request.removeLabels.contains("ingress-keys") || request.labels["ingress-keys", default: "yes"] != "yes" {

@@ -63,7 +63,8 @@ struct ServiceWait: ParsableArguments {
                     throw CommandFailure(.timedOut, "service \(first.name) is still \(service.state)\(detail)")
                 }
                 // Report the reason for a delay only after a few seconds.
-                if waitedSeconds > 5, !service.message.isEmpty, reportedMessages.count < 100, reportedMessages.insert(service.message).inserted
+                if waitedSeconds > 5, !service.message.isEmpty, reportedMessages.count < 100,
+                    reportedMessages.insert(service.message).inserted
                 {
                     context.diagnostics.write("godwit: \(oneLine(service.message))\n")
                 }

@@ -71,7 +71,12 @@ struct ServiceApply: GodwitCommand {
         var status = ExitStatus.success
         let start = context.now()
         for var reply in replies {
-            reply.service = try await waitOptions.waitForChange(reply.service, since: start, options: options, in: context)
+            reply.service = try await waitOptions.waitForChange(
+                reply.service,
+                since: start,
+                options: options,
+                in: context
+            )
             let failure = ServiceWait.failure(of: reply.service, version: reply.version)
             try options.print(reply, in: context) { failure == nil ? [$0.serviceLine(reply.service)] : [] }
             failure?.report(in: context)
@@ -230,7 +235,9 @@ struct ServiceLogs: GodwitCommand {
         var service = try await options.service(name.service, in: context).service
         guard follow else {
             var status = ExitStatus.success
-            for job in Self.startedInstances(service) { status = try await print(job, of: service, in: context) ?? status }
+            for job in Self.startedInstances(service) {
+                status = try await print(job, of: service, in: context) ?? status
+            }
             return status
         }
         context.onInterrupt("")

@@ -70,7 +70,8 @@ extension DocumentArgument {
         let names: [String]
         do { names = try FileSystem.list(folder) } catch { throw CommandFailure(.failure, "\(error)") }
         let files = names.sorted().filter { name in
-            !name.hasPrefix(".") && jobFileExtensions.contains(where: name.hasSuffix) && !File.exists(folder + name + "/")
+            !name.hasPrefix(".") && jobFileExtensions.contains(where: name.hasSuffix)
+                && !File.exists(folder + name + "/")
         }
         guard !files.isEmpty else {
             throw CommandFailure(
@@ -100,7 +101,8 @@ extension SubmitOptions {
             } catch let failure as CommandFailure {
                 failure.report(in: context)
                 let remainingFiles = files.dropFirst(jobs.count + 1).map(\.source.name)
-                let uncertaintyNote = [.unreachable, .timedOut].contains(failure.status) ? ", which may have arrived" : ""
+                let uncertaintyNote =
+                    [.unreachable, .timedOut].contains(failure.status) ? ", which may have arrived" : ""
                 throw CommandFailure(
                     failure.status,
                     "stopped at \(source.name)\(uncertaintyNote); submitted: \(jobs.isEmpty ? "none" : abbreviatedList(jobs.map(\.name)))"

@@ -41,7 +41,8 @@ func validateJobNames(_ names: [String], limit: Int = 1000) throws {
 /// The first few of many names, for a message.
 func abbreviatedList(_ names: [String]) -> String {
     let omittedCount = names.count - 10
-    return names.prefix(10).map { printable($0) }.joined(separator: ", ") + (omittedCount > 0 ? " and \(omittedCount) more" : "")
+    return names.prefix(10).map { printable($0) }.joined(separator: ", ")
+        + (omittedCount > 0 ? " and \(omittedCount) more" : "")
 }
 
 extension ClusterOptions {

@@ -33,7 +33,9 @@ struct UnknownList: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireUnknownListRequest.with { $0.id = id ?? "" }
-        return try await options.callAndPrint(.unknownList, request, in: context, warnings: \.warnings) { style, reply in
+        return try await options.callAndPrint(.unknownList, request, in: context, warnings: \.warnings) {
+            style,
+            reply in
             guard !reply.items.isEmpty else { return ["no unknown data"] }
             let rows: [[String]] = reply.items.map { item in
                 let size: String = item.sizeBytes > 0 ? style.bytes(UInt64(item.sizeBytes)) : ""

@@ -54,7 +54,9 @@ struct VPNAdd: GodwitCommand {
         }
         guard let endpoint else { return }
         let parts = endpoint.split(separator: ":")
-        guard gateway != nil, Self.hasOnlyAddressCharacters(endpoint), parts.count > 1, UInt16(parts[parts.count - 1]) ?? 0 > 0 else {
+        guard gateway != nil, Self.hasOnlyAddressCharacters(endpoint), parts.count > 1,
+            UInt16(parts[parts.count - 1]) ?? 0 > 0
+        else {
             throw ValidationError("--endpoint is HOST:PORT, such as gw.example.org:7421, together with --gateway")
         }
     }
@@ -106,7 +108,10 @@ struct VPNAdd: GodwitCommand {
 
     private func text(_ reply: WireGuestAddReply, secret: [UInt8]) throws -> String {
         // Reject anything but addresses, so that an agent cannot inject a line that wg-quick(8) would run as root.
-        guard (reply.guest.addresses + reply.networks + [reply.endpoint, reply.nameServer]).allSatisfy(Self.hasOnlyAddressCharacters)
+        guard
+            (reply.guest.addresses + reply.networks + [reply.endpoint, reply.nameServer]).allSatisfy(
+                Self.hasOnlyAddressCharacters
+            )
         else {
             throw CommandFailure(
                 .failure,

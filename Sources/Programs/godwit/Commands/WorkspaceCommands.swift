@@ -98,7 +98,8 @@ struct WorkspaceList: GodwitCommand {
             )
             table.rows = reply.workspaces.map { workspace in
                 let cells = [
-                    workspace.name, workspace.id, workspace.user, workspace.template, workspace.state, workspace.node, workspace.datasets.joined(separator: ","),
+                    workspace.name, workspace.id, workspace.user, workspace.template, workspace.state, workspace.node,
+                    workspace.datasets.joined(separator: ","),
                 ]
                 return cells.map { .init($0) }
             }

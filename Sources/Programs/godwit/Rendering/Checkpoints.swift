@@ -120,7 +120,8 @@ extension Presentation {
                     + "\(bytes(region.length)) from byte \(region.offset) on, does not match its checksum"
             }
             let omittedCount = holder.damagedCount - min(holder.damagedCount, UInt64(regionLines.count))
-            return omittedCount > 0 ? regionLines + ["\(printable(holder.node)): and \(count(omittedCount, "more region"))"] : regionLines
+            return omittedCount > 0
+                ? regionLines + ["\(printable(holder.node)): and \(count(omittedCount, "more region"))"] : regionLines
         }
     }
 }

@@ -63,7 +63,8 @@ extension Presentation {
         let resultsNote =
             "results in volumes, folders and buckets stay; 'godwit dataset lineage \(reply.dataset.name) --down' "
             + "lists those places under WROTE"
-        return versionTable(reply.affected, in: WireLineageReply()) + [summary] + wrapped(printable(resultsNote), to: width)
+        return versionTable(reply.affected, in: WireLineageReply()) + [summary]
+            + wrapped(printable(resultsNote), to: width)
     }
 
     /// The versions and jobs of a lineage graph, with details of the job that produced its root.

@@ -268,7 +268,8 @@ extension Presentation {
         guard admission.predictedEndUnixSeconds > 0, admission.verdict != .infeasible || slack < 0 else {
             return "\(name) \(place); it may miss \(deadlineText)"
         }
-        return "\(name) \(place) and should be done \(length(abs(slack))) \(slack < 0 ? "after" : "before") \(deadlineText)"
+        return
+            "\(name) \(place) and should be done \(length(abs(slack))) \(slack < 0 ? "after" : "before") \(deadlineText)"
     }
 
     /// The output of `job plan`.

@@ -15,7 +15,8 @@ extension Presentation {
         }
         classes.rows = reply.classes.map { nodePool in
             let cells = [
-                nodePool.provider, nodePool.site, vcpus(nodePool.vcpus), size(nodePool.memoryBytes), "\(billedCount(nodePool, reply))",
+                nodePool.provider, nodePool.site, vcpus(nodePool.vcpus), size(nodePool.memoryBytes),
+                "\(billedCount(nodePool, reply))",
                 "\(nodePool.minimum)-\(nodePool.maximum)",
                 length(nodePool.timedBootSeconds > 0 ? nodePool.timedBootSeconds : nodePool.bootSeconds),
             ]
@@ -44,7 +45,9 @@ extension Presentation {
         guard let nodePool = reply.classes.first(where: { $0.name == name }) else { return [] }
         func pairs(_ all: [String: String]) -> String { all.map { "\($0)=\($1)" }.sorted().joined(separator: ", ") }
         let gpus = nodePool.gpus > 0 ? ", \(count(nodePool.gpus, "GPU")) \(nodePool.gpuModel)" : ""
-        let spare = nodePool.spare > 0 || nodePool.spareVcpus > 0 ? "; spare: \(nodePool.spare), \(vcpus(nodePool.spareVcpus)) vCPUs" : ""
+        let spare =
+            nodePool.spare > 0 || nodePool.spareVcpus > 0
+            ? "; spare: \(nodePool.spare), \(vcpus(nodePool.spareVcpus)) vCPUs" : ""
         let defaultIdle = nodePool.hasTimeLimitSeconds ? length(60) : "its boot time, at least a minute,"
         let idle = nodePool.hasIdleSeconds ? length(nodePool.idleSeconds) : defaultIdle
         var fields = FieldList()
@@ -55,9 +58,15 @@ extension Presentation {
         fields.add("labels", pairs(nodePool.labels))
         fields.add("nodes", nodePool.nodes.joined(separator: ", "))
         fields.add("join at", nodePool.join.joined(separator: ", "))
-        fields.add("machines", "\(nodePool.minimum) to \(nodePool.maximum)\(spare)\(nodePool.isPaused ? "; paused" : "")")
+        fields.add(
+            "machines",
+            "\(nodePool.minimum) to \(nodePool.maximum)\(spare)\(nodePool.isPaused ? "; paused" : "")"
+        )
         if nodePool.hasTimeLimitSeconds {
-            fields.add("time limit", "\(length(nodePool.timeLimitSeconds)); drained \(length(nodePool.drainTimeSeconds)) before")
+            fields.add(
+                "time limit",
+                "\(length(nodePool.timeLimitSeconds)); drained \(length(nodePool.drainTimeSeconds)) before"
+            )
         }
         fields.add("boot", "\(length(nodePool.bootSeconds)); given up after \(length(nodePool.bootLimitSeconds))")
         fields.add(nodePool.suspends ? "suspended" : "destroyed", "after \(idle) without a job")
@@ -72,9 +81,13 @@ extension Presentation {
             reply.plan.isEmpty ? ["No machine will be started or stopped unless demand changes."] : reply.plan
         for nodePool in reply.classes {
             let billedMachines = billedCount(nodePool, reply)
-            if nodePool.isPaused { sentences.append("Class \(nodePool.name) is paused, so these actions are not carried out.") }
+            if nodePool.isPaused {
+                sentences.append("Class \(nodePool.name) is paused, so these actions are not carried out.")
+            }
             guard billedMachines > 0, nodePool.price > 0 else { continue }
-            sentences.append("Class \(nodePool.name) costs \(money(Double(billedMachines) * nodePool.price, nodePool)) an hour now.")
+            sentences.append(
+                "Class \(nodePool.name) costs \(money(Double(billedMachines) * nodePool.price, nodePool)) an hour now."
+            )
         }
         return sentences.flatMap { wrapped(message($0), to: width) } + problems(reply)
     }
@@ -106,7 +119,8 @@ extension Presentation {
             budget.map { "\(amount.text(decimals: 2)) of \(money($0, nodePool))" } ?? money(amount, nodePool)
         }
         return [
-            money(nodePool.price, nodePool), spent(nodePool.spentToday, of: nodePool.hasDayBudget ? nodePool.dayBudget : nil),
+            money(nodePool.price, nodePool),
+            spent(nodePool.spentToday, of: nodePool.hasDayBudget ? nodePool.dayBudget : nil),
             spent(nodePool.spentThisMonth, of: nodePool.hasMonthBudget ? nodePool.monthBudget : nil),
         ]
     }

@@ -27,7 +27,10 @@ extension Presentation {
                 .init(member.state + drainSuffix, stateTone(member.state, isServing: drainSuffix.isEmpty)),
                 .init(member.gossip, gossipTone(member.gossip)),
                 .init(member.consensus, member.consensus == "leader" ? .strong : .plain),
-                .init(contactAge < 0 ? (member.gossip.isEmpty ? "never" : "by gossip") : contactAge == 0 ? "itself" : ago(contactAge)),
+                .init(
+                    contactAge < 0
+                        ? (member.gossip.isEmpty ? "never" : "by gossip") : contactAge == 0 ? "itself" : ago(contactAge)
+                ),
                 .init(String(member.incarnation)), .init(member.version),
             ]
         }
@@ -122,7 +125,8 @@ extension Presentation {
         var attribution = by.isEmpty ? "" : event.source == "membership" ? " (seen by \(by))" : isUser ? " (\(by))" : ""
         if !event.agent.isEmpty {
             let place = event.address.isEmpty ? "" : " at \(printable(event.address))"
-            attribution = " (\(by)\(place), \(event.onWordOfAgent ? "as claimed by" : "through") \(printable(event.agent)))"
+            attribution =
+                " (\(by)\(place), \(event.onWordOfAgent ? "as claimed by" : "through") \(printable(event.agent)))"
         }
         return "\(clock(event.timeUnixSeconds))  \(paint(padded(source, 10), .faint))  "
             + "\(paint(padded(kind, 9), tone))  \(sentence)\(attribution)"
@@ -206,7 +210,8 @@ extension Presentation {
         var jobTable = Table(columns: [
             .init(title: "JOB", minimumWidth: 10), .init(title: "NODE", minimumWidth: 6), .init(title: "STATE"),
             .init(title: "USED", isRightAligned: true), .init(title: "ALLOCATED", isRightAligned: true, dropOrder: 0),
-            .init(title: "MEMORY", isRightAligned: true, dropOrder: 1), .init(title: "PROGRESS", isRightAligned: true, dropOrder: 2),
+            .init(title: "MEMORY", isRightAligned: true, dropOrder: 1),
+            .init(title: "PROGRESS", isRightAligned: true, dropOrder: 2),
             .init(title: "GPU", isRightAligned: true, isOptional: true),
             .init(title: "GPU MEMORY", isRightAligned: true, isOptional: true),
             .init(title: "CONDITION", dropOrder: 3, isOptional: true),

@@ -78,7 +78,8 @@ extension Presentation {
         table.rows = service.instances.map { instance in
             [
                 .init(instance.name, .strong), .init(instance.state, instance.state == "notReady" ? .bad : .plain),
-                .init("\(instance.version)"), .init(instance.node), .init(instance.address), .init("\(instance.restarts)"),
+                .init("\(instance.version)"), .init(instance.node), .init(instance.address),
+                .init("\(instance.restarts)"),
                 .init(oneLine(instance.lastFailure)),
             ]
         }

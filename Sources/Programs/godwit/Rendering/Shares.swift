@@ -89,8 +89,13 @@ extension Presentation {
         table.rows = reservations.map { reservation in
             let gpus = reservation.each.gpus > 0 ? ", \(whole(reservation.each.gpus)) GPUs" : ""
             return [
-                .init(reservation.name, .strong), .init(moment(reservation.startUnixSeconds)), .init(clock(reservation.endUnixSeconds)),
-                .init(reservation.hasEach ? "\(vcpus(reservation.each.vcpus)) vCPUs, \(memory(reservation.each.memoryBytes))\(gpus)" : "all"),
+                .init(reservation.name, .strong), .init(moment(reservation.startUnixSeconds)),
+                .init(clock(reservation.endUnixSeconds)),
+                .init(
+                    reservation.hasEach
+                        ? "\(vcpus(reservation.each.vcpus)) vCPUs, \(memory(reservation.each.memoryBytes))\(gpus)"
+                        : "all"
+                ),
                 .init(reservation.accounts.isEmpty ? "maintenance" : reservation.accounts.joined(separator: ",")),
                 .init(reservation.nodes.joined(separator: ",")),
             ]

@@ -32,7 +32,8 @@ extension Presentation {
     func siteDetails(_ reply: WireSiteShowReply) -> [String] {
         var table = Table(columns: [
             .init(title: "LINK FROM"), .init(title: "TO"), .init(title: "DIALLED", minimumWidth: 12),
-            .init(title: "ROUND TRIP", isRightAligned: true), .init(title: "LIMIT", isRightAligned: true, isOptional: true),
+            .init(title: "ROUND TRIP", isRightAligned: true),
+            .init(title: "LIMIT", isRightAligned: true, isOptional: true),
         ])
         table.rows = reply.links.map { link in
             let address = link.address + (link.throughProxy ? " by proxy" : "")
@@ -92,7 +93,9 @@ extension Presentation {
                 .init(clock(route.sinceUnixSeconds)), .init(path.isEmpty ? "" : route.why),
             ]
         }
-        let missingRouteLines = reply.routes.filter(\.path.isEmpty).flatMap { paragraph("\($0.from) to \($0.site): \($0.why)") }
+        let missingRouteLines = reply.routes.filter(\.path.isEmpty).flatMap {
+            paragraph("\($0.from) to \($0.site): \($0.why)")
+        }
         return gatewayLines(table, silent: reply.silent) + missingRouteLines
     }
 

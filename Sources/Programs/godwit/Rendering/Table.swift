@@ -72,9 +72,12 @@ struct Table {
         }
         var widths = naturalWidths
         if let available = style.width {
-            while !fit(&widths, naturalWidths: naturalWidths, visibleColumns: visibleColumns, available: available), isFirst {
+            while !fit(&widths, naturalWidths: naturalWidths, visibleColumns: visibleColumns, available: available),
+                isFirst
+            {
                 let droppable = visibleColumns.filter { columns[$0].dropOrder != nil }
-                guard let droppedColumn = droppable.max(by: { columns[$0].dropOrder ?? 0 < columns[$1].dropOrder ?? 0 }) else {
+                guard let droppedColumn = droppable.max(by: { columns[$0].dropOrder ?? 0 < columns[$1].dropOrder ?? 0 })
+                else {
                     break
                 }
                 visibleColumns.removeAll { $0 == droppedColumn }
@@ -88,7 +91,8 @@ struct Table {
     private func fit(_ widths: inout [Int], naturalWidths: [Int], visibleColumns: [Int], available: Int) -> Bool {
         widths = naturalWidths
         while visibleColumns.reduce(2 * (visibleColumns.count - 1), { $0 + widths[$1] }) > available {
-            let candidates = visibleColumns.filter { column in columns[column].minimumWidth.map { widths[column] > $0 } ?? false
+            let candidates = visibleColumns.filter { column in
+                columns[column].minimumWidth.map { widths[column] > $0 } ?? false
             }
             guard let widest = candidates.max(by: { widths[$0] < widths[$1] }) else { return false }
             widths[widest] -= 1

@@ -184,7 +184,8 @@ extension Gateway {
         let avoided = peer.avoided.links
         let best = (avoided.isEmpty ? shortestPaths : map.paths(from: node, avoiding: avoided))?[peer.node] ?? []
         let currentCost = map.cost(peer.path, avoiding: avoided)
-        guard peer.hysteresis.shouldSwitch(currentCost, to: map.cost(best, avoiding: avoided) ?? 0, now: now), best != peer.path
+        guard peer.hysteresis.shouldSwitch(currentCost, to: map.cost(best, avoiding: avoided) ?? 0, now: now),
+            best != peer.path
         else { return true }
         let hasBroken = currentCost == nil && !peer.path.isEmpty
         // Penalize the peer briefly: it may have died, and the adverts that withdraw its other links may not have

@@ -178,7 +178,9 @@ package struct Gateway: Sendable {
             effects.append(.advertise(advert))
         }
         if now >= routeUpdateAt { updateRoutes(now: now) }
-        for position in activePeers { for id in peers[position].tunnels { sendDueMessages(id, of: position, now: now) } }
+        for position in activePeers {
+            for id in peers[position].tunnels { sendDueMessages(id, of: position, now: now) }
+        }
     }
 
     /// The probe interval, which grows with the number of links but still detects a failure within 0.35 s.

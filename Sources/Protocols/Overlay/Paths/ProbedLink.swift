@@ -64,7 +64,9 @@ package struct ProbedLink: Sendable {
             }
             // A link or machine that has stalled is likely to stall again, so the timeout grows.
             let gap = now - last.at
-            if gap < .milliseconds(500), gap > longestGap.length || now > longestGap.until { longestGap = (gap, now + .seconds(60)) }
+            if gap < .milliseconds(500), gap > longestGap.length || now > longestGap.until {
+                longestGap = (gap, now + .seconds(60))
+            }
         }
         last = (probe, now)
         deadline = now + max(period * Self.timeoutInPeriods, min(longestGap.length + period * 2, .milliseconds(300)))

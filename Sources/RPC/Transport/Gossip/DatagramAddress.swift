@@ -42,7 +42,8 @@ package struct DatagramAddress: Hashable, Sendable, CustomStringConvertible {
                 ipv4: UInt32(bigEndian: address4.address.sin_addr.s_addr),
                 port: UInt16(bigEndian: address4.address.sin_port)
             )
-        case .v6(let address6): self.init(address6.address.sin6_addr, port: UInt16(bigEndian: address6.address.sin6_port))
+        case .v6(let address6):
+            self.init(address6.address.sin6_addr, port: UInt16(bigEndian: address6.address.sin6_port))
         case .unixDomainSocket: return nil
         }
     }
