@@ -48,7 +48,7 @@ struct NetworkTests {
 
     @Test(arguments: ["127.0.0.1", "0.0.0.0", "224.0.0.1", "255.255.255.255", "10.42.0.0/16", "10.42.255.255/16"])
     func aReservedAddressIsRefused(text: String) {
-        #expect(problem(text)?.contains("take one of a node's network.subnet") == true)
+        #expect(problem(text)?.contains("choose a host address in a node's network.subnet") == true)
     }
 
     @Test func theAddressIsRequired() {

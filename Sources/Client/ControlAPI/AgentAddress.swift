@@ -2,7 +2,7 @@ import Transport
 
 /// The host and port of an agent.
 package struct AgentAddress: Sendable, Hashable, CustomStringConvertible {
-    /// The control plane's port unless told otherwise.
+    /// The control plane's default port.
     package static let defaultPort = 7420
 
     /// A name or an address; an IPv6 address without brackets.
@@ -15,7 +15,7 @@ package struct AgentAddress: Sendable, Hashable, CustomStringConvertible {
         self.port = port
     }
 
-    /// Reads `HOST`, `HOST:PORT`, `[ADDRESS]:PORT` or a bare IPv6 address; `place` says where the text stands.
+    /// Reads `HOST`, `HOST:PORT`, `[ADDRESS]:PORT` or a bare IPv6 address; `place` names its origin in errors.
     ///
     /// - Throws: `RPCFailure` with code `invalid`.
     package init(_ text: some StringProtocol, place: String) throws {

@@ -11,7 +11,7 @@ import TLS
 ///     NODE digest NUMBER
 ///     NODE disbelieved
 struct ReportedRevocations {
-    /// The most lines from one agent: enough for all revocations that a cluster keeps, each with a digest.
+    /// The line limit per agent: enough for all revocations that a cluster keeps, each with a digest.
     static let lineLimit = 20_000
     /// How many agents' reports of one revocation are kept, so that it survives when one of them is distrusted.
     private static let reporterLimit = 2

@@ -2,7 +2,7 @@ import JobModel
 
 // Symbolic links that lead out of the folders that a script sees, as `results -> /scratch/ada` does.
 extension BatchScript {
-    /// The most symbolic links that the kernel follows in one path.
+    /// The maximum number of symbolic links that the kernel follows in one path.
     private static let hopLimit = 40
     /// Beyond this number of mounts, only the links that the script names are followed.
     private static let mountLimit = 32

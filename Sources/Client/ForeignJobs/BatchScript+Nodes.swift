@@ -22,7 +22,7 @@ struct TaskLayout {
 
 // Scripts with several nodes or tasks.
 extension BatchScript {
-    /// Makes the job a gang if it has several nodes, and tells `mpirun` of its tasks.
+    /// Makes the job a multi-node job if needed, and configures `mpirun` for its tasks.
     func spread(_ layout: TaskLayout, at place: SourcePosition) {
         guard layout.nodes > 1 else {
             guard layout.tasks > 1 else { return }

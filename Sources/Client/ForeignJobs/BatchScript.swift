@@ -33,7 +33,7 @@ final class BatchScript {
     private var redirections: [String] = []
     /// The absolute paths of those files, as far as they are known before the start.
     private var streamPaths: [String] = []
-    /// The variables that the preparations set.
+    /// The environment variables that the launcher sets when the job starts.
     var launchVariables: Set<String> = []
     /// The interpreter for a script without a `#!` line.
     var interpreter = "/bin/bash"
@@ -159,7 +159,7 @@ final class BatchScript {
         for name in names.fields { draft.setVariable(name, String(value)) }
     }
 
-    // MARK: The start
+    // MARK: Launch
 
     /// Makes the script the job's command.
     ///
@@ -178,7 +178,7 @@ final class BatchScript {
             draft.refuse(.nowhere, "", "the script is larger than 120 KiB; move a part into a file that it calls")
         }
         if draft.mounts.contains(where: { $0.target == "/" }) {
-            draft.refuse(.nowhere, "", "the script would need all of / of the node; let it work in another folder")
+            draft.refuse(.nowhere, "", "the script would mount the node's root folder; run it in another folder")
         }
         let files = [("script", text)] + programs
         // Exit code 125 distinguishes a failure of the launcher from one of the script.

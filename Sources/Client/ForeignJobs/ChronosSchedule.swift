@@ -1,6 +1,6 @@
 import JobModel
 
-/// Reads `schedule` and `scheduleTimeZone` of a job of Chronos.
+/// Reads `schedule` and `scheduleTimeZone` of a Chronos job.
 ///
 /// With a zone, Chronos keeps the time of day that the start shows and drops the start's own offset.
 enum ChronosSchedule {

@@ -36,9 +36,9 @@ struct ChronosWorkflow {
                 draft.refuse(node.place, "parents", "'\(missing)' is not among these jobs; submit its file with them")
             }
             if parents.isEmpty == (job["schedule"] == nil) {
-                draft.refuse(node.place, "schedule", "a job of Chronos has either a schedule or parents; give it one")
+                draft.refuse(node.place, "schedule", "a Chronos job has either a schedule or parents; give it one")
             } else if let first = schedule, let other = job["schedule"], !Self.isSame(first, other) {
-                let message = "'\(draft.name)' has another schedule, and a workflow has one; submit the two apart"
+                let message = "'\(draft.name)' has a different schedule, but a workflow has only one; submit them separately"
                 draft.refuse(node.place, "schedule", message)
             } else if schedule == nil, parents.isEmpty {
                 schedule = job["schedule"]
@@ -49,7 +49,7 @@ struct ChronosWorkflow {
             jobs.append(.mapping(pairs + (parents.isEmpty ? [] : [("after", after)]), at: node.place))
         }
         if schedule == nil, draft.problems.isEmpty {
-            draft.refuse(.nowhere, "", "none of these jobs has a schedule; submit the job that starts them with them")
+            draft.refuse(.nowhere, "", "none of these jobs has a schedule; include the scheduled job that starts them")
         }
         guard let schedule, draft.problems.isEmpty else { throw DocumentProblems(draft.problems) }
         draft.remark(0, "parents", nil, "the jobs are one workflow, and a run lasts until the last of them has ended")

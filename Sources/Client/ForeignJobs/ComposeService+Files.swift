@@ -19,7 +19,7 @@ extension ComposeService {
                 var placement = PlacedFile(source, at: absolute(target, from: folder), for: use)
                 if !isShortSyntax, let mode = use["mode"], isExecutable(mode: text(mode)) {
                     if case .secret = source {
-                        mode.remark(.privileges, "the file of a secret cannot be run")
+                        mode.remark(.privileges, "a secret's file cannot be executable")
                     } else {
                         placement.isExecutable = true
                     }
@@ -39,7 +39,7 @@ extension ComposeService {
             // An untrusted compose file could name the user's private keys, so uploads from outside its folder need
             // consent.
             let isInProjectFolder = path.hasPrefix(draft.submitter.fileFolder + "/")
-            let encryptionNote = isSecret ? ", not encrypted as an external secret is" : ""
+            let encryptionNote = isSecret ? ", not encrypted (unlike an external secret)" : ""
             file.remark(isInProjectFolder ? nil : .files, "\(path) is sent to the cluster\(encryptionNote)")
             return .from(path)
         }

@@ -7,14 +7,14 @@ struct ComposeService {
     private static let omissions = [
         Omission("version .name container_name expose init", nil, Reason.bookkeeping),
         Omission(".volumes .networks .secrets .configs", nil, "it is left out; each use of it is reported separately"),
-        Omission("uid gid", nil, "the file is there for the container's user"),
+        Omission("uid gid", nil, "the file is accessible to the container's user"),
         Omission("logging", nil, Reason.logs),
         Omission("mem_reservation reservations.memory", nil, "memory is reserved only up to its limit"),
         Omission("healthcheck", nil, Reason.health),
         Omission("networks network_mode", nil, Reason.network),
         Omission("domainname extra_hosts dns dns_search links external_links", .network, Reason.network),
         Omission("ports", .ports, Reason.ports),
-        Omission("extends include", .files, "other files are not read; write what they say into this one"),
+        Omission("extends include", .files, "other files are not read; copy their settings into this file"),
         Omission("volumes_from", .volumes, Reason.volumes),
         Omission("depends_on", .dependency, "the job waits for nothing, and no other service is started"),
         Omission("build", .files, "nothing is built; the image must exist"),
@@ -48,7 +48,7 @@ struct ComposeService {
             if draft.command.isEmpty { entry.remark(.unknown, "the image's entry point still runs") }
         }
         for (index, file) in (service["env_file"]?.elements ?? []).enumerated() {
-            if index < 16 { read(environmentFile: file) } else { file.remark(.files, "16 files are read at most") }
+            if index < 16 { read(environmentFile: file) } else { file.remark(.files, "at most 16 files are read") }
         }
         if let environment = service["environment"] { read(environment: environment) }
         for volume in service["volumes"]?.elements ?? [] { read(volume: volume) }
@@ -126,7 +126,7 @@ struct ComposeService {
             isPlain = !value.contains("$")
         }
         if !isPlain {
-            field.remark(.variables, "in \(name.prefix(60)) nothing is expanded; write its text in single quotes")
+            field.remark(.variables, "nothing is expanded in \(name.prefix(60)); put its value in single quotes")
         }
         return String(value)
     }
@@ -175,7 +175,7 @@ struct ComposeService {
         }
         let options = parts.dropFirst(2).flatMap { $0.parts(between: ",") }
         if !Set(options).isSubset(of: ["ro", "rw", "z", "Z", "cached", "delegated", "consistent"]) {
-            volume.remark(.volumes, "of its options only ro is kept")
+            volume.remark(.volumes, "all options except ro are ignored")
         }
         guard parts[0].hasPrefix("/") || parts[0].hasPrefix(".") else {
             if draft.submitter.volumes[parts[0]] != nil {
@@ -183,14 +183,14 @@ struct ComposeService {
                     volume.line,
                     volume.path,
                     nil,
-                    "an empty folder is not filled with what the image has there"
+                    "an empty folder is not populated from the image"
                 )
             }
             return draft.mount(volume: parts[0], at: parts[1], isReadOnly: options.contains("ro"), for: volume)
         }
         let source = absolute(parts[0], from: draft.submitter.fileFolder)
         draft.mount(source, at: parts[1], isReadOnly: options.contains("ro"))
-        draft.reasons["mounts"] = "these must exist on the node; none is made"
+        draft.reasons["mounts"] = "these must exist on the node; they are not created"
     }
 
     private func readResources(_ service: Field) {

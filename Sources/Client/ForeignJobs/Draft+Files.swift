@@ -68,7 +68,7 @@ extension Draft {
     /// Replaces an ephemeral volume with a plain folder in the container.
     func placeScratch(at target: String, for field: Field) {
         place(PlacedFile(.folder, at: target, for: field))
-        let reason = "it is a plain folder on disk, new for each attempt, and hides nothing that the image has there"
+        let reason = "it is a plain folder on disk, new for each attempt, and the image's files there stay visible"
         remark(field.line, field.path, nil, reason)
     }
 
@@ -98,14 +98,14 @@ extension Draft {
         }
         var placement = PlacedFile(.from(url), at: target, for: field)
         if let place = S3Location(text: url), !place.key.isEmpty, !url.hasSuffix("/") {
-            placement.login = secret("s3." + place.bucket, holding: "the key of the storage", for: field)
+            placement.login = secret("s3." + place.bucket, holding: "the S3 credentials", for: field)
             return placement.login == nil ? nil : placement
         }
         var parts = url.parts(between: "/")
         guard parts.count > 2, ["http:", "https:"].contains(parts[0]), parts[1].isEmpty, url.utf8.count <= 4096,
             url.utf8.allSatisfy({ $0 > 32 && $0 < 127 }), let host = parts[2].parts(between: "@").last, !host.isEmpty
         else {
-            field.remark(.files, "it is not fetched: only a plain URL of http or https, or one object of S3, can be")
+            field.remark(.files, "it is not fetched: only plain http or https URLs and single S3 objects are supported")
             return nil
         }
         if host != parts[2] {
@@ -122,7 +122,7 @@ extension Draft {
     func secret(_ written: String, holding content: String = "it", for field: Field) -> String? {
         let name = written.split { !$0.isIdentifierCharacter && $0 != "-" }.joined(separator: ".")
         guard SecretUse.isName(name) else {
-            field.remark(.secrets, "it is left out: no secret can have its name")
+            field.remark(.secrets, "it is left out: its name is not a valid secret name")
             return nil
         }
         remark(field.line, field.path, nil, "'godwit secret set \(name)' stores \(content)")
@@ -136,7 +136,7 @@ extension Draft {
         return names.map { String($0.dropFirst(start.count)) }.sorted()
     }
 
-    /// Logs in at the registry of the file's image with a secret, by default one that is named after the registry.
+    /// Sets the secret with the credentials for the image's registry; by default it is named after the registry.
     func setRegistryLogin(_ written: String? = nil, for field: Field) {
         // The password of one registry must not reach another.
         guard submitter.image == nil, let image = text(of: "image") else {
@@ -198,7 +198,7 @@ extension Draft {
             if file.source == .folder, file.origin.line == 0, mountPoint == file.target { continue }
             if let mountPoint {
                 let difference: Difference = file.source == .folder ? .volumes : file.secret == nil ? .files : .secrets
-                let reason = mountPoint == "/" ? "it cannot be all of the container" : "\(mountPoint) is mounted over it"
+                let reason = mountPoint == "/" ? "it cannot replace the container's root" : "\(mountPoint) is mounted over it"
                 remark(file.origin.line, file.origin.subject, difference, "\(file.target) is left out: \(reason)")
             } else if file.secret == nil {
                 files.append(file.node)

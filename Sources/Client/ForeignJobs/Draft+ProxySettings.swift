@@ -33,7 +33,7 @@ extension Draft {
         if Self.mayRestrictAccess(name, value: value ?? field.node.scalar ?? "") {
             return omit(accessRule: field, appliesToService: appliesToService)
         }
-        field.remark(.ports, "this setting of a proxy has no effect")
+        field.remark(.ports, "this proxy setting has no effect")
     }
 
     /// Drops all routes of a service whose access is restricted, because a route would open it to everybody.

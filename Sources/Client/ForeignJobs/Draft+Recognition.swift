@@ -107,7 +107,7 @@ extension Draft {
 }
 
 extension ForeignJob {
-    /// The most documents of one YAML file.
+    /// The maximum number of documents in one YAML file.
     private static let documentLimit = 64
 
     /// The YAML documents between lines of `---`, each padded so that it keeps the line numbers of the file.

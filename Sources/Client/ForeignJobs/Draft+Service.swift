@@ -16,7 +16,7 @@ extension Draft {
     }
 
     func refuseAsJob(_ what: String, at place: SourcePosition = .nowhere) {
-        refuse(place, "", "\(what) runs to an end, so it is not a service; use 'godwit job submit'")
+        refuse(place, "", "\(what) runs to completion, so it is not a service; use 'godwit job submit'")
     }
 
     func setInstances(_ field: Field?) {

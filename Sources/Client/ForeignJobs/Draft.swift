@@ -26,7 +26,7 @@ final class Draft {
     var needsAllowedFolders = false
     /// The names in ``Submitter/volumes`` that the file uses.
     var usedVolumes: Set<String> = []
-    /// The names of secrets by the variables that hold them.
+    /// The secret's name for each environment variable that is set from a secret.
     private(set) var secretVariables: [String: String] = [:]
     /// The words of the command that hold values of variables, with their pieces.
     var wordsWithValues: [String: [TextSegment]] = [:]
@@ -64,7 +64,7 @@ final class Draft {
 
     init(_ submitter: Submitter) { self.submitter = submitter }
 
-    // MARK: What readers say
+    // MARK: Settings, remarks and errors
 
     /// Sets a key such as `resources.cpus`; a later value wins.
     func set(_ path: String, _ node: DocumentNode, because reason: String? = nil) {
@@ -218,7 +218,7 @@ final class Draft {
         else {
             let names = indexedVariables.map(\.name).joined(separator: ", ")
             let requirement =
-                command.isEmpty ? "the file must name the program" : "all variables must have names that it takes"
+                command.isEmpty ? "the file must name the program" : "all variable names must be valid in a shell"
             remark(0, names, .index, "not set: a shell has to copy it from GODWIT_TASK_INDEX, for which \(requirement)")
             command = command.map { $0.replacing(Self.index, with: "") }
             arguments = arguments.map { $0.replacing(Self.index, with: "") }
@@ -238,8 +238,8 @@ final class Draft {
             command = ["/bin/sh", "-c", exports + "exec \(program)\n"]
             arguments = []
         }
-        reasons["command"] = "a shell hands the index of the task to the program"
-        if !isOnNode { remark(0, "", nil, "the image needs /bin/sh, which hands the index of the task to the program") }
+        reasons["command"] = "a shell passes the task index to the program"
+        if !isOnNode { remark(0, "", nil, "the image needs /bin/sh, which passes the task index to the program") }
     }
 }
 

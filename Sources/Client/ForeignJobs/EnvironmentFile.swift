@@ -6,7 +6,7 @@ package enum EnvironmentFile {
     ///
     /// Quotes have no special meaning.
     ///
-    /// - Throws: the place of a line that is neither, without its text, which may be a secret.
+    /// - Throws: `DocumentProblem` for an invalid line. It does not quote the line, which may hold a secret.
     package static func lines(_ bytes: [UInt8]) throws(DocumentProblem) -> [String] {
         var result: [String] = []
         for (index, whole) in try TextDecoder.read(bytes).parts(between: "\n").enumerated() {

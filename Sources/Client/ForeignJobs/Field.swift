@@ -132,7 +132,7 @@ final class Field {
         if !labels.isEmpty { draft.set("labels", .mapping(labels)) }
     }
 
-    // MARK: What is not read
+    // MARK: Unread fields
 
     /// Marks this field and its children as handled, so that they get no remark.
     func markHandled() { isHandled = true }

@@ -4,12 +4,12 @@ extension ForeignJob {
     /// The keys of services that agents of 0.5.0 do not know.
     package static let newerServiceKeys: Set = ["secrets.mode", "health.headers", "liveness.headers"]
 
-    /// The most services of one file.
+    /// The maximum number of services in one file.
     private static let serviceLimit = 64
 
     /// Converts a file into services in dependency order, or returns nil if it is not in another system's format.
     ///
-    /// - Throws: as ``init(text:by:reader:)`` does, also for a file that describes a job.
+    /// - Throws: `DocumentProblems` if the file is invalid, cannot be converted, or describes a job.
     package static func services(
         text: String,
         by submitter: Submitter,

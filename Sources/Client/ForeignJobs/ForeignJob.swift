@@ -45,8 +45,8 @@ package struct ForeignJob: Sendable {
 
     /// Converts a file; nil if it is not in another system's format.
     ///
-    /// - Throws: what is wrong with the file, or keeps it from becoming a job at all. When it lacks nothing but an
-    ///   image, that is one problem with the path `image` and line 0.
+    /// - Throws: `DocumentProblems` if the file is invalid or cannot be converted. If it lacks only an
+    ///   image, there is a single problem with the path `image` and line 0.
     package init?(text: String, by submitter: Submitter, reader: Reader) throws(DocumentProblems) {
         try self.init(text: text, into: Draft(submitter), reader: reader)
     }

@@ -34,7 +34,7 @@ struct HCL {
             } else {
                 let label = rest.first == "{" ? nil : try name()
                 skipSpace()
-                guard take("{") else { throw problem("expected = or { behind '\(key)'") }
+                guard take("{") else { throw problem("expected = or { after '\(key)'") }
                 node = try body(depth: depth + 1)
                 if let label, !node.pairs.contains(where: { $0.key.text == "name" }) {
                     node.content = .mapping(
@@ -83,7 +83,7 @@ struct HCL {
     private mutating func name() throws(DocumentProblem) -> String {
         guard take("\"") else {
             let word = take { Character($0).isIdentifierCharacter || $0 == "-" || $0 == "." }
-            guard !word.isEmpty else { throw problem("expected a name; of HCL only plain values are read") }
+            guard !word.isEmpty else { throw problem("expected a name; only literal HCL values are supported") }
             return word
         }
         var text = ""
@@ -98,7 +98,7 @@ struct HCL {
             }
             let escapes: [Unicode.Scalar: String] = ["n": "\n", "t": "\t", "r": "\r", "\"": "\"", "\\": "\\"]
             guard let unescaped = rest.first.flatMap({ escapes[$0] }) else {
-                throw problem("this escape is not read; write the character itself, or \\\\ for a backslash")
+                throw problem("this escape sequence is not supported; write the character itself, or \\\\ for a backslash")
             }
             advance()
             text += unescaped
@@ -111,7 +111,7 @@ struct HCL {
         let end = take { $0 != "\n" }.fields
         var lines: [String] = []
         while true {
-            guard take("\n") else { throw problem("the text does not end; add a line with \(end.joined().prefix(40))") }
+            guard take("\n") else { throw problem("the heredoc does not end; add a line with \(end.joined().prefix(40))") }
             let line = take { $0 != "\n" }
             if line.fields == end { break }
             lines.append(line)

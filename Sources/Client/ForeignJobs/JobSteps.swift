@@ -46,7 +46,7 @@ struct JobSteps {
         let scanner = ScriptScanner(script: script)
         for (line, words) in scanner.uses(of: "srun") {
             guard let word = Self.unknownOption(in: words.dropFirst()) else { continue }
-            script.draft.remark(line, "srun \(word)", .scheduler, "srun does not know this here, and will fail")
+            script.draft.remark(line, "srun \(word)", .scheduler, "srun does not support this option, and will fail")
         }
         script.programs.append(("srun", "#!/.godwit-init --srun\n"))
         if script.draft.has("nodes") || scanner.uses(of: "scontrol").map(\.words).contains(where: Self.showsHostnames) {

@@ -127,7 +127,7 @@ final class KubernetesData {
                         draft.set("resources.sharedMemory", .memory(bytes, at: field.place))
                     }
                 } else if parts[name]?.contains(where: { $0.lies(in: path) || path.lies(in: $0) }) == true {
-                    mount.remark(.volumes, "a folder cannot be shown at a second path; this one is left out")
+                    mount.remark(.volumes, "a folder cannot be mounted at a second path; this one is left out")
                 } else {
                     draft.placeScratch(at: target, for: mount)
                 }
@@ -158,7 +158,7 @@ final class KubernetesData {
         let visibleItems = items.filter { absolute($0.path, from: "/").lies(in: part) }
         if !visibleItems.contains(where: { absolute($0.path, from: "/") == part }) {
             draft.place(PlacedFile(.folder, at: target, for: mount))
-            draft.remark(mount.line, mount.path, nil, "its files hide nothing else that the image has in the folder")
+            draft.remark(mount.line, mount.path, nil, "the image's other files in this folder stay visible")
         }
         for item in visibleItems {
             guard let source = value(item.key, in: store, for: mount) else { continue }
@@ -168,7 +168,7 @@ final class KubernetesData {
             if case .text = source {
                 placement.isExecutable = isExecutable(mode: item.mode)
             } else if isExecutable(mode: item.mode) {
-                draft.remark(mount.line, mount.path, .privileges, "the file of a secret cannot be run")
+                draft.remark(mount.line, mount.path, .privileges, "a secret's file cannot be executable")
             }
             draft.place(placement)
         }

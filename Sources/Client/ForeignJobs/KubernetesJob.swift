@@ -23,15 +23,15 @@ struct KubernetesJob {
         Omission(
             "serviceAccountName serviceAccount automountServiceAccountToken",
             .secrets,
-            "the container gets no token, and reaches no Kubernetes"
+            "the container gets no token, and there is no Kubernetes API"
         ),
         Omission("initContainers", .containers, Reason.containers),
         Omission("affinity topologySpreadConstraints nodeName", .placement, Reason.placement),
         Omission("livenessProbe startupProbe", .health, Reason.health),
         Omission("readinessProbe", nil, Reason.health),
         Omission("suspend", .start, "the job is not held; hold it with 'godwit job hold'"),
-        Omission("podFailurePolicy successPolicy maxFailedIndexes", .retries, "every failure counts alike"),
-        Omission("postStart preStop", .containers, "nothing runs after the start or before the end"),
+        Omission("podFailurePolicy successPolicy maxFailedIndexes", .retries, "all failures are treated the same"),
+        Omission("postStart preStop", .containers, "lifecycle hooks are not run"),
         Omission(
             "runAsNonRoot allowPrivilegeEscalation readOnlyRootFilesystem seccompProfile",
             nil,
@@ -54,7 +54,7 @@ struct KubernetesJob {
         let kinds = documents.map { $0["kind"]?.text ?? "" }
         guard let position = kinds.firstIndex(where: { $0 == "Job" || $0 == "CronJob" }) else {
             let message =
-                "of Kubernetes only a Job or a CronJob can run here, and this is '\(kinds[0].prefix(63))'"
+                "only a Kubernetes Job or CronJob can be submitted, and this is '\(kinds[0].prefix(63))'"
                 + (kinds.contains("Deployment") || kinds.contains("DaemonSet") ? "; use 'godwit service apply'" : "")
             return draft.refuse(documents[0]["kind"]?.place ?? .nowhere, "kind", message)
         }
@@ -88,7 +88,7 @@ struct KubernetesJob {
             }
         }
         draft.remarkOnVariables(beginningWith: ["KUBERNETES_"])
-        draft.remark(0, "", nil, Reason.network + "; it knows no services of Kubernetes")
+        draft.remark(0, "", nil, Reason.network + "; Kubernetes Services do not resolve")
         root.remarkOnUnreadFields(Self.omissions)
     }
 
@@ -115,7 +115,7 @@ struct KubernetesJob {
         let policy = cronSpec["concurrencyPolicy"]
         let overlap = ["Allow": "allow", "Forbid": "skip", "Replace": "replace"][policy?.text ?? "Allow"]
         if let overlap = overlap ?? policy?.reportInvalid("Allow, Forbid or Replace") {
-            draft.set("schedule.overlap", .bare(overlap), because: policy == nil ? "the default there" : nil)
+            draft.set("schedule.overlap", .bare(overlap), because: policy == nil ? "the Kubernetes default" : nil)
         }
         if let startingDeadline = cronSpec["startingDeadlineSeconds"], let seconds = startingDeadline.count {
             draft.set("schedule.missed", .bare("skip"))
@@ -147,7 +147,7 @@ struct KubernetesJob {
         let perIndexLimit = job["backoffLimitPerIndex"]
         let limit = perIndexLimit ?? job["backoffLimit"]
         let retries = limit?.count ?? 6
-        draft.retry(retries, at: limit?.place.line ?? 0, because: limit == nil ? "the default there" : nil)
+        draft.retry(retries, at: limit?.place.line ?? 0, because: limit == nil ? "the Kubernetes default" : nil)
         if retries > 0 {
             draft.set("retries.backoff", .bare("10s"))
             draft.set("retries.maximumBackoff", .bare("6m"))
@@ -306,7 +306,7 @@ struct KubernetesJob {
             let name = character == "$" && rest.first == "(" ? rest.dropFirst().prefix(256).prefix { $0 != ")" } : ""
             if !name.isEmpty, rest.dropFirst(name.count + 1).first == ")" {
                 if draft.secretVariables[String(name)] != nil {
-                    draft.remark(0, "$(\(name))", .secrets, "a secret is not put into other texts; let a shell read it")
+                    draft.remark(0, "$(\(name))", .secrets, "secrets are not substituted; let a shell expand the variable")
                 }
                 if let value = draft.variable(String(name)) {
                     guard draft.count(value) else { break }

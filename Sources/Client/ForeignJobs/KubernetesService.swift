@@ -339,7 +339,7 @@ struct KubernetesService {
                 percent = value.count
                 metric.markHandled()
             } else {
-                metric.remark(.limits, "only CPU utilization is followed")
+                metric.remark(.limits, "only CPU utilization is supported")
             }
         }
         draft.set("objective.cpu", .bare((Double(min(max(percent ?? 80, 5), 100)) / 100).documentText))

@@ -76,7 +76,7 @@ struct MesosJob {
         draft.retry(
             retries?.count ?? 2,
             at: retries?.place.line ?? 0,
-            because: retries == nil ? "the default there" : nil
+            because: retries == nil ? "the Chronos default" : nil
         )
         ChronosSchedule.read(root, into: draft)
         if draft.has("schedule") {
@@ -106,7 +106,7 @@ struct MesosJob {
         case "cap-add", "cap-drop": draft.appendCapability(field, under: String(key.dropFirst(4)))
         case "stop-signal": field.copy(to: "stop.signal")
         case "stop-timeout": draft.setStopGrace(nonNegativeInteger(text).map { .seconds($0) }, from: field)
-        default: parameter.remark(.unknown, "this option of Docker is left out")
+        default: parameter.remark(.unknown, "this Docker option is left out")
         }
     }
 

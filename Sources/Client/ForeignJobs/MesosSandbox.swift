@@ -26,7 +26,7 @@ struct MesosSandbox {
             let extracts = entry["extract"]?.flag ?? true
             let isExecutable = entry["executable"]?.flag
             if isChronos, entry["extract"] == nil, Draft.archiveExtensions.contains(where: { uri.hasSuffix("." + $0) }) {
-                draft.remark(entry.line, entry.path, .files, "it is unpacked, as only some Chronos do; write extract")
+                draft.remark(entry.line, entry.path, .files, "it is unpacked, but Chronos versions differ; set extract explicitly")
             }
             fetch(uri, name: name, extracts: extracts, isExecutable: isExecutable == true, for: entry)
         }
@@ -55,7 +55,7 @@ struct MesosSandbox {
         guard var placement = draft.download(url, to: Self.folder + "/" + name, for: field) else { return }
         placement.isExecutable = isExecutable
         if mayExtract, !unpacks, name.hasSuffix(".gz") {
-            field.remark(.files, "it stays packed: only tar and zip do not")
+            field.remark(.files, "it is not unpacked: only tar and zip archives are")
         }
         // Mesos keeps the archive beside its unpacked content, which takes a second download here.
         if !unpacks || (draft.command + draft.arguments).contains(where: { $0.contains(name) }) {

@@ -1,6 +1,6 @@
 import JobModel
 
-/// Reads the folders, artifacts and templates of a task of Nomad.
+/// Reads the folders, artifacts and templates of a Nomad task.
 struct NomadFiles {
     let job: NomadJob
     /// The task's folder, which holds `local` and `secrets`.
@@ -62,7 +62,7 @@ struct NomadFiles {
             unused.remove(name)
             for key in ["name", "type"] { volume[key]?.markHandled() }
             if let mode = mount["propagation_mode"], !["", "private"].contains(mode.text) {
-                mode.remark(.volumes, "later mounts are not passed on")
+                mode.remark(.volumes, "mount propagation is not supported")
             }
             let isReadOnly = [volume, mount].map { $0["read_only"]?.flag }.contains(true)
             draft.mount(volume: source, at: absolute("./" + target, from: root), isReadOnly: isReadOnly, for: mount)
@@ -83,7 +83,7 @@ struct NomadFiles {
             return path
         }
         if draft.placedFiles.contains(where: \.unpacks), !["/", "local/"].contains(where: name.hasPrefix) {
-            field.remark(name.contains("/") ? .paths : nil, "it is not looked for in archives; write local/NAME then")
+            field.remark(name.contains("/") ? .paths : nil, "archives are not searched for it; if it is in one, write local/NAME")
         }
         return name
     }
@@ -91,9 +91,9 @@ struct NomadFiles {
     private func copy(_ all: [PlacedFile], below source: String, at target: String, for volume: Field) {
         let matchingFiles = all.filter { $0.target.lies(in: source) }
         guard !matchingFiles.isEmpty, !all.contains(where: { $0.unpacks && source.lies(in: $0.target) && source != $0.target })
-        else { return volume.remark(.volumes, "only whole artifacts and templates can be shown at another path") }
+        else { return volume.remark(.volumes, "only whole artifacts and templates can be mounted at another path") }
         if matchingFiles.contains(where: { $0.unpacks || $0.target != source }) {
-            volume.remark(nil, "the folder gets a copy of the files, and hides nothing that the image has there")
+            volume.remark(nil, "the folder gets a copy of the files, and the image's files there stay visible")
         }
         for var file in matchingFiles {
             file.target = absolute(target + "/" + file.target.dropFirst(source.count), from: "/")
@@ -158,7 +158,7 @@ struct NomadFiles {
         guard isSupported, unsupportedOptions.isEmpty, address.ranges(of: "//").count <= 1 else {
             field.remark(
                 .files,
-                "it is not fetched: only a file, or a whole tar or zip, without further options can be"
+                "it is not fetched: only a file or a whole tar or zip archive, without options, is supported"
             )
             return nil
         }
@@ -192,7 +192,7 @@ struct NomadFiles {
         guard let data = field["data", "embedded_tmpl"]?.text, !data.isEmpty,
             let destination = field["destination", "dest_path"]
         else {
-            field.remark(.files, "it is not written: only a template with data and a destination is")
+            field.remark(.files, "it is not written: a template needs data and a destination")
             return nil
         }
         let target = path(destination)
@@ -220,7 +220,7 @@ struct NomadFiles {
             $0.hasPrefix("var.") || $0.hasPrefix("local.") || $0.drop(while: \.isIdentifierCharacter).first == "("
         }
         if hasHCLExpression || ["%{ ", "%{if ", "%{for ", "%{~"].contains(where: { data.contains($0) }) {
-            draft.remark(field.line, field.path, .variables, "expressions of HCL stay as they are; write them out")
+            draft.remark(field.line, field.path, .variables, "HCL expressions are not evaluated; write their values")
         }
         let parts = data.split(separator: left, omittingEmptySubsequences: false)
         var result = String(parts[0])
@@ -239,7 +239,7 @@ struct NomadFiles {
             }
             if words.first?.hasPrefix("/*") != true || words.last?.hasSuffix("*/") != true {
                 guard words.count == 2, words[0] == "env", words[1].hasPrefix("\""), words[1].hasSuffix("\"") else {
-                    field.remark(.files, "it is not written: of a template's calls only env \"NAME\" is known")
+                    field.remark(.files, "it is not written: the only supported template function is env \"NAME\"")
                     return nil
                 }
                 let name = String(words[1].dropFirst().dropLast())
@@ -268,7 +268,7 @@ struct NomadFiles {
                 special = quote == "'" ? "'" : "\"\\"
             }
             if written == nil || value.contains(where: special.contains) {
-                let reason = "in \(name.prefix(60)) quotes, escapes and comments are text; use single quotes"
+                let reason = "quotes, escapes and comments in \(name.prefix(60)) are taken literally; use single quotes"
                 draft.remark(field.line, field.path, .variables, reason)
             }
             draft.setVariable(name, String(value))

@@ -20,10 +20,10 @@ struct NomadJob {
         Omission("priority affinity affinities spread spreads", nil, Reason.order),
         Omission("sticky ephemeral_disk.migrate", .volumes, "every attempt starts with empty folders"),
         Omission("template.source source_path", .files, "only the data of a template is written"),
-        Omission("uid gid", nil, "the file is there for the container's user"),
+        Omission("uid gid", nil, "the file is accessible to the container's user"),
         Omission("headers getter_headers insecure getter_insecure", .files, "a URL is fetched without this"),
         Omission("logs log_config logging", nil, Reason.logs),
-        Omission("shutdown_delay", nil, "a job that is to stop gets its signal at once"),
+        Omission("shutdown_delay", nil, "the stop signal is sent without a delay"),
         Omission("network_mode", nil, Reason.network),
         Omission("dns_servers extra_hosts", .network, Reason.network),
         Omission("network networks ports port_map service services", .ports, Reason.ports),
@@ -178,7 +178,7 @@ struct NomadJob {
             if ["exec", "raw_exec"].contains(driver?.text) {
                 draft.remarkOnVisibleFiles(line: driver?.line ?? 0, subject: driver?.path ?? "")
             } else {
-                (driver ?? task).remark(.unknown, "of drivers docker, podman, exec and raw_exec are known")
+                (driver ?? task).remark(.unknown, "only the docker, podman, exec and raw_exec drivers are supported")
             }
             return
         }

@@ -24,7 +24,7 @@ struct OSCARFunction {
         draft.isFunction = true
         guard draft.isService else {
             let remedy = "use 'godwit function apply', or 'godwit job convert --service' to print them"
-            return draft.refuse(.nowhere, "", "the file describes functions of OSCAR; \(remedy)")
+            return draft.refuse(.nowhere, "", "the file describes OSCAR functions; \(remedy)")
         }
         // Each service is nested under the name of an OSCAR cluster.
         let all = (root["functions"]?["oscar"]?.elements ?? []).flatMap(\.entries)

@@ -27,7 +27,7 @@ struct PBSScript {
         Omission("I X", .unknown, "the program has no terminal and no input"),
         Omission("file", nil, "the size of a file is not limited"),
         Omission("vmem pvmem", nil, "virtual memory is not limited"),
-        Omission("naccesspolicy", nil, "the job gets what it asks for, beside other jobs"),
+        Omission("naccesspolicy", nil, "the job gets the requested resources, and shares its nodes"),
         Omission("qos partition group_list", nil, Reason.foreignName),
         Omission("cput pcput", .limits, "CPU time is not limited"),
         Omission("depend", .dependency, "the job waits for nothing; convert the file and add after"),
@@ -136,7 +136,7 @@ struct PBSScript {
             if place.value.contains("excl") {
                 draft.set("exclusive", .bare("true", at: place.place))
             } else {
-                place.remark(nil, "chunks get different nodes where there are enough, beside other jobs")
+                place.remark(nil, "chunks get different nodes if there are enough, and share them with other jobs")
             }
         }
         for (key, share) in [("pmem", Double(cpus)), ("mem", perChunk.contains("mem") ? 1 : 1 / Double(nodes.count))] {

@@ -15,7 +15,7 @@ struct ScriptScanner {
     private static let commandPrefixes = "if then else elif do while until time exec eval nohup srun ! {".fields
 
     private static let needsBash =
-        "this line needs bash, which sh is on most clusters and in few images; write #!/bin/bash"
+        "this line needs bash, but sh is another shell in most images; write #!/bin/bash"
 
     private var draft: Draft { script.draft }
 

@@ -113,7 +113,7 @@ extension SlurmScript {
         }
         if let option = options["constraint"] {
             guard !option.value.contains(where: "|*[(".contains) else {
-                return option.refuse("labels of nodes that are joined by &, such as ssd&rack=4")
+                return option.refuse("node labels joined by &, such as ssd&rack=4")
             }
             let pairs = option.value.split(whereSeparator: "&,".contains).map { String($0).cut(at: "=") }
             draft.set(

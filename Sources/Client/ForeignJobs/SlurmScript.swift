@@ -25,11 +25,11 @@ struct SlurmScript {
     private static let omissions = [
         Omission("partition account qos reservation clusters wckey licenses exclude", nil, Reason.foreignName),
         Omission("nice priority", nil, Reason.order),
-        Omission("time-min", nil, "the job always gets its whole time"),
+        Omission("time-min", nil, "the job always gets its full time limit"),
         Omission("comment quiet verbose profile", nil, Reason.bookkeeping),
         Omission("parsable", nil, "it is left out; --output json gives the job's ID"),
         Omission("kill-on-invalid-dep no-kill", nil, "a lost node or failed dependency stops the job"),
-        Omission("oversubscribe overcommit", nil, "the job gets what it asks for, beside other jobs"),
+        Omission("oversubscribe overcommit", nil, "the job gets the requested resources, and shares its nodes"),
         Omission(
             """
             hint distribution threads-per-core cores-per-socket sockets-per-node ntasks-per-core ntasks-per-socket \
@@ -38,7 +38,7 @@ struct SlurmScript {
             nil,
             "nothing is bound to cores or sockets"
         ),
-        Omission("get-user-env", nil, "there is no login whose variables could be taken"),
+        Omission("get-user-env", nil, "there is no login environment to copy"),
         Omission("wait", nil, "it is left out; submit with --wait"),
         Omission("constraint nodelist", .placement, Reason.placement),
         Omission("dependency", .dependency, "the job waits for nothing; convert the file and add after"),
@@ -228,7 +228,7 @@ struct SlurmScript {
         guard let option = options["exclusive"] else { return }
         guard option.value.isEmpty else {
             guard draft.submitter.sbatch == nil else { return option.refuse("no value, which takes whole nodes") }
-            return option.remark(nil, "the job gets what it asks for, beside other jobs")
+            return option.remark(nil, "the job gets the requested resources, and shares its nodes")
         }
         draft.set("exclusive", .bare("true", at: option.place))
         // Its steps may use the whole node.
@@ -272,7 +272,7 @@ struct SlurmScript {
             for request in option.value.parts(between: ",") {
                 var parts = request.parts(between: ":")
                 if key == "gres", parts.removeFirst() != "gpu" {
-                    option.remark(.limits, "of such resources only GPUs are known")
+                    option.remark(.limits, "GPUs are the only supported generic resource")
                     continue
                 }
                 let number = parts.last.flatMap(nonNegativeInteger)

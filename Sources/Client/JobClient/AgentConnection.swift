@@ -48,7 +48,7 @@ extension AgentConnection {
         try await call(method, Request())
     }
 
-    /// Hands over each reply until there are no more.
+    /// Passes each reply to `receive` until the stream ends.
     package func stream<Request, Reply>(
         _ method: Method<Request, Reply>,
         _ request: Request,

@@ -7,7 +7,7 @@ import Methods
 
 // Submission of other systems' job files.
 extension Submission {
-    /// The most attempts to find a free name, which concurrent submissions may take first.
+    /// The maximum number of attempts to find a free name, which concurrent submissions may take first.
     private static let attemptLimit = 100
 
     /// Converts the file, or returns nil if it is not in another system's format.

@@ -5,7 +5,7 @@ import SwiftProtobuf
 import Transport
 
 extension Submission {
-    /// Applies each function of the file in order, and hands over each answer as it comes.
+    /// Applies each function of the file in order, and passes each reply to `receive`.
     ///
     /// It stops at the first failure. Running it again is harmless, because an unchanged function stays as it is.
     package func applyFunctions(allowInfeasible: Bool, receive: (WireFunctionApplyReply) throws -> Void) async throws {

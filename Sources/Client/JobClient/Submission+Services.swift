@@ -6,7 +6,7 @@ import SwiftProtobuf
 import Transport
 
 extension Submission {
-    /// Applies each service of the file in order, or only plans it, and hands over each answer as it comes.
+    /// Applies each service of the file in order, or only plans it, and passes each reply to `receive`.
     ///
     /// It stops at the first failure. Running it again is harmless, because an unchanged service gets no new version.
     package func applyServices(
@@ -57,7 +57,7 @@ extension Submission {
             do {
                 do { try receive(await perform(with: service.document, attaching: extent, send)) } catch {
                     guard let compatibleDocument = service.forOlderAgents, Self.refusesNewerKeys(error) else { throw error }
-                    let note = "until all nodes are upgraded, secret files have the mode 0400, and checks no headers"
+                    let note = "until all nodes are upgraded, secret files have mode 0400 and health checks send no headers"
                     report(.remarks([Remark(note: note)]))
                     try receive(await perform(with: compatibleDocument, attaching: extent, send))
                 }

@@ -16,7 +16,7 @@ package protocol SubmitterFiles: Sendable {
     /// The text of a symbolic link and its final destination; nil for anything else, and for a dangling link.
     func link(at path: String) -> (text: String, destination: String)?
 
-    /// Hands over a file, or a folder as a tar, from `offset` on; unchanged content gives the same bytes each time.
+    /// Streams a file, or a folder as a tar, from `offset` on; unchanged content gives the same bytes each time.
     func stream(
         _ path: String,
         isFolder: Bool,

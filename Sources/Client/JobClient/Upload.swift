@@ -10,7 +10,7 @@ import Transport
 /// The content is read twice rather than stored: once to compute its digest, and once to send the part that the leader
 /// lacks.
 struct Upload: Sendable {
-    /// The most consecutive attempts without progress.
+    /// The maximum number of consecutive attempts without progress.
     private static let attemptLimit = 5
 
     private let path: String

@@ -57,7 +57,7 @@ struct APIError: Error {
         case HTTPListener.BodyFailure.tooSlow:
             self.init(.requestTimeout, "the body arrived too slowly; send it again")
         case is HTTPListener.BodyFailure, is CancellationError:
-            self.init(.badRequest, "the request was broken off")
+            self.init(.badRequest, "the request was aborted")
         default: self.init(.internalServerError, "godwit-web failed: \(error)")
         }
     }

@@ -101,7 +101,7 @@ package final class WebServer: Sendable {
         guard isKnown else {
             throw APIError(
                 .misdirectedRequest,
-                "this server does not answer for that host name; use its own address, and let a proxy pass Host on",
+                "this server does not answer for that host name; use its own address, and make proxies forward the Host header",
                 code: .foreignHost
             )
         }

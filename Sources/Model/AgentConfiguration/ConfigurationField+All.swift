@@ -324,7 +324,7 @@ private func addresses(_ node: DocumentNode, _ path: String, _ reader: inout Doc
         reader.report(
             node.place,
             path,
-            "\(elements.count) addresses are too many; \(ClusterConfiguration.joinLimit) will do, any one is enough"
+            "\(elements.count) addresses are too many; list at most \(ClusterConfiguration.joinLimit)"
         )
         return nil
     }

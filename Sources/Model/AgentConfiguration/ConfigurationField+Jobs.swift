@@ -406,7 +406,7 @@ extension DocumentReader {
         if case .sequence(let nodes) = node.content { elements = nodes }
         let names = elements.flatMap { (text($0, path: path) ?? "").split(whereSeparator: ", []".contains) }
         for name in names where name.prefix(while: { $0 != "=" }).split(separator: "/").count != 2 {
-            report(node.place, path, "'\(name.prefix(40))' is no CDI name; write VENDOR/CLASS or VENDOR/CLASS=NAME")
+            report(node.place, path, "'\(name.prefix(40))' is not a CDI name; write VENDOR/CLASS or VENDOR/CLASS=NAME")
         }
         // The names are published in a node label, whose length is limited.
         if names.joined(separator: ",").utf8.count > 1000 {

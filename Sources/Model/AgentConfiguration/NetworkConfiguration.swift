@@ -48,7 +48,7 @@ package struct NetworkConfiguration: Sendable, Equatable {
         }
         if let range, !subnet.contains(range.first) || !subnet.contains(range.last) {
             problems.append(
-                problem("range", "\(range) is not within network.subnet (\(subnet)); take addresses of that")
+                problem("range", "\(range) is not within network.subnet (\(subnet)); choose addresses inside it")
             )
         }
         if let gateway, !subnet.isAssignable(gateway) {

@@ -1,6 +1,6 @@
 /// An agent's configured address: `HOST`, `HOST:PORT`, `[IPV6]:PORT` or a bare IPv6 address.
 package struct PeerAddress: Sendable, Hashable, CustomStringConvertible {
-    /// The port of an agent unless told otherwise: the default of `listen.port`.
+    /// The default of `listen.port`.
     package static let standardPort = 7420
 
     /// A DNS name or an IP address, without brackets and never a wildcard address.
@@ -43,7 +43,7 @@ package struct PeerAddress: Sendable, Hashable, CustomStringConvertible {
             return
         }
         guard let number = UInt16(port), number > 0, port.allSatisfy(\.isNumber) else {
-            throw Problem(message: "'\(port)' in '\(text)' is not a port; write a number of 1...65535")
+            throw Problem(message: "'\(port)' in '\(text)' is not a port; write a number from 1 to 65535")
         }
         self.port = Int(number)
     }

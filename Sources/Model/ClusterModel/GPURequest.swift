@@ -2,7 +2,7 @@
 package struct GPURequest: Sendable, Hashable {
     /// Fractions are whole millionths of a device, so that their sums are exact.
     package static let unitsPerDevice: Int64 = 1_000_000
-    /// The most jobs on one device, which is the number of clients that every version of MPS accepts.
+    /// The job limit per device, which is the number of clients that every version of MPS accepts.
     package static let jobsPerDevice = 48
 
     /// The number of devices.

@@ -146,7 +146,7 @@ extension ProcessorFeatures: Codable {
         words = []
         while !rest.isEmpty {
             guard words.count < Self.wordLimit, let word = UInt64(rest.suffix(16), radix: 16) else {
-                throw DecodingError.dataCorruptedError(in: container, debugDescription: "no set of processor features")
+                throw DecodingError.dataCorruptedError(in: container, debugDescription: "invalid processor features")
             }
             words.append(word)
             rest = rest.dropLast(16)

@@ -1,4 +1,4 @@
-/// A moment as people write it: `2027-12-19 18:00`, `2026-01-31T12:00:00.5Z`, `2026-01-31 13:00 +01:00`.
+/// A date and time from user input: `2027-12-19 18:00`, `2026-01-31T12:00:00.5Z`, `2026-01-31 13:00 +01:00`.
 ///
 /// The format is RFC 3339, except that the seconds and the time zone are optional, and a space may replace the `T` or
 /// precede the zone. The date must exist.

@@ -79,7 +79,7 @@ extension Reason.Code {
     package static let noQuorum = Self(rawValue: "noQuorum")
     /// A quorum answers, but has not elected a leader.
     package static let noLeader = Self(rawValue: "noLeader")
-    /// The answering agent does not hear the leader.
+    /// The answering agent has no contact with the leader.
     package static let leaderUnreachable = Self(rawValue: "leaderUnreachable")
     /// Some voters do not answer.
     package static let votersUnreachable = Self(rawValue: "votersUnreachable")

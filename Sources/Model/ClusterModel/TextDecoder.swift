@@ -10,7 +10,7 @@ package enum TextDecoder {
     /// spaces at the start of a line and after a colon. Zero-width characters (U+FEFF and U+200B) are removed. Strings
     /// in a JSON document are left unchanged, because JSON is usually generated and every character is intentional.
     ///
-    /// - Throws: the place of what is no text, with the remedy.
+    /// - Throws: `DocumentProblem` with the position of the first byte that is not valid text.
     package static func read(_ bytes: [UInt8]) throws(DocumentProblem) -> String {
         isNormalizedASCII(bytes) ? String(decoding: bytes, as: UTF8.self) : normalized(try decoded(bytes))
     }
@@ -38,7 +38,7 @@ package enum TextDecoder {
             throw DocumentProblem(
                 place: SourcePosition(line: 1, column: 1),
                 path: "",
-                message: "the file begins as UTF-16 and does not go on so; save it as UTF-8"
+                message: "the file is not valid UTF-16; save it as UTF-8"
             )
         }
         return try rejectingZeroBytes(text)

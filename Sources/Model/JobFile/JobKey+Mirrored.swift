@@ -29,7 +29,7 @@ extension JobSpecificationParser {
         "stdin": "redirect the input in the script",
         "stdout": "use #SBATCH --output", "stderr": "use #SBATCH --error",
         "stop": "the batch system stops it",
-        "onPartition": "it always runs on",
+        "onPartition": "it always keeps running",
         "mounts": noContainer, "user": noContainer, "network": noContainer, "hostname": noContainer,
         "attended": noContainer, "capabilities": noContainer, "ulimits": noContainer, "pull": noContainer,
         "registryLogin": noContainer, "datasets": noContainer, "volumes": noContainer,

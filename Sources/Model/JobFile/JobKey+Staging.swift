@@ -47,12 +47,12 @@ extension JobSpecificationParser {
         output.login = mapping["login"].flatMap { secretName($0, "\(path).login") }
         switch (destination, mapping["login"]) {
         case (.storage, nil): reader.report(node.place, "\(path).login", Self.storageNeedsLogin)
-        case (.node, let login?): reader.report(login.place, "\(path).login", "a path needs none; remove it")
+        case (.node, let login?): reader.report(login.place, "\(path).login", "a path needs no login; remove it")
         default: break
         }
         output.prefix = mapping["prefix"].flatMap { reader.text($0, path: "\(path).prefix") }
         if let prefix = output.prefix, !source.utf8.starts(with: prefix.utf8) || JobOutput.isPattern(prefix) {
-            reader.report(node.place, "\(path).prefix", "write a beginning of \(source) that has no wildcard")
+            reader.report(node.place, "\(path).prefix", "write a prefix of \(source) that has no wildcard")
         } else if output.prefix == nil, source.contains(where: "*?".contains) {
             reader.report(node.place, "\(path).prefix", "a path with wildcards needs it; name the folder above them")
         }

@@ -36,7 +36,7 @@ extension JobSpecificationParser {
                 node.place,
                 path,
                 elements.isEmpty
-                    ? "the list is empty, so no node would do; name one, or leave the key out to allow all"
+                    ? "the list is empty, so no node would match; name one, or leave the key out to allow all"
                     : "\(elements.count) entries are more than \(Self.nameLimit); give the nodes a label and ask for that"
             )
             return []

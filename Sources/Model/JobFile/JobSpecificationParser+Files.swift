@@ -24,7 +24,7 @@ extension JobSpecificationParser {
             job.files.imageDigest = digest(node.value, "image.sha256")
             switch job.image {
             case .ociArchive, .rootArchive: break
-            default: reader.report(node.key.place, "image.sha256", "only an archive has it; remove it")
+            default: reader.report(node.key.place, "image.sha256", "only an archive has a digest; remove it")
             }
         }
         let targets =
@@ -154,7 +154,7 @@ extension JobSpecificationParser {
                     "an environment variable's name must not be empty or contain ="
                 )
             }
-            if name == nil { reader.report(node.place, "\(path).name", "say which, as in {name: db, env: PGPASSWORD}") }
+            if name == nil { reader.report(node.place, "\(path).name", "name the secret, as in {name: db, env: PGPASSWORD}") }
         }
         guard let text = name.flatMap({ secretName($0, path) }) else { return nil }
         let defaultTarget = DocumentNode(
@@ -204,7 +204,7 @@ extension JobSpecificationParser {
         } else {
             guard let folder = nodePath(place, "output.to") else { return nil }
             output = JobOutput(.folder(path: folder))
-            if let login { reader.report(login.place, "output.login", "a folder needs none; remove it") }
+            if let login { reader.report(login.place, "output.login", "a folder needs no login; remove it") }
         }
         output.login = login.flatMap { secretName($0, "output.login") }
         return adding(paths, to: output, at: node)
@@ -221,7 +221,7 @@ extension JobSpecificationParser {
             reader.report(
                 paths?.place ?? node.place,
                 "output.paths",
-                "two would be stored as '\(name)'; name the folder above one"
+                "two paths would be stored as '\(name)'; name the folder above one"
             )
         }
         return output

@@ -57,7 +57,7 @@ extension JobSpecificationParser {
         let counts = 1...TaskIndices.countLimit
         let groups = text.split { ",.".contains($0) }
         if rest == nil, groups.count == 2, groups[1].count == 3, groups.allSatisfy({ UInt($0) != nil }) {
-            let remedy = "write \(groups.joined()) for so many tasks, or list single ones under array.indices"
+            let remedy = "write \(groups.joined()) for that many tasks, or list indices under array.indices"
             reader.report(place, "array", "'\(text)' can be read in two ways; \(remedy)")
             return nil
         }

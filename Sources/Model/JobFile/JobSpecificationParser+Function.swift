@@ -5,7 +5,7 @@ extension JobSpecificationParser {
     /// Keys of a job that a function cannot have, with the reason.
     private static let jobOnlyKeys: KeyValuePairs = [
         "name": "`function` names it", "array": "use `atOnce` and `batch`", "schedule": "files and callers start it",
-        "after": "chain functions by `output` and `trigger`", "attended": "nobody attends a call",
+        "after": "chain functions by `output` and `trigger`", "attended": "a call is not interactive",
     ]
 
     /// Container keys, which a warm function cannot have: it posts its inputs to a service instead of starting
@@ -53,7 +53,7 @@ extension JobSpecificationParser {
         switch source {
         case .folder: refuse(mapping, keys: ["login"], "is not needed for a folder")
         case .storage:
-            refuse(mapping, keys: ["settle", "marker"], "belongs to a folder; an object appears when it is whole")
+            refuse(mapping, keys: ["settle", "marker"], "belongs to a folder; an object appears only when it is complete")
             if mapping["login"] == nil { reader.report(node.place, "trigger.login", Self.storageNeedsLogin) }
         case .dicom: refuse(mapping, keys: ["settle", "marker", "suffix"], "does not apply to studies")
         }

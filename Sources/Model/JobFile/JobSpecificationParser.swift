@@ -341,7 +341,7 @@ extension JobSpecificationParser {
             return nil
         }
         guard !text.split(separator: "/").contains("..") else {
-            reader.report(node.place, path, "'\(text)' has a .. in it; write the path without")
+            reader.report(node.place, path, "'\(text)' has a .. in it; write the path without it")
             return nil
         }
         return absolute(text, from: "/")
@@ -366,7 +366,7 @@ extension JobSpecificationParser {
             reader.report(
                 place,
                 path,
-                "'\(text)' is relative and no folder is known that it could start from; write the whole path"
+                "'\(text)' is relative, but the job file's folder is unknown; write the whole path"
             )
             return nil
         }

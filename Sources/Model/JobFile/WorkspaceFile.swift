@@ -2,7 +2,7 @@ package import JobModel
 
 /// A template for work spaces, which are per-user interactive services such as notebooks.
 ///
-/// It is a service file with `workspace` in place of `service`, and four additional keys.
+/// It is a service file with `workspace` in place of `service`, and additional keys.
 package struct WorkspaceFile: Sendable {
     private static let templateKeys = ["workspace", "description", "path", "home", "busy"]
 

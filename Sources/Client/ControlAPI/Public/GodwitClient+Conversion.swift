@@ -25,11 +25,11 @@ extension GodwitClient {
     ///
     /// - Parameters:
     ///   - document: A job file of Godwit, Slurm, PBS, Kubernetes, Marathon, Chronos, Nomad or compose.
-    ///   - submitter: Whose environment and files the document refers to.
-    ///   - options: Only for a file of another system.
-    ///   - allowInfeasible: Takes the job although its deadline cannot be kept or a path that it needs is missing.
+    ///   - submitter: The user whose environment and files the document refers to.
+    ///   - options: The conversion options; valid only for another system's file.
+    ///   - allowInfeasible: Accepts the job even if its deadline cannot be met or a required path is missing.
     ///   - idempotencyKey: At most 64 characters; a random one by default.
-    /// - Returns: The job as the cluster took it, with the notes of the conversion in its forecast.
+    /// - Returns: The accepted job, with the conversion notes in its forecast.
     /// - Throws: ``GodwitError``: `conflict` with ``GodwitError/notes`` for differences that were not accepted.
     public func submit(
         _ document: JobDocument,

@@ -16,7 +16,7 @@ public struct GodwitClient: Sendable {
     /// - Parameters:
     ///   - identityFile: The path of a file that `godwit ca issue` made.
     ///   - agents: Each `HOST` or `HOST:PORT`, tried in this order.
-    ///   - timeout: For the TCP connection to each of them.
+    ///   - timeout: The TCP connection timeout for each agent.
     /// - Returns: A client that is connected until it is closed, or until it and its streams are dropped.
     /// - Throws: ``GodwitError``: `invalid` for the file or an address, `forbidden`, `unavailable`.
     public static func connect(
@@ -51,11 +51,11 @@ public struct GodwitClient: Sendable {
     ///
     /// - Parameters:
     ///   - document: What to run.
-    ///   - allowInfeasible: Takes the job although its deadline cannot be kept or a path that it needs is missing.
+    ///   - allowInfeasible: Accepts the job even if its deadline cannot be met or a required path is missing.
     ///   - idempotencyKey: At most 64 characters. Submitting again with the same key, as after a lost connection, gives
     ///     the first job and makes no second one.
-    /// - Returns: The job as the cluster took it; it may not run yet.
-    /// - Throws: ``GodwitError``: `invalid` with the document's problems, `conflict` for a job that is not possible.
+    /// - Returns: The accepted job, which may still be queued.
+    /// - Throws: ``GodwitError``: `invalid` with the document's problems, `conflict` for an infeasible job.
     public func submit(
         _ document: JobDocument,
         allowInfeasible: Bool = false,

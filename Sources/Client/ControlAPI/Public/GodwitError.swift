@@ -15,7 +15,7 @@ public struct GodwitError: Error, Sendable, Hashable, CustomStringConvertible {
         case conflict
         /// The certificate is not trusted, or lacks the required role.
         case forbidden
-        /// No agent answers, the connection was lost, or the cluster has no leader: connect anew and try again.
+        /// No agent answers, the connection was lost, or the cluster has no leader: reconnect and try again.
         case unavailable
         /// The agent did not answer in time; this says nothing about a job's deadline.
         case timedOut

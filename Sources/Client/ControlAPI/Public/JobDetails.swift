@@ -10,7 +10,7 @@ public struct JobDetails: Sendable, Hashable {
     public let decisions: [JobDecision]
     /// How its last container ended, in words; nil while none has.
     public let exit: String?
-    /// The most memory that it was seen to use.
+    /// Its peak memory usage.
     public let peakMemoryBytes: Int
     /// The members of a multi-node job, by number; empty until it is placed.
     public let members: [JobStatus]

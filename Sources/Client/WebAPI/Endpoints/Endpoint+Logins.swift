@@ -60,7 +60,7 @@ extension Endpoint {
         // The cookie prevents login CSRF, in which an attacker makes a victim's browser finish the attacker's login.
         guard let state = query["state"], server.sessions.cookies("login", of: call.request).contains(state[...]),
             let login = await server.logins.take(state)
-        else { throw APIError(.badRequest, "this login was begun in another browser, or too long ago; sign in again") }
+        else { throw APIError(.badRequest, "this login was started in another browser, or too long ago; sign in again") }
         let reply = try await login.finish(
             query: query,
             at: server.pool.cluster,

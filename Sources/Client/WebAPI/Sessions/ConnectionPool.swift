@@ -168,7 +168,7 @@ final class PooledConnection: BorrowedConnection {
         try await retrying(if: { method.facts.effect == .read }) { try await $0.call(method, request) }
     }
 
-    /// Hands over each reply; the agent sends no faster than `receive` takes them.
+    /// Passes each reply to `receive`, with backpressure on the agent.
     func forEach<Request, Reply>(
         _ method: Method<Request, Reply>,
         _ request: Request,

@@ -21,7 +21,7 @@ final class UploadSpace: Sendable {
     func take(_ count: Int) throws {
         try usedBytes.withLock { used in
             guard used + count <= limitBytes else {
-                throw APIError(.tooManyRequests, "other uploads fill the server's space for them; try again later")
+                throw APIError(.tooManyRequests, "the server's upload space is full; try again later")
             }
             used += count
         }

@@ -137,7 +137,7 @@ package struct InputFile: Sendable, Codable, Equatable {
 
     /// A template with `${NAME}` replaced by the variable, and `$${` by `${`.
     ///
-    /// - Throws: the name of a variable that is not set.
+    /// - Throws: ``TemplateError`` if a variable is not set or the result exceeds 16 MiB.
     package static func filled(_ template: [UInt8], with variables: [String: String]) throws(TemplateError) -> [UInt8] {
         var result = [UInt8]()
         var rest = template[...]

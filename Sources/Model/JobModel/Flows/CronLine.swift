@@ -27,7 +27,7 @@ struct CronLine: Sendable {
             .map { $0 == "?" ? "*" : $0 }
         guard parts.count == 5 else {
             throw QuantityTextError(
-                "'\(text)' is no schedule; write minute, hour, day, month and weekday as in \"30 2 * * mon-fri\", "
+                "'\(text)' is not a valid schedule; write minute, hour, day, month and weekday as in \"30 2 * * mon-fri\", "
                     + "or a repeating interval such as R/2027-01-01T02:30:00Z/PT6H"
             )
         }
@@ -38,8 +38,8 @@ struct CronLine: Sendable {
             for item in part.split(separator: ",", omittingEmptySubsequences: false) {
                 guard let itemValues = Self.values(item, in: kind.range, words: kind.words.split(separator: " ")) else {
                     throw QuantityTextError(
-                        "'\(item)' is no \(kind.name); write \(kind.range.lowerBound) to \(kind.range.upperBound), "
-                            + "a rising range as in 1-5, * or */2"
+                        "'\(item)' is not a valid \(kind.name); write \(kind.range.lowerBound) to \(kind.range.upperBound), "
+                            + "an ascending range as in 1-5, * or */2"
                     )
                 }
                 all.formUnion(itemValues)

@@ -47,17 +47,17 @@ private struct RepeatingInterval {
         count = UInt32(parts[0]).map(Int64.init)
         guard parts.count == 3, count ?? 0 > 0 || ["", "-1"].contains(parts[0]) else {
             throw QuantityTextError(
-                "'\(text)' is no repeating interval; write R/START/PERIOD, or R5/START/PERIOD for five runs"
+                "'\(text)' is not a valid repeating interval; write R/START/PERIOD, or R5/START/PERIOD for five runs"
             )
         }
         start = ParsedDateTime(text: parts[1]) ?? ParsedDateTime(text: parts[1] + "T00:00")
         guard start != nil || parts[1].isEmpty else {
-            throw QuantityTextError("'\(parts[1])' is no start; write 2027-01-01T02:30:00Z, or nothing for now")
+            throw QuantityTextError("'\(parts[1])' is not a valid start time; write 2027-01-01T02:30:00Z, or nothing for now")
         }
         if let begin = start?.moment, let end = Timestamp(text: parts[2]), end - begin >= .seconds(1) {
             seconds = end.wholeSeconds - begin.wholeSeconds
         } else if !read(period: parts[2]) {
-            throw QuantityTextError("'\(parts[2])' is no period; write whole numbers as in PT90S, PT6H, P1D or P1M")
+            throw QuantityTextError("'\(parts[2])' is not a valid period; write whole numbers as in PT90S, PT6H, P1D or P1M")
         }
     }
 

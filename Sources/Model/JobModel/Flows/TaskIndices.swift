@@ -30,7 +30,7 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
             guard bounds.count <= 2, rangeAndStep.count <= bounds.count, numbers.count == bounds.count + rangeAndStep.count - 1,
                 numbers[0] <= numbers[bounds.count - 1], numbers.count < 3 || numbers[2] > 0
             else {
-                throw QuantityTextError("'\(part)' is no index and no rising range; write 7, 1-100 or 0-90:10")
+                throw QuantityTextError("'\(part)' is not an index or an ascending range; write 7, 1-100 or 0-90:10")
             }
             // Refuse a thousands separator: "10,000" would be read as tasks 10 and 0.
             if !runs.isEmpty, part.count == 3, part.first == "0", bounds.count == 1 {

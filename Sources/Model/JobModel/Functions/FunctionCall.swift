@@ -31,7 +31,7 @@ package struct FunctionCall: Sendable, Codable, Equatable {
     package static let inputFolder = "/godwit/input"
     /// The folder of the container that `TMP_OUTPUT_DIR` names.
     package static let outputFolder = "/godwit/output"
-    /// The most inputs of one call.
+    /// The maximum number of inputs of one call.
     package static let inputLimit = 500
 
     /// The input files; empty for a call of a job template.

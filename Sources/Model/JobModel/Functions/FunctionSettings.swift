@@ -22,9 +22,9 @@ package struct FunctionSettings: Sendable, Codable, Equatable {
     /// The entry in ``callers`` that allows all users who may submit jobs.
     package static let everyone = "*"
 
-    /// The most calls that run at once.
+    /// The maximum number of calls that run at once.
     package var atOnce = 20
-    /// The most files in one call.
+    /// The maximum number of files in one call.
     package var batchFiles = 1
     /// How long the first file of a batch waits for the others.
     package var batchWait = Duration.zero
