@@ -37,7 +37,7 @@ package struct FrameHeader: Sendable, Equatable {
     package static let endFlag: UInt8 = 1
     /// Marks a request that opens a bidirectional stream.
     ///
-    /// Requires `ProtocolVersion.bothWays`.
+    /// Requires protocol version 2 (`ProtocolVersion.bothWays`).
     package static let bidirectionalFlag: UInt8 = 2
 
     /// The flow control credit that a caller's message consumes.
@@ -48,7 +48,7 @@ package struct FrameHeader: Sendable, Equatable {
     /// Bytes that follow the header.
     package var payloadByteCount: Int
     package var kind: FrameKind
-    /// `endFlag`, `bidirectionalFlag` or nothing; other bits are refused, so that a later version can give them a meaning.
+    /// `endFlag`, `bidirectionalFlag` or nothing; other bits are refused, so that a later version can define them.
     package var flags: UInt8
     /// The stream ID, or 0 for connection-level frames.
     ///

@@ -174,14 +174,14 @@ extension Fleet {
         else {
             return .infinity
         }
-        return machines[number].lastUsed + idleTime(of: machines[number].classIndex)
+        return machines[number].lastUsed + idleTimeout(of: machines[number].classIndex)
     }
 
     /// The idle timeout of a class, in seconds.
     ///
     /// The ski rental rule does not apply to pilots (nodes that run as batch jobs), because waiting in a batch queue is
     /// free.
-    package func idleTime(of classIndex: Int) -> Double {
+    package func idleTimeout(of classIndex: Int) -> Double {
         classes[classIndex].idle ?? (classes[classIndex].hasPilots ? 60 : max(60, restartTime(of: classIndex)))
     }
 
@@ -215,7 +215,7 @@ extension Fleet {
         for number in numbers.reversed() where count > targetCount && classes[classIndex].hasPilots {
             let machine = machines[number]
             guard machine.power == .booting, !machine.isScaleDownDisabled, machine.jobCount == 0 else { continue }
-            let end = machine.lastUsed + max(passInterval, idleTime(of: classIndex))
+            let end = machine.lastUsed + max(passInterval, idleTimeout(of: classIndex))
             plan.deadline = min(plan.deadline, max(end, now + passInterval))
             guard end <= now else { continue }
             plan.orders.append(destroy(number, because: .unneeded, now: now))

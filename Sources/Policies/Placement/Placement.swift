@@ -8,7 +8,7 @@ import ClusterState
 /// deadline, and a deadline never overrides a constraint.
 package enum Placement {
     /// The most nodes per job that get the exact deadline test when no node passes the quick test by mean CPU rates.
-    static let exactLimit = 8
+    static let exactTestLimit = 8
 }
 
 /// The node chosen for a job, if any, with an explanation.
@@ -37,7 +37,7 @@ extension Placement {
     ///
     /// The result is deterministic.
     package static func choose(_ job: PlacementCandidate, among nodes: [NodeView]) -> PlacementChoice {
-        var budget = exactLimit
+        var budget = exactTestLimit
         let selection = select(job, among: nodes, exactBudget: &budget)
         let refusals = nodes.compactMap { node in
             UnschedulableReason.first(to: job, on: node).map {
@@ -102,7 +102,7 @@ extension Placement {
             $0.isBetter(than: $1)
         }
         if !isLate {
-            for candidate in ranked.prefix(exactLimit) where exactBudget > 0 {
+            for candidate in ranked.prefix(exactTestLimit) where exactBudget > 0 {
                 exactBudget -= 1
                 if nodes[candidate.index].meetsDeadline(of: job) {
                     return Selection(

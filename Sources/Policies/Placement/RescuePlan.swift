@@ -53,7 +53,7 @@ package struct RescuePlan: Sendable {
     private let migrations = MigrationPlan()
     private var problemSince: [Problem: Timestamp] = [:]
     /// The downtime forecast, computed on demand once per call.
-    private var forecast: PauseForecast?
+    private var forecast: DowntimeForecast?
 
     private enum Problem: Hashable {
         case node(NodeID)
@@ -251,7 +251,7 @@ package struct RescuePlan: Sendable {
         _ job: PlacementCandidate,
         from index: Int,
         _ context: Context
-    ) -> (to: NodeID, pause: PauseForecast.Pause)? {
+    ) -> (to: NodeID, pause: DowntimeForecast.Pause)? {
         var views = context.hosts.map(\.view)
         let currentSite = views.remove(at: index).record.site
         if let declined = record.failedMigrations?.nodes { views.removeAll { declined.contains($0.record.node) } }
@@ -260,7 +260,7 @@ package struct RescuePlan: Sendable {
         }
         var groups = remoteNodes.sorted { $0.key ?? .max > $1.key ?? .max }
         groups.insert((nil, views.filter { $0.record.site == currentSite }), at: 0)
-        var budget = Placement.exactLimit
+        var budget = Placement.exactTestLimit
         for (limit, views) in groups where !views.isEmpty {
             let pause = pause(of: record, megabits: limit)
             guard let delayed = job.demand == nil ? job : job.paused(for: pause.duration),
@@ -456,17 +456,17 @@ package struct RescuePlan: Sendable {
 
     private mutating func loadForecast(from state: ClusterState) {
         guard forecast == nil else { return }
-        forecast = PauseForecast(state.activeJobs + state.jobs(in: .ended), base: pause, bytesPerSecond: bytesPerSecond)
+        forecast = DowntimeForecast(state.activeJobs + state.jobs(in: .ended), base: pause, bytesPerSecond: bytesPerSecond)
     }
 
     /// The predicted downtime of a migration; `megabits` is the limit of the link between the sites, in Mbit/s.
-    private func pause(of record: JobRecord, megabits: Int? = nil) -> PauseForecast.Pause {
-        let forecast = forecast ?? PauseForecast([], base: pause, bytesPerSecond: bytesPerSecond)
+    private func pause(of record: JobRecord, megabits: Int? = nil) -> DowntimeForecast.Pause {
+        let forecast = forecast ?? DowntimeForecast([], base: pause, bytesPerSecond: bytesPerSecond)
         let baseline = forecast.pause(of: record, size: size(of: record))
         guard let megabits else { return baseline }
         // Post-copy memory counts too, because the job waits for each page that it touches.
         let limited = pause + .seconds(saturating: Double(size(of: record).rawValue) * 8 / 1e6 / Double(megabits))
         guard limited > baseline.duration else { return baseline }
-        return PauseForecast.Pause(duration: limited, source: ", at the \(megabits) Mbit/s between the sites,")
+        return DowntimeForecast.Pause(duration: limited, source: ", at the \(megabits) Mbit/s between the sites,")
     }
 }

@@ -14,7 +14,7 @@ package struct TimingPlan: Sendable {
     package init(builtIn: Duration) { self.builtIn = builtIn }
 
     /// The members outside the leader's site that are voters, or will be after `step`.
-    package static func distant(_ members: [VoterMember], from leader: UInt64, after step: VoterStep?) -> [UInt64] {
+    package static func remoteVoters(_ members: [VoterMember], from leader: UInt64, after step: VoterStep?) -> [UInt64] {
         let leaderSite = members.first { $0.member == leader }?.site
         let promoted: [UInt64] = if case .promote(let numbers) = step { numbers } else { [] }
         return members.filter { $0.site != leaderSite && ($0.isVoter || promoted.contains($0.member)) }.map(\.member)

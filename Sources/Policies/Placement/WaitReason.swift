@@ -85,6 +85,7 @@ package indirect enum WaitReason: Sendable {
         case .scalingBlocked(let shortage, _), .services(let shortage, _): shortage.subject
         case .fullDisk: "disk space"
         case .obstacles(let nodes): nodes.shortage?.resource.rawValue ?? "a node"
+        // `LegacyMessages` matches this wording.
         case .incompatibleNodes(let nodes): "a node that can go on from checkpoint \(nodes.generation)"
         }
     }

@@ -47,7 +47,7 @@ final class Fence: Sendable {
         event = ends.0
         wakePipe = ends.1
         var initialLease = Lease(boot: bootID())
-        if initialLease.isOver(at: bootNanoseconds(), file: read) {
+        if initialLease.isExpired(at: bootNanoseconds(), file: read) {
             requestKill()
         } else {
             startThread { [self, initialLease] in run(initialLease) }
@@ -78,7 +78,7 @@ final class Fence: Sendable {
         var lease = initialLease
         let timer = godwit_boot_timer()
         repeat {
-            while !lease.isOver(at: bootNanoseconds(), file: read) {
+            while !lease.isExpired(at: bootNanoseconds(), file: read) {
                 var wait = pollfd(fd: timer, events: Int16(POLLIN), revents: 0)
                 if timer >= 0 { godwit_set_boot_timer(timer, lease.nextCheck) }
                 // Without a timer (out of descriptors), poll every 500 ms.

@@ -12,7 +12,7 @@ struct Lease {
     init(boot: String) { self.boot = boot }
 
     /// Whether the lease has expired; `file` is called only when a read is due, and returns nil on failure.
-    mutating func isOver(at now: Int64, file: () -> [UInt8]?) -> Bool {
+    mutating func isExpired(at now: Int64, file: () -> [UInt8]?) -> Bool {
         if now < nextCheck { return false }
         if let text = file() { parse(text) }
         nextCheck = min(expiry, now + Self.interval)

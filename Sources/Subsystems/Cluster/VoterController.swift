@@ -81,7 +81,7 @@ struct VoterController: LeaderController {
             advice.step = .promote([successor.member])
             advice.reason = "Node \(successor.node) becomes a voter: node \(view.node), which leads, may not vote."
         }
-        let distantVoters = TimingPlan.distant(members, from: status.member.rawValue, after: advice.step)
+        let distantVoters = TimingPlan.remoteVoters(members, from: status.member.rawValue, after: advice.step)
         let roundTrips = distantVoters.map { peers[RaftMemberID(rawValue: $0)]?.roundTrip }
         if let command = timing.command(state, roundTrips: roundTrips, at: moment, now: view.now) {
             return [.propose(command, notice: "voters.timing.changed")]

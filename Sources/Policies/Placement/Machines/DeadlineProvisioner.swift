@@ -49,7 +49,7 @@ struct DeadlineProvisioner {
         margin: (Double) -> Double = { $0 }
     ) -> Target? {
         guard job.demand != nil else { return nil }
-        var budget = Placement.exactLimit
+        var budget = Placement.exactTestLimit
         let others = existingNodes.indices.filter { existingNodes[$0].record.node != currentNode }
         if let found = Placement.select(job, among: existingNodes, only: others, exactBudget: &budget), found.meetsDeadline {
             existingNodes[found.index].add(job)

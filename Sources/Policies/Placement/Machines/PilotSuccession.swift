@@ -49,7 +49,7 @@ struct PilotSuccession {
                 }
                 // Drain early if the successor is already running, because it wastes core hours while it idles.
                 let isSuccessorIdle = destinations.contains(.idleMachine) && !destinations.contains(.missing)
-                if isSuccessorIdle, (drain - now).inSeconds > inventory.fleet.idleTime(of: classIndex) { isDue = true }
+                if isSuccessorIdle, (drain - now).inSeconds > inventory.fleet.idleTimeout(of: classIndex) { isDue = true }
             }
             if isDue, record.reclaimed == nil { due.append(record.name) }
         }

@@ -141,8 +141,8 @@ struct AccessLoginMap: GodwitCommand {
         commandName: "map",
         abstract: "Give the members of a group a role, and an account or a quota.",
         discussion: """
-            Replaces the group's mapping. A user in several groups gets the highest role. With a quota, the first login \
-            creates a personal account.
+            Replaces the group's mapping. A user in several groups gets the highest role. With a quota, the first \
+            login creates a personal account.
 
               godwit access login map lab /physics --account physics
               godwit access login map lab /students --cpus 8 --memory 32GiB

@@ -135,7 +135,7 @@ extension SimulatedAgent {
             )
         }
         let step = world.voterPlan.next(members, leader: member.rawValue).step
-        let far = TimingPlan.distant(members, from: member.rawValue, after: step)
+        let far = TimingPlan.remoteVoters(members, from: member.rawValue, after: step)
         let roundTrips = far.isEmpty ? [] : raft.peers.filter { far.contains($0.id.rawValue) }.map(\.roundTrip)
         if let command = timing.command(machine.state, roundTrips: roundTrips, at: now, now: wall) {
             return proposeHere(command, as: "timing")

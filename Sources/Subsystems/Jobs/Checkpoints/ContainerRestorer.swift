@@ -121,8 +121,8 @@ import Telemetry
             if await isLostEverywhere(candidate) {
                 await noteDamage(candidate.generation, problem.reason)
             }
-            let skippedCheckpoints = RestoreOutcome.SkippedCheckpoint(generation: candidate.generation, reason: problem.reason)
-            return (.failed(reason: problem.reason, skippedCheckpoints: [skippedCheckpoints]), nil, nil, .checkpointUnavailable)
+            let skipped = RestoreOutcome.SkippedCheckpoint(generation: candidate.generation, reason: problem.reason)
+            return (.failed(reason: problem.reason, skippedCheckpoints: [skipped]), nil, nil, .checkpointUnavailable)
         } catch {
             return (.failed(reason: "\(error)", skippedCheckpoints: []), nil, nil, .checkpointUnavailable)
         }

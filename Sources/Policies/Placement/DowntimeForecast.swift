@@ -6,7 +6,7 @@ import ClusterState
 /// The downtime of a full copy grows with the job's memory, while that of a post-copy migration does not. The latest
 /// migration determines which mode is expected. The prediction uses the job's own last migration if possible, then
 /// those of other jobs, and otherwise a default model.
-struct PauseForecast: Sendable {
+struct DowntimeForecast: Sendable {
     /// A predicted downtime and its basis.
     struct Pause: Sendable, Equatable {
         var duration: Duration

@@ -29,8 +29,8 @@ extension Bench {
         apply(.job(.started(job: job, incarnation: incarnation, time: Self.at(seconds + 1 + downtime))))
     }
 
-    fileprivate func pause(of number: Int, _ size: ByteCount) -> PauseForecast.Pause {
-        let forecast = PauseForecast(state.jobs, base: .seconds(1), bytesPerSecond: 100 << 20)
+    fileprivate func pause(of number: Int, _ size: ByteCount) -> DowntimeForecast.Pause {
+        let forecast = DowntimeForecast(state.jobs, base: .seconds(1), bytesPerSecond: 100 << 20)
         guard let job = state.job(Self.id(number)) else { preconditionFailure("job \(number) is not there") }
         return forecast.pause(of: job, size: size)
     }
@@ -44,7 +44,7 @@ extension Bench {
 }
 
 /// Predicting downtime from earlier migrations.
-struct PauseForecastTests {
+struct DowntimeForecastTests {
     @Test func theDefaultModelAppliesBeforeAnyMigration() {
         let pause = Bench.two.pause(of: 1, .mebibytes(200))
         #expect(abs(pause.duration.inSeconds - 3) < 0.001 && pause.source.isEmpty)
@@ -55,7 +55,7 @@ struct PauseForecastTests {
         bench.movedJob(2, at: 10, downtime: 0.5, .mebibytes(64))
         bench.movedJob(3, at: 20, downtime: 2, .mebibytes(64))
         let same = bench.pause(of: 2, .mebibytes(64))
-        #expect(same == PauseForecast.Pause(duration: .milliseconds(500), source: ", judging by its last migration,"))
+        #expect(same == DowntimeForecast.Pause(duration: .milliseconds(500), source: ", judging by its last migration,"))
         let more = bench.pause(of: 2, .mebibytes(1064)).duration
         #expect(more > .seconds(5) && more < .seconds(15), "\(more)")
     }
@@ -92,7 +92,7 @@ struct PauseForecastTests {
         }
         let pause = bench.pause(of: 1, .gibibytes(64))
         #expect(
-            pause == PauseForecast.Pause(duration: .milliseconds(300), source: ", judging by the last 3 migrations,")
+            pause == DowntimeForecast.Pause(duration: .milliseconds(300), source: ", judging by the last 3 migrations,")
         )
         // The job's own migration was a full copy, but the latest ones use post-copy.
         #expect(bench.pause(of: 2, .gibibytes(2)).duration == .milliseconds(300))
