@@ -316,8 +316,8 @@ struct SecretsTests {
             try await store.close()
             let reopened = try await Self.disk("b", bench)
             let recovery = try ClusterRecovery(await reopened.load())
-            #expect(a.base.keys.lack(in: recovery.state) == nil)
-            let lack = try #require(b.base.keys.lack(in: recovery.state))
+            #expect(a.base.keys.undecryptableJobsMessage(in: recovery.state) == nil)
+            let lack = try #require(b.base.keys.undecryptableJobsMessage(in: recovery.state))
             #expect(
                 lack.contains("of one") && lack.contains("sealing.key of node a") && lack.contains("sealing-old.key")
             )
@@ -476,7 +476,7 @@ struct SecretsTests {
             changed[index] ^= 0x80
             #expect(own.open(changed, purpose: "p") == nil && own.open(Array(box[..<index]), purpose: "p") == nil)
         }
-        let key = OpenKey(number: 1, secret: SecretBytes(try SecureRandom.bytes(32)))
+        let key = DecryptedKey(number: 1, secret: SecretBytes(try SecureRandom.bytes(32)))
         for values in [[""], ["", "ü\n", ""]] {
             let sealed = try key.seal(values, of: JobID(rawValue: "one"))
             #expect(key.values(in: sealed, of: JobID(rawValue: "one")) == values)

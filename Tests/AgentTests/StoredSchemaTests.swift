@@ -29,7 +29,7 @@ struct StoredSchemaTests {
         "command": Command.self,
         // What agents send each other as JSON.
         "viewUpdate": ViewUpdate.self,
-        "listingOrder": ListingOrder.self,
+        "listingOrder": ListingRequest.self,
         "serviceReport": ServiceReport.self,
         "recordPage": RecordPage.self,
         "archiveParcel": ArchiveService.TransferredJob.self,

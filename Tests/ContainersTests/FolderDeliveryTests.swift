@@ -20,14 +20,14 @@ final class FolderDeliveryTests: Sendable {
     deinit { try? FileSystem.removeAll(root) }
 
     /// Returns the content of all files at the destination, hidden ones included.
-    private func deliver(asWhole: Bool, while answers: [WritePermit.Ownership]) async throws -> [String] {
+    private func deliver(replacesFolder: Bool, while answers: [WritePermit.Ownership]) async throws -> [String] {
         ownerships.withLock { $0 = answers }
         let permit = WritePermit(name: "job-1") { self.ownerships.withLock { $0.count > 1 ? $0.removeFirst() : $0[0] } }
         do {
             _ = try await permit.run { [root] in
                 try await tryOnThread {
                     var delivery = FolderDelivery(unixUser: UnixUser(uid: 0, gid: 0), permit: permit)
-                    try delivery.deliver(root + "/new", to: root + "/out", below: ["r"], asWhole: asWhole)
+                    try delivery.deliver(root + "/new", to: root + "/out", below: ["r"], replacesFolder: replacesFolder)
                 }
             }
         } catch is WritePermit.Superseded {}
@@ -37,15 +37,15 @@ final class FolderDeliveryTests: Sendable {
     }
 
     @Test func `A result is replaced as a whole when the lease is back`() async throws {
-        #expect(try await deliver(asWhole: true, while: [.owned, .unknown, .owned]) == ["new", "new"])
+        #expect(try await deliver(replacesFolder: true, while: [.owned, .unknown, .owned]) == ["new", "new"])
     }
 
     @Test(arguments: [true, false])
-    func `A node that is superseded during its copy changes nothing`(asWhole: Bool) async throws {
-        #expect(try await deliver(asWhole: asWhole, while: [.owned, .unknown, .superseded]) == ["old", "old", "old"])
+    func `A node that is superseded during its copy changes nothing`(replacesFolder: Bool) async throws {
+        #expect(try await deliver(replacesFolder: replacesFolder, while: [.owned, .unknown, .superseded]) == ["old", "old", "old"])
     }
 
     @Test func `Each file needs the permit again`() async throws {
-        #expect(try await deliver(asWhole: false, while: [.owned, .owned, .superseded]) == ["new", "old", "old"])
+        #expect(try await deliver(replacesFolder: false, while: [.owned, .owned, .superseded]) == ["new", "old", "old"])
     }
 }

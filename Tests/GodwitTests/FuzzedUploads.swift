@@ -124,7 +124,7 @@ enum FuzzedSIF {
 
     static func read(_ bytes: [UInt8], at path: String) throws -> Bool {
         let file = try HeldFile(path)
-        guard SIFFile.isOne(file) else { return false }
+        guard SIFFile.isSIF(file) else { return false }
         do {
             let image = try SIFFile(file, name: "a.sif")
             try #require(image.offset <= bytes.count)

@@ -166,7 +166,7 @@ struct NodeControllerSamplingTests {
     @Test func `A restarted agent remembers how many vCPUs its jobs can use`() async throws {
         let file = "/tmp/godwit-policy-\(getpid())-\(UInt32.random(in: 0..<UInt32.max))"
         defer { for path in [file, file + ".new"] { try? FileSystem.removeAll(path) } }
-        let bench = try await Bench.started { $0.policyMemory = PolicyMemory(path: file) }
+        let bench = try await Bench.started { $0.cpuPolicyStore = CPUPolicyStore(path: file) }
         let id = try await bench.running(Bench.deadline("waiting", cpuTime: 200, within: 1000))
         await bench.quiet()
         bench.host.change(bench.key(id)) { $0.appetite = 0.1 }
@@ -190,7 +190,7 @@ struct NodeControllerSamplingTests {
     @Test func `The policy's state is saved twice a minute, and soon after a decision`() async throws {
         let file = "/tmp/godwit-policy-\(getpid())-\(UInt32.random(in: 0..<UInt32.max))"
         defer { for path in [file, file + ".new"] { try? FileSystem.removeAll(path) } }
-        let bench = try await Bench.started { $0.policyMemory = PolicyMemory(path: file) }
+        let bench = try await Bench.started { $0.cpuPolicyStore = CPUPolicyStore(path: file) }
         func writes(within seconds: Int) async throws -> Int {
             var count = 0
             for _ in 0..<seconds {

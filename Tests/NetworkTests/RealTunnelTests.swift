@@ -64,7 +64,7 @@ struct RealTunnelTests {
             try sets[end].addKey()
         }
         func allow(_ prefixes: [String], at end: Int) async throws {
-            var wanted = TunnelSet.Wanted(mtu: 1420, address: try #require(IPAddress("10.0.0.\(end)")))
+            var wanted = TunnelSet.DesiredState(mtu: 1420, address: try #require(IPAddress("10.0.0.\(end)")))
             wanted.keys[sites[3 - end]] = [nodes[3 - end]: sets[3 - end].keys]
             wanted.prefixes[sites[3 - end]] = prefixes.compactMap { IPPrefix($0) }
             sets[end] = try await inside(end) { [wanted, set = sets[end]] in

@@ -32,7 +32,7 @@ struct TunnelTests {
         var set = TunnelSet(NodeID(rawValue: "own"), kernel: kernel, wireGuard: wireGuard)
         let (east, west) = (SiteID(rawValue: "east"), SiteID(rawValue: "west"))
         func keys(_ byte: UInt8) -> [[UInt8]] { [Array(repeating: byte, count: 32)] }
-        var wanted = TunnelSet.Wanted(mtu: 1420, address: IPAddress(IPv4Address(rawValue: 1)))
+        var wanted = TunnelSet.DesiredState(mtu: 1420, address: IPAddress(IPv4Address(rawValue: 1)))
         wanted.keys = [east: [a: keys(1), b: keys(2)], west: [c: keys(3)]]
         wanted.prefixes = [east: ["10.1.0.0/16"], west: ["10.2.0.0/16"]].mapValues { $0.compactMap { IPPrefix($0) } }
         func expect(interfaces: Int, _ expected: [String]) throws {

@@ -21,18 +21,18 @@ import YAML
         suspends: Bool = false,
         listed condition: FoundMachine.Condition?,
         token: String = "a",
-        isOrdered: Bool = true,
+        wasAccepted: Bool = true,
         absence: Duration = .seconds(60)
     ) -> MachineReport? {
         var record = MachineRecord(NodeID(rawValue: "m-1"), of: "m", at: Self.now)
         (record.power, record.suspends, record.token) = (power, suspends, "a")
         let found = condition.map { FoundMachine(MachineMark(owner: "o", name: "m-1", token: token), $0) }
-        return Inventory(found: found.map { [$0] } ?? []).report(on: record, isOrdered: isOrdered, absence: absence)
+        return Inventory(found: found.map { [$0] } ?? []).report(on: record, wasAccepted: wasAccepted, absence: absence)
     }
 
     @Test func `A machine has stopped only by a list that is newer than the order`() {
         #expect(report(.stopping, listed: nil) == .gone)
-        #expect(report(.stopping, listed: nil, isOrdered: false) == nil)
+        #expect(report(.stopping, listed: nil, wasAccepted: false) == nil)
         #expect(report(.stopping, listed: .stopping) == nil)
         #expect(report(.stopping, listed: .suspended) == nil, "its disk is still paid for")
         #expect(report(.stopping, listed: .suspended, token: "") == .suspended)

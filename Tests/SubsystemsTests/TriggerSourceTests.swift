@@ -10,12 +10,12 @@ struct TriggerSourceTests {
     private static func at(_ seconds: Int) -> Timestamp { Timestamp(seconds: 1_800_000_000) + .seconds(seconds) }
 
     private struct Folder {
-        var files: SettlingFiles
+        var files: FileCompletionTracker
 
         init(settle: Int = 5) {
             var trigger = FunctionTrigger(.folder(path: "/in"))
             trigger.settleTime = .seconds(settle)
-            files = SettlingFiles(trigger)
+            files = FileCompletionTracker(trigger)
         }
 
         /// Lists a folder of one file.
@@ -24,9 +24,9 @@ struct TriggerSourceTests {
             changed: Int = 0,
             closed: Int? = nil,
             isOpen: Bool = false,
-            _ change: (inout SettlingFiles.File) -> Void = { _ in }
+            _ change: (inout FileCompletionTracker.File) -> Void = { _ in }
         ) -> Duration? {
-            var file = SettlingFiles.File(path: [1], version: "\(changed)", changed: at(changed))
+            var file = FileCompletionTracker.File(path: [1], version: "\(changed)", changed: at(changed))
             change(&file)
             defer { files.endListing() }
             return files.delay(of: file, closed: closed.map(at), now: at(now)) { isOpen }
@@ -46,7 +46,7 @@ struct TriggerSourceTests {
     @Test func `A writer that stalls for hours keeps its file from counting`() {
         var folder = Folder()
         let delays = [folder.delay(at: 10, isOpen: true), folder.delay(at: 9000, isOpen: true), folder.delay(at: 9001)]
-        #expect(delays == [SettlingFiles.openPause, SettlingFiles.openPause, nil])
+        #expect(delays == [FileCompletionTracker.openPause, FileCompletionTracker.openPause, nil])
     }
 
     @Test(arguments: [-60, 60, 86_400])
@@ -79,7 +79,7 @@ struct TriggerSourceTests {
 
     private static func list(_ source: FunctionTrigger.Source, from server: Server) async throws -> SourceListing {
         let trigger = FunctionTrigger(source)
-        let order = ListingOrder(function: JobID(rawValue: "f"), owner: UserID(rawValue: "ada"), trigger: trigger)
+        let order = ListingRequest(function: JobID(rawValue: "f"), owner: UserID(rawValue: "ada"), trigger: trigger)
         let login = Array("AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=b\nAWS_ENDPOINT_URL=http://s3.invalid".utf8)
         return try await LocalSources(http: server) { _, _ in nil }.list(order, login: login, under: nil, refusing: nil)
     }

@@ -24,7 +24,7 @@ extension AgentProgram {
             }
             interval = max(interval, minimumInterval)
         }
-        let commands = ReplacedCommands(submit: batch.submit, query: batch.query, cancel: batch.cancel)
+        let commands = CustomBatchCommands(submit: batch.submit, query: batch.query, cancel: batch.cancel)
         let folder = batch.folder ?? "\(environment["HOME"] ?? configuration.folders.state)/godwit-batch"
         return (BatchQueue(commands, interval: interval), folder)
     }

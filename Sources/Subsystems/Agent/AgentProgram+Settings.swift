@@ -81,7 +81,7 @@ extension AgentProgram {
         settings.period = configuration.sampling.period
         settings.controlPeriod = configuration.qos.controlPeriod
         settings.recordPeriod = configuration.sampling.recordPeriod
-        settings.policyMemory = PolicyMemory(path: configuration.folders.runtime + "/policy.json")
+        settings.cpuPolicyStore = CPUPolicyStore(path: configuration.folders.runtime + "/policy.json")
         settings.startsContainers = configuration.limits.schedulesJobs
         settings.network = network
         settings.allowedCapabilities = configuration.limits.capabilities

@@ -245,7 +245,7 @@ extension FileService {
         guard let nodeFiles else { return }
         await nodeFiles.keptOutputs.expireResults(now: now())
         for call in ((try? FileSystem.list(nodeFiles.callsFolder)) ?? []).map(JobID.init(rawValue:))
-        where await replica.state.job(call)?.needsSupplies(on: node) != true {
+        where await replica.state.job(call)?.needsSecretsAndFiles(on: node) != true {
             await nodeFiles.discardInputs(of: call)
         }
     }

@@ -27,7 +27,7 @@ extension FileService: JobSupplier {
         if job.specification.isIsolated { access.requireSpace = spaceCheck(of: job.submitter) }
         if let name = files.registryLogin { access.login = (name, { try await self.secret(name, of: job) }) }
         // A node that only fetches the image for another node is not given the login.
-        if access.login != nil, access.pull == .newer, !job.needsSupplies(on: node) { access.pull = .missing }
+        if access.login != nil, access.pull == .newer, !job.needsSecretsAndFiles(on: node) { access.pull = .missing }
         if let digest = files.imageDigest {
             access.upload = (
                 digest,

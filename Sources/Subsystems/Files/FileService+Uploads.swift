@@ -105,7 +105,7 @@ extension FileService {
         // The caller may have applied more of the log than this node.
         let state = try await replica.wait(within: .seconds(2)) { state in
             guard let job = state.job(JobID(rawValue: id)) else { return false }
-            return await replica.votes(caller) || job.needsSupplies(on: caller)
+            return await replica.votes(caller) || job.needsSecretsAndFiles(on: caller)
         }
         if let job = state?.job(JobID(rawValue: id)) { return job }
         throw RPCFailure(.forbidden, "node \(caller) neither runs this job nor votes, as far as node \(node) knows")

@@ -56,7 +56,7 @@ struct ResultDelivery {
             below: name.unicodeScalars.split(separator: "/").map { String($0) },
             hidesNames: true,
             modified: modified,
-            asWhole: obstacle == nil && !isRepeated,
+            replacesFolder: obstacle == nil && !isRepeated,
             under: context
         )
         return warnings(obstacle, overwritten: overwritten, staleFiles: staleFiles)

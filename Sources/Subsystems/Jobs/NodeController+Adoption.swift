@@ -10,28 +10,28 @@ extension NodeController {
     /// How many containers are adopted concurrently.
     ///
     /// Each needs a log write or a call of the runtime, and the agent serves no requests until all are done.
-    private static let adoptionsAtOnce = 16
+    private static let adoptionConcurrency = 16
 
     /// Adopts the containers that the state assigns to this node, kills the others, and reports missing ones.
     package func open() async throws {
         let found = try await quarantineCrashingJobs(among: host.adopt())
         // Check for the disk before listing it, because it may be mounted in between.
-        let absence = await images.absence()
+        let storeProblem = await images.absence()
         let stored = try await images.catalog()
         await adoptBlocks(among: found)
         let state = await newestState
         // Claim all resources before any exit is reported, because an exit lets queued jobs begin.
-        let (own, strays, gone) = claimResources(of: found, state)
-        let limit = Self.adoptionsAtOnce
+        let (own, strays, missingJobs) = claimResources(of: found, state)
+        let limit = Self.adoptionConcurrency
         try await strays.concurrentMap(limit: limit) { await self.removeStray($0, state.job($0.key.job)) }
         try await own.concurrentMap(limit: limit) { own in
             await CurrentJob.$id.withValue(own.record.id) {
                 await self.runner(for: own.record.id).adopt(own.container, own.record, stored: stored)
             }
         }
-        try await gone.concurrentMap(limit: limit) { await self.runner(for: $0.id).reportGone($0, stored: stored) }
-        if let absence {
-            logger.error("checkpoints.absent", metadata: ["reason": "\(absence)"])
+        try await missingJobs.concurrentMap(limit: limit) { await self.runner(for: $0.id).reportGone($0, stored: stored) }
+        if let storeProblem {
+            logger.error("checkpoints.absent", metadata: ["reason": "\(storeProblem)"])
         } else {
             await compareCatalog(await newestState, stored: stored)
         }
@@ -48,7 +48,7 @@ extension NodeController {
     private func claimResources(
         of found: [FoundContainer],
         _ state: ClusterState
-    ) -> (own: [(container: FoundContainer, record: JobRecord)], strays: [FoundContainer], gone: [JobRecord]) {
+    ) -> (own: [(container: FoundContainer, record: JobRecord)], strays: [FoundContainer], missingJobs: [JobRecord]) {
         var own: [(container: FoundContainer, record: JobRecord)] = []
         var strays: [FoundContainer] = []
         var seen: Set<JobID> = []
@@ -77,11 +77,11 @@ extension NodeController {
                 disk: record?.specification.container.disk
             )
         }
-        let gone = state.activeJobs(on: node).filter { $0.node == node && !seen.contains($0.id) }
-        for record in gone where record.state.mayHaveContainer {
+        let missingJobs = state.activeJobs(on: node).filter { $0.node == node && !seen.contains($0.id) }
+        for record in missingJobs where record.state.mayHaveContainer {
             claim(record)
         }
-        return (own, strays, gone)
+        return (own, strays, missingJobs)
     }
 
     private func belongsHere(_ container: FoundContainer, _ record: JobRecord) -> Bool {

@@ -42,13 +42,13 @@ extension NodeController {
 
     /// Removes the files of deleted checkpoints, and marks catalog entries without good files as damaged.
     func compareCatalog(_ state: ClusterState, stored: [CheckpointRecord]) async {
-        for one in stored where state.verdict(on: one, on: node, wasKnown: false) == .deleted {
+        for checkpoint in stored where state.verdict(on: checkpoint, on: node, wasKnown: false) == .deleted {
             logger.info(
                 "checkpoint.stray.removed",
-                metadata: ["job": "\(one.job)", "generation": "\(one.generation)"]
+                metadata: ["job": "\(checkpoint.job)", "generation": "\(checkpoint.generation)"]
             )
-            await bestEffort("remove a deleted checkpoint", of: one.job) {
-                try await images.remove(job: one.job, generation: one.generation)
+            await bestEffort("remove a deleted checkpoint", of: checkpoint.job) {
+                try await images.remove(job: checkpoint.job, generation: checkpoint.generation)
             }
         }
         for record in state.jobs(in: .checkpointed) {

@@ -16,7 +16,7 @@ extension NodeController {
         var submitted: [JobID: JobSpecification] = [:]
         var batch = [Command]()
         var positions = [Int]()
-        var begun = [JobID]()
+        var startedJobs = [JobID]()
         // Commands that lease array tasks to this node go last, or they would take tasks that this write assigns.
         var leases: [Command] = []
         for command in commands {
@@ -40,14 +40,14 @@ extension NodeController {
             // A placeholder operation keeps the claim until the record shows the start.
             runner(for: job).operation = .init(kind: .report)
             batch.append(beginCommand(job, specification, at: time))
-            begun.append(job)
+            startedJobs.append(job)
             if let record { leases += leasing(after: record, state) }
         }
         defer {
-            for job in begun { runners[job]?.operation = nil }
+            for job in startedJobs { runners[job]?.operation = nil }
             // Reconciling starts the jobs or frees their claims. The task is detached, so that its writes are not
             // attributed to the submitter.
-            if !begun.isEmpty { Task.detached(name: "job.begin") { [begun] in await self.reconcile(begun) } }
+            if !startedJobs.isEmpty { Task.detached(name: "job.begin") { [startedJobs] in await self.reconcile(startedJobs) } }
         }
         let outcomes = try await replica.propose(batch + leases, in: term)
         return positions.map { outcomes[$0] }
@@ -187,19 +187,19 @@ extension NodeController {
             return (Reason(.nodeJobLimit, node: node), "Waits: \(others) here, and `limits.containers` allows no more.")
         }
         let claimed = claims.reduce(ByteCount.zero) { $0 + $1.memory }
-        let wanted = memoryLimit ?? .zero
-        guard claimed + wanted <= settings.memory else {
+        let requested = memoryLimit ?? .zero
+        guard claimed + requested <= settings.memory else {
             return (
-                Reason(.insufficientMemory, node: node, numbers: ["neededBytes": Double(wanted.rawValue)]),
-                "Waits for memory: it asks for \(wanted), and \(claimed) of \(settings.memory) are reserved for other jobs."
+                Reason(.insufficientMemory, node: node, numbers: ["neededBytes": Double(requested.rawValue)]),
+                "Waits for memory: it asks for \(requested), and \(claimed) of \(settings.memory) are reserved for other jobs."
             )
         }
-        if let wanted = specification.container.disk, let total = settings.disk {
+        if let requested = specification.container.disk, let total = settings.disk {
             let claimed = claims.reduce(ByteCount.zero) { $0 + ($1.disk ?? .zero) }
-            guard claimed + wanted <= total else {
+            guard claimed + requested <= total else {
                 return (
-                    Reason(.insufficientDisk, node: node, numbers: ["neededBytes": Double(wanted.rawValue)]),
-                    "Waits for disk: it asks for \(wanted), and \(claimed) of \(total) are reserved for other jobs."
+                    Reason(.insufficientDisk, node: node, numbers: ["neededBytes": Double(requested.rawValue)]),
+                    "Waits for disk: it asks for \(requested), and \(claimed) of \(total) are reserved for other jobs."
                 )
             }
         }
@@ -228,29 +228,29 @@ extension NodeController {
         if let memory = specification.resources.memory, memory > settings.memory {
             return "it asks for \(memory) of memory, and the node has \(settings.memory) for jobs; ask for less"
         }
-        if let wanted = specification.requiredCPUs, wanted > settings.capacity {
-            return "it requires \(wanted) vCPUs, and the node has \(settings.capacity) for jobs; ask for fewer"
+        if let requested = specification.requiredCPUs, requested > settings.capacity {
+            return "it requires \(requested) vCPUs, and the node has \(settings.capacity) for jobs; ask for fewer"
         }
-        if let wanted = specification.container.disk, let total = settings.disk, wanted > total {
-            return "it asks for \(wanted) of disk, and the node has \(total) for jobs (`limits.disk`); ask for less"
+        if let requested = specification.container.disk, let total = settings.disk, requested > total {
+            return "it asks for \(requested) of disk, and the node has \(total) for jobs (`limits.disk`); ask for less"
         }
         let gpuCount = state.node(node)?.gpuDevices?.count ?? settings.devices.count
         if specification.resources.gpus > gpuCount {
-            let wanted = specification.resources.gpus
-            return "it asks for \(wanted) GPU\(wanted == 1 ? "" : "s"), and the node has \(gpuCount); "
+            let requested = specification.resources.gpus
+            return "it asks for \(requested) GPU\(requested == 1 ? "" : "s"), and the node has \(gpuCount); "
                 + "`godwit node show` lists them"
         }
         if let network = specification.network {
-            guard let offered = settings.network ?? state.network.offer(of: node) else {
+            guard let nodeNetwork = settings.network ?? state.network.offer(of: node) else {
                 // The node gets its bridge a moment after `network enable`.
                 if state.network.settings != nil { return nil }
                 return
                     "it asks for an address of its own, and the node has no bridge for that; run `godwit network enable`, "
                     + "or set network.bridge and network.subnet"
             }
-            if let wanted = network.text, !network.fits(offered) {
+            if let requested = network.text, !network.fits(nodeNetwork) {
                 return
-                    "it asks for the address \(wanted), and the node's bridge is in \(offered.subnet); choose an address in that subnet"
+                    "it asks for the address \(requested), and the node's bridge is in \(nodeNetwork.subnet); choose an address in that subnet"
             }
         }
         return nil

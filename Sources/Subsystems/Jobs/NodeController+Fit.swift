@@ -18,27 +18,27 @@ extension NodeController {
 
     /// A warning if every eligible node and machine class has fewer vCPUs than the job requests.
     private nonisolated func cpuWarning(_ job: JobSpecification, _ state: ClusterState) -> String? {
-        var anySize = job
-        anySize.container.requiresCPUs = nil
-        anySize.gang = nil
-        let usable = state.nodes.filter {
-            $0.state.isLive && UnschedulableReason.constraint(of: anySize, on: $0) == nil
+        var unsizedJob = job
+        unsizedJob.container.requiresCPUs = nil
+        unsizedJob.gang = nil
+        let eligibleNodes = state.nodes.filter {
+            $0.state.isLive && UnschedulableReason.constraint(of: unsizedJob, on: $0) == nil
                 && !UnschedulableReason.isRefused(job, by: $0)
         }
-        let wanted = job.resources.cpus
+        let requestedCPUs = job.resources.cpus
         let isRequired = job.requiredCPUs != nil
         // The default is 1 vCPU, which says nothing about the job's needs.
-        guard isRequired || wanted > 1, !state.machines.classes.contains(where: { $0.vcpus >= wanted }),
-            let largest = usable.map(\.vcpus).max(), wanted > largest
+        guard isRequired || requestedCPUs > 1, !state.machines.classes.contains(where: { $0.vcpus >= requestedCPUs }),
+            let largest = eligibleNodes.map(\.vcpus).max(), requestedCPUs > largest
         else { return nil }
-        return "\(job.name) asks for \(wanted) vCPUs, but the largest node that may run it has \(largest); "
+        return "\(job.name) asks for \(requestedCPUs) vCPUs, but the largest node that may run it has \(largest); "
             + (isRequired ? "it cannot start until a larger node joins" : "it runs with fewer")
     }
 
     /// Reports the GPUs that this node chose itself for jobs started before state format 10.
     ///
     /// The leader assigns no GPUs here until it knows which ones are in use.
-    func reportOwnChoiceOfGPUs(_ records: [JobRecord], _ state: ClusterState) {
+    func reportLocallyChosenGPUs(_ records: [JobRecord], _ state: ClusterState) {
         for record in records where record.specification.resources.gpus > 0 && record.assignment?.gpus == nil {
             guard record.state == .running, record.node == node, state.node(node)?.gpuDevices != nil,
                 let runner = runners[record.id], runner.operation == nil, let indexes = runner.claim?.devices

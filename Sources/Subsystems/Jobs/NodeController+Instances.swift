@@ -3,16 +3,16 @@ package import JobModel
 import ResourceSamples
 
 /// The counters of a service instance when its usage was last reported.
-struct UsageMark {
+struct UsageSnapshot {
     /// The minimum time between two marks, because a shorter measurement is too noisy.
-    static let shortestPeriod = Duration.milliseconds(100)
+    static let minimumInterval = Duration.milliseconds(100)
 
     var sample: CgroupSample
     /// The CPU time of each thread, which is read only while the instance is busy.
     var threads: [Int32: Duration] = [:]
 
     /// The usage between this mark and a later one.
-    func usage(until next: UsageMark) -> InstanceUsage {
+    func usage(until next: UsageSnapshot) -> InstanceUsage {
         let seconds = (next.sample.time - sample.time).inSeconds
         var usage = InstanceUsage()
         usage.used = next.sample.usage(since: sample) ?? .zero
@@ -32,12 +32,12 @@ extension NodeController {
     /// connections are counted.
     package func takeInstanceUsage() async -> [JobID: InstanceUsage]? {
         let state = await newestState
-        var found: [JobID: InstanceUsage]?
+        var usageByJob: [JobID: InstanceUsage]?
         for (job, runner) in runners {
             guard let status = runner.container, status.exit == nil, let instance = state.job(job)?.instance else {
                 continue
             }
-            found = found ?? [:]
+            usageByJob = usageByJob ?? [:]
             if instance.retirement != nil, !instance.isStopping, let port = state.job(job)?.specification.service?.port
             {
                 var usage = InstanceUsage()
@@ -45,27 +45,27 @@ extension NodeController {
                 if let host = host as? any InstanceHost {
                     usage.connections = host.connectionCount(to: port, in: status.key, ignoring: state.proxies(of: job))
                 }
-                found?[job] = usage
+                usageByJob?[job] = usage
                 continue
             }
             guard instance.readySince != nil, let sample = host.sample(status.key) else {
-                runner.container?.usageMark = nil
+                runner.container?.usageSnapshot = nil
                 continue
             }
-            var mark = UsageMark(sample: sample)
-            if let last = status.usageMark, sample.time >= last.sample.time {
-                guard sample.time - last.sample.time >= UsageMark.shortestPeriod else { continue }
+            var snapshot = UsageSnapshot(sample: sample)
+            if let last = status.usageSnapshot, sample.time >= last.sample.time {
+                guard sample.time - last.sample.time >= UsageSnapshot.minimumInterval else { continue }
                 if sample.usage(since: last.sample) ?? .zero > 0.5 {
-                    mark.threads = (host as? any InstanceHost)?.threadTimes(of: status.key) ?? [:]
+                    snapshot.threads = (host as? any InstanceHost)?.threadTimes(of: status.key) ?? [:]
                 }
-                var usage = last.usage(until: mark)
+                var usage = last.usage(until: snapshot)
                 usage.allocation = status.allocation
                 usage.isBusy = status.isBusy
-                found?[job] = usage
+                usageByJob?[job] = usage
             }
-            runner.container?.usageMark = mark
+            runner.container?.usageSnapshot = snapshot
         }
-        return found
+        return usageByJob
     }
 }
 

@@ -4,7 +4,7 @@ package import ClusterState
 // Freezing containers when the node's lease expires, and thawing them when it is renewed.
 extension NodeController {
     /// Freezes the containers if the lease has expired, and thaws them once it is valid again.
-    func followLease() async {
+    func enforceLease() async {
         if fence.hasExpired {
             let state = await newestState
             for runner in runners.values { runner.freezeForLease(state) }

@@ -33,16 +33,16 @@ extension JobRunner {
         }
         // Skip a post-copy restore: while pages are missing, the kernel would accept a limit below the job's real size.
         guard let status = container, status.exit == nil, status.memoryShare != share, operation == nil,
-            postCopy == nil, !status.isSharingMemory
+            postCopy == nil, !status.isWritingMemoryShare
         else { return }
         container?.memoryShare = share
-        container?.isSharingMemory = true
+        container?.isWritingMemoryShare = true
         Task(name: "memory.share") {
             do { try await host.setMemoryShare(share, of: status.key) } catch {
                 logger.debug("memory.share.refused", metadata: ["container": "\(status.key)", "error": "\(error)"])
             }
             guard let record = await newestState.job(job), container?.key == status.key else { return }
-            container?.isSharingMemory = false
+            container?.isWritingMemoryShare = false
             // A limit that was set meanwhile may have been overwritten.
             if container?.memoryLimit.take() != nil { applyLimits(record) }
         }

@@ -22,7 +22,7 @@ extension NodeController {
         for runner in runners.values { runner.reportMemoryKills(state) }
         deleteRemovedVolumes(state)
         let records = relevantJobs(state)
-        reviewMounts(among: records, state)
+        recheckMounts(among: records, state)
         shareMemory(among: records)
         var changes: [AllocationChange] = []
         if isDue(lastControlPass, every: settings.controlPeriod) {
@@ -44,7 +44,7 @@ extension NodeController {
             }
         }
         returnLeasedTasks(state)
-        reportOwnChoiceOfGPUs(records, state)
+        reportLocallyChosenGPUs(records, state)
         dropEmptyRunners()
         if !pending.isEmpty { await reconcile(pending) }
     }
@@ -168,9 +168,9 @@ extension NodeController {
     }
 
     /// Runs the CPU policy, writes its allocations to the cgroups, and returns the changes to record.
-    private func decide(_ state: ClusterState, among concerned: [JobRecord]? = nil) -> [AllocationChange] {
+    private func decide(_ state: ClusterState, among candidates: [JobRecord]? = nil) -> [AllocationChange] {
         let began = ContinuousClock.now
-        let records = jobsHere(among: concerned ?? relevantJobs(state))
+        let records = jobsHere(among: candidates ?? relevantJobs(state))
         let views = records.map { record in CurrentJob.$id.withValue(record.id) { policyView(record, in: state) } }
         let moment = policyMoment()
         runPolicyPerJob(on: views, at: moment)
@@ -183,10 +183,10 @@ extension NodeController {
             CurrentJob.$id.withValue(record.id) {
                 runner(for: record.id).apply(allocation, to: record, decidedAt: began)
             }
-            let isNew = abs(allocation.allocation.rawValue - record.allocation.rawValue) >= 0.05
+            let hasChanged = abs(allocation.allocation.rawValue - record.allocation.rawValue) >= 0.05
             // Any node may report a missed deadline, and the state records it once.
-            let isOwn = isReporter(of: record)
-            let decisions = allocation.decisions.filter { isOwn || $0.kind == .deadlineMissed }
+            let isReportedHere = isReporter(of: record)
+            let decisions = allocation.decisions.filter { isReportedHere || $0.kind == .deadlineMissed }
             for decision in decisions {
                 policySaved = nil
                 logger.info(
@@ -197,7 +197,7 @@ extension NodeController {
                     AllocationChange(job: record.id, allocation: allocation.allocation, decision: decision)
                 )
             }
-            if isOwn, decisions.isEmpty, isNew, isHistoryDue {
+            if isReportedHere, decisions.isEmpty, hasChanged, isHistoryDue {
                 changes.append(AllocationChange(job: record.id, allocation: allocation.allocation))
             }
         }
@@ -212,7 +212,7 @@ extension NodeController {
     }
 
     /// Applies a service's new guarantee without waiting for the next pass.
-    func followGuarantees(of jobs: [JobID], _ state: ClusterState) {
+    func applyGuarantees(of jobs: [JobID], _ state: ClusterState) {
         let instances = jobs.flatMap { state.service($0)?.instances ?? [] }.filter { runners[$0.id]?.container != nil }
         guard instances.contains(where: { qos.guarantee(of: $0.id) != state.guarantee(of: $0) }) else { return }
         writer.add(decide(state), at: now())
@@ -244,15 +244,15 @@ extension NodeController {
         writer.add(records.compactMap { runners[$0.id]?.ledgerReading($0, isDue: isDue) }, at: moment)
         if isDue {
             lastHistoryWrite = steady()
-            keepPolicyIfDue()
+            savePolicyIfDue()
         }
         if isDue || writer.hasBacklog { writer.flush() }
     }
 
-    private func keepPolicyIfDue() {
-        if let policySaved, policySaved.duration(to: steady()) < PolicyMemory.period { return }
+    private func savePolicyIfDue() {
+        if let policySaved, policySaved.duration(to: steady()) < CPUPolicyStore.period { return }
         policySaved = steady()
-        settings.policyMemory.save(qos)
+        settings.cpuPolicyStore.save(qos)
     }
 
     /// Writes the pending history and the CPU policy's state when the agent stops.
@@ -264,13 +264,13 @@ extension NodeController {
         await writer.drain()
     }
 
-    // MARK: Asked by the control plane
+    // MARK: Queries from the control plane
 
     /// Runs admission control for a job before it is submitted, against `other` or, if that is nil, this node.
     package func admission(
         of specification: JobSpecification,
         on other: NodeRecord? = nil,
-        beside rivals: [JobRecord] = [],
+        beside competingJobs: [JobRecord] = [],
         at moment: Timestamp
     ) async -> AdmissionSummary {
         let candidate = JobView(id: JobID(rawValue: "candidate"), specification: specification, submitted: moment)
@@ -284,7 +284,7 @@ extension NodeController {
             } ?? jobsHere(among: relevantJobs(state))
         let answer = qos.admit(
             candidate,
-            among: (others + rivals.filter { rival in !others.contains { $0.id == rival.id } }).map {
+            among: (others + competingJobs.filter { competitor in !others.contains { $0.id == competitor.id } }).map {
                 policyView($0, in: state)
             },
             capacity: other?.vcpus ?? settings.capacity,

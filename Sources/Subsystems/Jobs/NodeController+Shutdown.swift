@@ -14,12 +14,12 @@ extension NodeController {
     /// container, and the container's shim records the exit as a shutdown.
     package func stopJobsForShutdown(within limit: Duration) async {
         isShuttingDown = true
-        let end = ContinuousClock.now + limit
-        var tried: Set<JobID> = []
+        let deadline = ContinuousClock.now + limit
+        var attemptedJobs: Set<JobID> = []
         logger.notice("shutdown.began", metadata: ["containers": "\(containers.count)", "limit": "\(limit.text)"])
-        while ContinuousClock.now < end, !Task.isCancelled {
+        while ContinuousClock.now < deadline, !Task.isCancelled {
             let state = await newestState
-            let waiting = containers.filter { !tried.contains($0.key.job) && isWorthSaving($0, state) }
+            let waiting = containers.filter { !attemptedJobs.contains($0.key.job) && isWorthSaving($0, state) }
             // Start with the smallest jobs, to save as many as possible within the time limit.
             for status in waiting.sorted(by: { $0.recent.last?.memory ?? .zero < $1.recent.last?.memory ?? .zero }) {
                 guard let runner = runners[status.key.job], runner.operation == nil,
@@ -30,9 +30,9 @@ extension NodeController {
                 } else {
                     runner.checkpoint(record, status.key)
                 }
-                if runner.operation != nil { tried.insert(record.id) }
+                if runner.operation != nil { attemptedJobs.insert(record.id) }
             }
-            let isBusy = tried.contains { job in
+            let isBusy = attemptedJobs.contains { job in
                 runners[job]?.operation != nil || runners[job]?.container?.isStoppedForShutdown == true
                     || awaitsCopies(job, state)
                     || state.job(job).map { !$0.role.hasOwnLifecycle && $0.request != nil } == true
@@ -60,7 +60,7 @@ extension NodeController {
         return mayBeChosen || entry.wantedCopies.contains { state.node($0)?.state == .active }
     }
 
-    // MARK: The agent stops
+    // MARK: Agent exit
 
     static let stopReason = "the agent stops"
 
@@ -70,15 +70,15 @@ extension NodeController {
     /// job record, so the next agent carries it out.
     func abortCheckpoints() async {
         let clock = ContinuousClock()
-        let end = clock.now + settings.checkpointTimeout
-        var nextCall = clock.now
-        while clock.now < end {
-            let open = runners(doing: .checkpoint)
-            if open.isEmpty { return }
-            if clock.now >= nextCall {
+        let deadline = clock.now + settings.checkpointTimeout
+        var nextAbort = clock.now
+        while clock.now < deadline {
+            let inProgress = runners(doing: .checkpoint)
+            if inProgress.isEmpty { return }
+            if clock.now >= nextAbort {
                 // Repeat the abort each second, because an operation ignores it during a thaw.
-                for runner in open { runner.operation?.abort?(Self.stopReason) }
-                nextCall = clock.now + .seconds(1)
+                for runner in inProgress { runner.operation?.abort?(Self.stopReason) }
+                nextAbort = clock.now + .seconds(1)
             }
             try? await clock.sleep(for: .milliseconds(10))
         }
@@ -87,12 +87,12 @@ extension NodeController {
 
     /// Waits for running post-copies, whose containers would otherwise die with the agent.
     func finishPostCopies() async {
-        let open = runners.values.compactMap { $0.postCopy }
-        guard !open.isEmpty else { return }
-        logger.info("restore.memory.awaited", metadata: ["containers": "\(open.count)"])
+        let inProgress = runners.values.compactMap { $0.postCopy }
+        guard !inProgress.isEmpty else { return }
+        logger.info("restore.memory.awaited", metadata: ["containers": "\(inProgress.count)"])
         let limit = Task { try? await Task.sleep(for: settings.postCopyTimeout) }
         let all = Task {
-            for following in open { await following.value }
+            for postCopyTask in inProgress { await postCopyTask.value }
             limit.cancel()
         }
         await limit.value
@@ -101,15 +101,15 @@ extension NodeController {
 
     /// Aborts the migrations that cannot survive an agent exit, and waits until none is left.
     func abortMigrations() async {
-        let end = ContinuousClock.now + settings.checkpointTimeout
-        while ContinuousClock.now < end {
-            var isOpen = false
+        let deadline = ContinuousClock.now + settings.checkpointTimeout
+        while ContinuousClock.now < deadline {
+            var isAnyInProgress = false
             for operation in runners(doing: .migrate).compactMap({ $0.operation }) {
                 guard await operation.blocksAgentExit?() == true else { continue }
-                isOpen = true
+                isAnyInProgress = true
                 operation.abort?(Self.stopReason)
             }
-            if !isOpen { return }
+            if !isAnyInProgress { return }
             try? await Task.sleep(for: .milliseconds(20))
         }
     }

@@ -38,7 +38,7 @@ package import Waiting
     /// Subscribed at creation, so that no change between `open` and `run` is missed.
     private let subscription: ChangeHub.Subscription
     /// Wakes the task that deletes retired checkpoints, which is separate because large files take long.
-    private let collecting = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+    private let deletionRequests = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
     let metrics: AgentMetrics
     let logger: Logger
     package nonisolated let settings: NodeControllerSettings
@@ -63,7 +63,7 @@ package import Waiting
     var blockSizes = BlockSizes()
     var volumeTasks = VolumeTasks()
     /// When the mounts are next checked; nil during a check.
-    var mountReviewDue: ContinuousClock.Instant?
+    var nextMountCheck: ContinuousClock.Instant?
     /// When the search for the job that crashed the agent ends.
     var crashSearchEnd: ContinuousClock.Instant?
     var lastHistoryWrite: ContinuousClock.Instant?
@@ -143,7 +143,7 @@ package import Waiting
         self.gangSecret = gangSecret
         self.link = link
         self.endpoint = endpoint
-        self.qos = settings.policyMemory.load(with: qos) ?? QoSController(configuration: qos)
+        self.qos = settings.cpuPolicyStore.load(with: qos) ?? QoSController(configuration: qos)
         subscription = hub.subscribe()
         estimator = StartEstimator(replica: replica, hub: hub, now: now)
         self.metrics = metrics
@@ -155,7 +155,7 @@ package import Waiting
         self.logger = logger
         self.now = now
         self.steady = steady
-        mountReviewDue = steady()
+        nextMountCheck = steady()
     }
 
     /// Reconciles jobs and samples their containers until the task is cancelled.
@@ -169,7 +169,7 @@ package import Waiting
             group.addTask(name: "node.fence") { await self.fenceUntilCancelled() }
             group.addTask(name: "node.mirrors") { await self.endStrayMirrors() }
             group.addTask(name: "node.retired") {
-                for await _ in self.collecting.stream { await self.collectRetired(await self.newestState) }
+                for await _ in self.deletionRequests.stream { await self.collectRetired(await self.newestState) }
             }
             group.addTask(name: "node.retired.tick") { await self.collectUntilCancelled() }
             await group.waitForAll()
@@ -178,9 +178,9 @@ package import Waiting
         // A new task is needed, because the current one is cancelled and cannot wait.
         await Task(name: "node.checkpoints.end") {
             async let checkpoints: Void = abortCheckpoints()
-            async let arrivals: Void = finishPostCopies()
+            async let postCopies: Void = finishPostCopies()
             async let migrations: Void = abortMigrations()
-            _ = await (checkpoints, arrivals, migrations)
+            _ = await (checkpoints, postCopies, migrations)
             await endGPUSuspensions()
         }.value
         // Containers keep running, and the next agent reports their exits.
@@ -218,7 +218,7 @@ package import Waiting
     /// This is separate from sampling, so that nothing that waits for a leader can delay it.
     private func fenceUntilCancelled() async {
         while !Task.isCancelled {
-            await followLease()
+            await enforceLease()
             for runner in runners.values { runner.killIfOverdue() }
             let period = min(settings.period, .milliseconds(fence.isUnlimited ? 1000 : 500))
             try? await replica.idleBackoff.wait(period, minding: await isIdle() ? .jobs : nil)
@@ -230,7 +230,7 @@ package import Waiting
         while !Task.isCancelled {
             let isDone = await newestState.retiringCheckpoints.isEmpty
             try? await replica.idleBackoff.wait(settings.period, minding: isDone ? .jobs : nil)
-            collecting.continuation.yield()
+            deletionRequests.continuation.yield()
         }
     }
 
@@ -248,8 +248,8 @@ package import Waiting
             if runner.isEmpty { runners[job] = nil }
         }
         if hasFreedResources { beginAssigned(state) }
-        followGuarantees(of: jobs, state)
-        collecting.continuation.yield()
+        applyGuarantees(of: jobs, state)
+        deletionRequests.continuation.yield()
     }
 
     /// The runner of a job, made if there is none.

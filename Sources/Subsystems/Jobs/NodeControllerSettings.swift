@@ -31,7 +31,7 @@ package struct NodeControllerSettings: Sendable {
     /// The time between two log writes of history and CPU time.
     var historyPeriod: Duration = .seconds(5)
     /// Keeps the CPU policy's state across agent restarts.
-    package var policyMemory = PolicyMemory(path: nil)
+    package var cpuPolicyStore = CPUPolicyStore(path: nil)
     /// The Linux capabilities that jobs may add here.
     package var allowedCapabilities: [String] = []
     /// The devices and the network that jobs may ask for.

@@ -10,7 +10,7 @@ struct PlacementController: LeaderController {
     /// Holds the scheduler by reference, because the controller is copied for each pass.
     ///
     /// A scheduler rereads the jobs for which it has proposed something, so a failed proposal does not mislead it.
-    private final class Memory: Sendable {
+    private final class SchedulerBox: Sendable {
         let scheduler = Mutex(Scheduler())
     }
 
@@ -19,7 +19,7 @@ struct PlacementController: LeaderController {
     ///
     /// If nil, jobs are only assigned.
     private let controller: NodeController?
-    private var memory: Memory?
+    private var schedulerBox: SchedulerBox?
 
     init(controller: NodeController? = nil) { self.controller = controller }
 
@@ -27,9 +27,9 @@ struct PlacementController: LeaderController {
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
         guard view.state.jobCount(in: .queued) > 0 else { return [] }
-        let memory = memory ?? Memory()
-        self.memory = memory
-        return memory.scheduler.withLock {
+        let schedulerBox = schedulerBox ?? SchedulerBox()
+        self.schedulerBox = schedulerBox
+        return schedulerBox.scheduler.withLock {
             $0.sync(to: view.state, suspects: view.doubted, now: view.now)
             return $0.plan()
         }.map { .propose($0) }

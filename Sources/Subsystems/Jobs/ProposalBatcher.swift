@@ -11,7 +11,7 @@ import Replication
     private static let reportLimit = 32
 
     private let replica: Replica
-    private var waiting: [Report] = []
+    private var pendingReports: [Report] = []
     private var inFlight = 0
     private var timer: Task<Void, any Error>?
 
@@ -29,8 +29,8 @@ import Replication
     }
 
     private func enqueue(_ report: Report) {
-        waiting.append(report)
-        guard waiting.count < Self.reportLimit else { return flush() }
+        pendingReports.append(report)
+        guard pendingReports.count < Self.reportLimit else { return flush() }
         guard timer == nil else { return }
         timer = Task(name: "node.reports.delay") {
             try await Task.sleep(for: Self.delay)
@@ -49,13 +49,13 @@ import Replication
 
     private func flush() {
         timer.take()?.cancel()
-        guard !waiting.isEmpty else { return }
-        let reports = exchange(&waiting, with: [])
+        guard !pendingReports.isEmpty else { return }
+        let reports = exchange(&pendingReports, with: [])
         // Detached, so that nothing is attributed to a user whose request happened to start it.
-        Task.detached(name: "node.reports") { await self.answer(reports) }
+        Task.detached(name: "node.reports") { await self.proposeBatch(reports) }
     }
 
-    private func answer(_ reports: [Report]) async {
+    private func proposeBatch(_ reports: [Report]) async {
         do {
             var outcomes = try await send(reports.flatMap(\.commands))[...]
             for (commands, continuation) in reports {

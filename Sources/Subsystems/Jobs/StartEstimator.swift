@@ -87,13 +87,13 @@ package actor StartEstimator: Service {
     /// Runs admission control for an array's deadline, counting machines that autoscaling would start.
     ///
     /// See `Placement.admission(ofArray:)`.
-    package func admission(ofArray submission: Submission, mayPromise: Bool) async -> AdmissionSummary? {
+    package func admission(ofArray submission: Submission, mayGuarantee: Bool) async -> AdmissionSummary? {
         guard submission.specification.array != nil, submission.specification.objective != nil else { return nil }
         let state = await replica.state
         let suspects = suspects
         let now = now()
         return await Self.inBackground {
-            Placement.admission(ofArray: submission, mayGuarantee: mayPromise, in: state, suspects: suspects, now: now)
+            Placement.admission(ofArray: submission, mayGuarantee: mayGuarantee, in: state, suspects: suspects, now: now)
         }
     }
 
@@ -120,24 +120,24 @@ package actor StartEstimator: Service {
     /// and end the refusal's message.
     package func requireDeadlinesKept(by commands: [Command], outcome: String, remedy: String) async throws {
         await syncScheduler()
-        guard let broken = await Self.inBackground({ [scheduler] in scheduler.admittedJob(brokenBy: commands) }) else {
+        guard let conflict = await Self.inBackground({ [scheduler] in scheduler.admittedJob(brokenBy: commands) }) else {
             return
         }
-        guard await replica.visibility.includes(broken.admittedJob) else {
+        guard await replica.visibility.includes(conflict.admittedJob) else {
             throw Refusal(
                 .conflict,
                 "\(outcome): the admitted deadline of another user's job depends on resources that this would use. "
                     + "\(remedy), or try again later."
             )
         }
-        let admitted = broken.admittedJob.specification.name
-        let cause = broken.cause.specification.name
+        let admittedName = conflict.admittedJob.specification.name
+        let cause = conflict.cause.specification.name
         let alternative =
-            broken.admittedJob.state == .queued
-            ? "first run `godwit job hold \(admitted)`" : "wait for the end of '\(admitted)'"
+            conflict.admittedJob.state == .queued
+            ? "first run `godwit job hold \(admittedName)`" : "wait for the end of '\(admittedName)'"
         throw Refusal(
             .conflict,
-            "\(outcome): the admitted deadline of '\(admitted)' depends on resources that '\(cause)' would use. "
+            "\(outcome): the admitted deadline of '\(admittedName)' depends on resources that '\(cause)' would use. "
                 + "\(remedy), or \(alternative)."
         )
     }
@@ -174,10 +174,10 @@ package actor StartEstimator: Service {
                 let starts = submissionEstimates.mapValues { $0.start ?? .infinity }
                 await syncScheduler()
                 let began = ContinuousClock.now
-                let rehearsal = scheduler.makeSimulator()
+                let simulator = scheduler.makeSimulator()
                 let earlier = forecast
                 forecast = await Self.inBackground {
-                    var forecast = Forecast(rehearsal)
+                    var forecast = Forecast(simulator)
                     forecast.findOvertakers(since: earlier, announced: starts)
                     return forecast
                 }

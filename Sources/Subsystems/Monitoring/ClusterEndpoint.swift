@@ -72,13 +72,13 @@ package struct ClusterEndpoint: Sendable {
 
     /// Lists the services, asking the leader if possible because only the leader knows their load.
     private func services(for user: PeerIdentity, leader name: String) async throws -> [WireService] {
-        let known = try await routes.answer(.serviceList, WireServiceListRequest(), for: user).services
+        let localServices = try await routes.answer(.serviceList, WireServiceListRequest(), for: user).services
         let leader = NodeID(rawValue: name)
-        guard !known.isEmpty, !name.isEmpty, leader != own.node else { return known }
-        let told = try? await link.call(.serviceList, .init(), on: leader, timeout: .seconds(2)).services
-        guard let told, await replica.state.visibility(for: user.viewer).isRestricted else { return told ?? known }
+        guard !localServices.isEmpty, !name.isEmpty, leader != own.node else { return localServices }
+        let leaderServices = try? await link.call(.serviceList, .init(), on: leader, timeout: .seconds(2)).services
+        guard let leaderServices, await replica.state.visibility(for: user.viewer).isRestricted else { return leaderServices ?? localServices }
         // The leader answered with this agent's permissions, so remove the services that the user may not see.
-        return told.filter { service in known.contains { $0.id == service.id } }
+        return leaderServices.filter { service in localServices.contains { $0.id == service.id } }
     }
 
     private func metrics(of node: NodeID, for viewer: Visibility) async throws -> HTTPListener.Response {

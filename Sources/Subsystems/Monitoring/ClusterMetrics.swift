@@ -81,8 +81,8 @@ struct ClusterMetrics {
 
     private func addNode(_ node: WireNode) {
         let labels = [("node", node.name), ("site", node.site)]
-        let facts = [("role", node.role), ("state", node.state), ("version", node.version)]
-        set("node_info", 1, labels + facts, "1 for each node, with its role, state and release.")
+        let infoLabels = [("role", node.role), ("state", node.state), ("version", node.version)]
+        set("node_info", 1, labels + infoLabels, "1 for each node, with its role, state and release.")
         set("node_capacity_vcpus", node.capacityVcpus, labels, "vCPUs that a node offers to jobs.")
         // Omit the usage of an unresponsive node, because its stale values would look current.
         guard !["joining", "suspect", "lost"].contains(node.state) else { return }
@@ -108,8 +108,8 @@ struct ClusterMetrics {
 
     private func addService(_ service: WireService) {
         let labels = [("service", service.name), ("user", service.user)]
-        let facts = [("state", service.state), ("limit", service.scalingLimit)]
-        set("service_info", 1, labels + facts, "1 for each service, with its owner, state and scaling limit.")
+        let infoLabels = [("state", service.state), ("limit", service.scalingLimit)]
+        set("service_info", 1, labels + infoLabels, "1 for each service, with its owner, state and scaling limit.")
         set("service_version", service.targetVersion, labels, "The version that new instances get.")
         set("service_desired_instances", service.desired, labels, "Instances that should be ready.")
         set("service_ready_instances", service.ready, labels, "Instances that get requests.")
@@ -134,14 +134,14 @@ struct ClusterMetrics {
                 set("class_machines", count, labels + [("power", power)], "Machines of a class, by power state.")
             }
             set("class_maximum_machines", pool.maximum, labels, "The most machines that a class may have.")
-            let money = labels + [("currency", pool.currency)]
-            set("class_machine_price", pool.price, money, "What one machine of a class costs per hour.")
+            let currencyLabels = labels + [("currency", pool.currency)]
+            set("class_machine_price", pool.price, currencyLabels, "What one machine of a class costs per hour.")
             let periods = [
                 ("day", pool.spentToday, pool.hasDayBudget ? pool.dayBudget : nil),
                 ("month", pool.spentThisMonth, pool.hasMonthBudget ? pool.monthBudget : nil),
             ]
             for (period, spent, budget) in periods {
-                let labels = money + [("period", period)]
+                let labels = currencyLabels + [("period", period)]
                 set("class_spent", spent, labels, "What a class has cost in this day or month (UTC).")
                 if let budget { set("class_budget", budget, labels, "What a class may cost in a day or month.") }
             }

@@ -23,9 +23,9 @@ package actor NetworkService: Service {
     private let parts: [any NetworkPart]
 
     private var site: SiteInterfaces
-    private var watch: GatewayWatch?
-    private var sources: (table: NetworkTable, nodes: [NodeRecord])?
-    private var placed: [JobID: PlacedAddress] = [:]
+    private var failover: GatewayFailover?
+    private var planInputs: (table: NetworkTable, nodes: [NodeRecord])?
+    private var jobAddresses: [JobID: PlacedAddress] = [:]
     private var plan: NetworkPlan?
     private var applied: (plan: NetworkPlan, at: ContinuousClock.Instant)?
     private var hasLeftovers: Bool
@@ -50,7 +50,7 @@ package actor NetworkService: Service {
         self.parts = parts
         self.underlay = underlay
         site = SiteInterfaces(context.kernel)
-        hasLeftovers = context.forwarding.isNoted
+        hasLeftovers = context.forwarding.hasSaved
     }
 
     /// Creates the bridge before the node's jobs are resumed, since they need it after a reboot.
@@ -66,7 +66,7 @@ package actor NetworkService: Service {
         defer { subscription.end() }
         await cancelWhenGracefulShutdown { await self.follow(subscription) }
         reporting?.cancel()
-        await watch?.handOver()
+        await failover?.handOver()
     }
 
     private func follow(_ subscription: ChangeHub.Subscription) async {
@@ -75,10 +75,10 @@ package actor NetworkService: Service {
         subscription.wake()
         for await _ in subscription.changes {
             timer?.cancel()
-            let isOn = await reconcile(changed: subscription.take())
+            let isEnabled = await reconcile(changed: subscription.take())
             // While the network is disabled, a busy cluster causes at most ten passes a second.
-            if !isOn { try? await Task.sleep(for: .milliseconds(100)) }
-            guard isOn || hasLeftovers else { continue }
+            if !isEnabled { try? await Task.sleep(for: .milliseconds(100)) }
+            guard isEnabled || hasLeftovers else { continue }
             timer = Task(name: "network.timer") {
                 try await Task.sleep(for: .seconds(1))
                 subscription.wake()
@@ -99,9 +99,9 @@ package actor NetworkService: Service {
         var problems = [String]()
         if let plan {
             problems = await make(plan, state)
-            if watch != nil {
+            if failover != nil {
                 isReady = problems.isEmpty && site.isSubnetFree
-                problems += await follow(parts, plan, state) + site.problems + (watch?.problems ?? [])
+                problems += await follow(parts, plan, state) + site.problems + (failover?.problems ?? [])
             }
         }
         report(isReady: isReady, problems: problems, state)
@@ -110,13 +110,13 @@ package actor NetworkService: Service {
 
     /// Updates the plan; it visits all jobs only when nodes or settings have changed.
     private func replan(_ state: ClusterState, changed: [JobID]) {
-        if sources?.table != state.network || sources?.nodes != state.members {
-            sources = (state.network, state.members)
+        if planInputs?.table != state.network || planInputs?.nodes != state.members {
+            planInputs = (state.network, state.members)
             plan = state.networkPlan(of: context.own.node)
-            placed = Dictionary(uniqueKeysWithValues: (plan?.containers ?? []).map { ($0.job, $0) })
-        } else if changed.contains(where: { placed[$0] != state.job($0)?.placedAddress }) {
-            for job in changed { placed[job] = state.job(job)?.placedAddress }
-            plan?.containers = placed.values.sorted { $0.address < $1.address }
+            jobAddresses = Dictionary(uniqueKeysWithValues: (plan?.containers ?? []).map { ($0.job, $0) })
+        } else if changed.contains(where: { jobAddresses[$0] != state.job($0)?.placedAddress }) {
+            for job in changed { jobAddresses[job] = state.job(job)?.placedAddress }
+            plan?.containers = jobAddresses.values.sorted { $0.address < $1.address }
         }
     }
 
@@ -133,13 +133,13 @@ package actor NetworkService: Service {
         var problems: [String] = []
         do {
             if applied?.plan.own.address != plan.own.address {
-                try site.requireVacant(for: plan)
-                try context.forwarding.note()
+                try site.requireNoConflicts(for: plan)
+                try context.forwarding.saveOriginal()
                 hasLeftovers = true
             }
             problems = await follow(guards, plan, state)
             // Never create interfaces without a firewall. Existing ones stay protected by the previous rules.
-            if problems.isEmpty || watch != nil { try makeSite(plan) }
+            if problems.isEmpty || failover != nil { try configureSite(plan) }
         } catch {
             applied = nil
             problems.append("\(error)")
@@ -147,22 +147,22 @@ package actor NetworkService: Service {
         return problems.map { $0 + " Until then its containers get no address; `godwit forward` works." }
     }
 
-    private func makeSite(_ plan: NetworkPlan) throws {
+    private func configureSite(_ plan: NetworkPlan) throws {
         var known = applied.flatMap { $0.at.duration(to: .now) < Self.resyncPeriod ? $0.plan : nil }
         guard known != plan else { return }
         known?.containers = plan.containers
         if known != plan {
             try site.make(plan)
-            try context.forwarding.switchOn()
+            try context.forwarding.enable()
             applied = (plan, .now)
         }
         // Do this before setting routes, because the kernel refuses a next hop that this node, as a former gateway,
         // still holds as its own address.
-        if let watch, watch.address == plan.own.address {
-            watch.follow(plan, floatingInterfaces: site.floatingInterfaces)
+        if let failover, failover.address == plan.own.address {
+            failover.follow(plan, floatingInterfaces: site.floatingInterfaces)
         } else {
-            watch?.end()
-            watch = try GatewayWatch(context, plan, floatingInterfaces: site.floatingInterfaces)
+            failover?.end()
+            failover = try GatewayFailover(context, plan, floatingInterfaces: site.floatingInterfaces)
         }
         try site.route(plan)
         applied?.plan = plan
@@ -197,13 +197,13 @@ package actor NetworkService: Service {
 
     /// Removes everything that this agent or an earlier one has created.
     package func remove() async {
-        sources = nil
+        planInputs = nil
         plan = nil
         applied = nil
         unreported = nil
         guard hasLeftovers else { return }
-        watch?.end()
-        watch = nil
+        failover?.end()
+        failover = nil
         // Use a separate task, so that the agent's shutdown on leaving the cluster cannot cancel the removal halfway.
         await Task(name: "network.remove") { await removeLeftovers() }.value
     }
@@ -214,7 +214,7 @@ package actor NetworkService: Service {
             try context.kernel.removeAll()
             try context.forwarding.restore()
             for part in guards { await part.remove() }
-            try context.forwarding.forget()
+            try context.forwarding.deleteSaved()
             hasLeftovers = false
             context.logger.notice("network.removed")
         } catch { unreported = "\(error)" }

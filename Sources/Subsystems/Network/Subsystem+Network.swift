@@ -46,10 +46,10 @@ extension NetworkContext {
         // Wait for the nodes' reports, so that the reply shows the result and a job can be submitted at once.
         try await replica.wait(within: .seconds(5), every: .milliseconds(50)) { state in
             let nodes = state.members.filter { $0.state == .active }.map(\.node) + [own.node]
-            let haveSpoken = nodes.allSatisfy {
+            let haveAllReported = nodes.allSatisfy {
                 state.network.attachment(of: $0).map { $0.report.isReady || !$0.report.problems.isEmpty } ?? false
             }
-            return haveSpoken || state.network.settings == nil
+            return haveAllReported || state.network.settings == nil
         }
         return WireNetworkReply(await replica.state)
     }

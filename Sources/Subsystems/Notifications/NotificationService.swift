@@ -35,7 +35,7 @@ package actor NotificationService: Service {
     private let now: @Sendable () -> Timestamp
     private var stages: [JobNotification: Stage] = [:]
     /// The owner of each notification in flight.
-    private var senders: [JobNotification: UserID] = [:]
+    private var inFlightOwners: [JobNotification: UserID] = [:]
 
     /// `pauses` are the delays between retries of a notification, which is dropped when the last retry fails.
     package init(
@@ -75,19 +75,19 @@ package actor NotificationService: Service {
         // are ignored, because `send` has logged the first one and each pass retries.
         for case .finished(let command) in stages.values { _ = try? await replica.propose(command) }
         // Outcomes that the previous leader recorded may not be applied here yet.
-        let leads = await replica.isUpToDate()
+        let isLeader = await replica.isUpToDate()
         let state = await replica.state
         stages = stages.filter { state.job($0.key.job)?.pendingNotifications.contains($0.key) == true }
-        guard leads else { return [] }
+        guard isLeader else { return [] }
         var due: [(JobRecord, JobNotification, Int)] = []
         for job in state.jobs(in: .withPendingNotifications).prefix(Self.limits.jobs) {
-            for notification in job.pendingNotifications where senders.count < Self.limits.sending {
+            for notification in job.pendingNotifications where inFlightOwners.count < Self.limits.sending {
                 guard
                     case .waiting(let attempts, let until) = stages[notification] ?? .waiting(attempts: 0, until: .now),
-                    until <= .now, senders.values.count(where: { $0 == job.submitter }) < Self.limits.ofUser
+                    until <= .now, inFlightOwners.values.count(where: { $0 == job.submitter }) < Self.limits.ofUser
                 else { continue }
                 stages[notification] = .sending
-                senders[notification] = job.submitter
+                inFlightOwners[notification] = job.submitter
                 due.append((job, notification, attempts))
             }
         }
@@ -107,14 +107,14 @@ package actor NotificationService: Service {
         let isStale = now() - notification.end > Self.ageLimit
         let outcome =
             isStale ? .refused("it has waited for \(Self.ageLimit.text)") : await deliver(notification, of: job)
-        senders[notification] = nil
+        inFlightOwners[notification] = nil
         guard outcome == .sent || !Task.isCancelled else { return }
         let event: JobEvent
         switch outcome {
-        case .failed(let why) where attempts < pauses.count:
+        case .failed(let reason) where attempts < pauses.count:
             stages[notification] = .waiting(attempts: attempts + 1, until: .now + pauses[attempts])
             guard attempts == 0 else { return }
-            let warning = JobEvent.notificationFailed(notification, why, retries: pauses.count).decision(
+            let warning = JobEvent.notificationFailed(notification, reason, retries: pauses.count).decision(
                 for: job.id,
                 at: now()
             )
@@ -123,7 +123,7 @@ package actor NotificationService: Service {
             }
             return
         case .sent: event = .notified(notification)
-        case .failed(let why), .refused(let why): event = .notificationFailed(notification, why, retries: 0)
+        case .failed(let reason), .refused(let reason): event = .notificationFailed(notification, reason, retries: 0)
         }
         let command = Command.flow(
             .finishNotification(notification, isSent: outcome == .sent, sentence: event.sentence, time: now())

@@ -21,11 +21,11 @@ enum NotificationText {
     /// Slack and Google Chat put both in `<>`, which is escaped. Mattermost, Rocket.Chat and Discord use `@all` and
     /// `[words](url)`, which are broken up with a zero-width space.
     static func forChat(_ text: String) -> String {
-        let harmless: [Unicode.Scalar: String] = ["&": "&amp;", "<": "&lt;", ">": "&gt;", "@": "@\u{200B}"]
+        let escapes: [Unicode.Scalar: String] = ["&": "&amp;", "<": "&lt;", ">": "&gt;", "@": "@\u{200B}"]
         var result = ""
         for scalar in line(text).unicodeScalars {
             if scalar == "(", result.unicodeScalars.last == "]" { result += "\u{200B}" }
-            result += harmless[scalar] ?? String(scalar)
+            result += escapes[scalar] ?? String(scalar)
         }
         return result
     }

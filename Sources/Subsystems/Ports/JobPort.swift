@@ -26,11 +26,11 @@ enum JobPort {
         guard let first = processes.first else { throw refusal }
         let socket = try await NetworkNamespace.run(at: "/proc/\(first)/ns/net") { () throws(SystemError) -> Int32? in
             let before = try listeners(on: port)
-            let own = Set(processes.flatMap(openFiles))
-            guard let listener = before.first, before.allSatisfy({ own.contains($0.name) }) else { return nil }
+            let jobFiles = Set(processes.flatMap(openFiles))
+            guard let listener = before.first, before.allSatisfy({ jobFiles.contains($0.name) }) else { return nil }
             let socket = try dial(listener.address)
             // Another process may have taken the port meanwhile.
-            guard try listeners(on: port).allSatisfy({ own.contains($0.name) }) else { return nil }
+            guard try listeners(on: port).allSatisfy({ jobFiles.contains($0.name) }) else { return nil }
             return socket.release()
         }
         guard let socket else { throw refusal }
@@ -41,14 +41,14 @@ enum JobPort {
     static func listeners(on port: UInt16, in table: String) -> [Listener] {
         let rows = table.split(separator: "\n").dropFirst().lazy.map { $0.split(separator: " ") }
         return rows.prefix { $0.count > 9 && $0[3] == listenState }.compactMap { row in
-            let place = row[1].split(separator: ":")
-            guard place.count == 2, UInt16(place[1], radix: 16) == port else { return nil }
+            let localAddress = row[1].split(separator: ":")
+            guard localAddress.count == 2, UInt16(localAddress[1], radix: 16) == port else { return nil }
             var bytes = ByteBuffer()
-            for start in stride(from: 0, to: place[0].count, by: 8) {
-                bytes.writeInteger(UInt32(place[0].dropFirst(start).prefix(8), radix: 16) ?? 0, endianness: .host)
+            for start in stride(from: 0, to: localAddress[0].count, by: 8) {
+                bytes.writeInteger(UInt32(localAddress[0].dropFirst(start).prefix(8), radix: 16) ?? 0, endianness: .host)
             }
             let address =
-                place[0].allSatisfy { $0 == "0" }
+                localAddress[0].allSatisfy { $0 == "0" }
                 ? try? SocketAddress(ipAddress: bytes.readableBytes == 4 ? "127.0.0.1" : "::1", port: Int(port))
                 : try? SocketAddress(packedIPAddress: bytes, port: Int(port))
             return address.map { Listener(address: $0, name: "socket:[\(row[9])]") }

@@ -15,6 +15,9 @@ import Transport
 import Waiting
 
 /// Answers `godwit forward` and `godwit job exec`.
+///
+/// The leader authorizes and audits a request. The target's node then issues a pass (see ``PassTable``), which the
+/// client presents with each connection.
 final class PortService: Sendable {
     private let node: NodeID
     private let replica: Replica
@@ -40,27 +43,27 @@ final class PortService: Sendable {
     // MARK: On the leader
 
     func open(_ request: WirePortOpenRequest, _ call: RPCCall) async throws -> WirePortOpenReply {
-        let act = try presentAct()
+        let userRequest = try currentUserRequest()
         let state = await replica.state
         let job = request.job.isEmpty ? nil : state.container(of: try await replica.resolve(request.job))
-        var wanted = WirePortPassRequest()
-        wanted.jobID = job?.id.rawValue ?? ""
-        wanted.address = request.address
-        wanted.port = request.port
-        _ = try PortTarget(wanted)
+        var passRequest = WirePortPassRequest()
+        passRequest.jobID = job?.id.rawValue ?? ""
+        passRequest.address = request.address
+        passRequest.port = request.port
+        _ = try PortTarget(passRequest)
         if let job {
-            let what = "Asked to forward to port \(request.port) of job '\(job.specification.name)'."
-            return try await allow(wanted, on: holder(of: job, call), AuditSubject(job), what, call)
+            let auditMessage = "Asked to forward to port \(request.port) of job '\(job.specification.name)'."
+            return try await allow(passRequest, on: hostNode(of: job, call), AuditSubject(job), auditMessage, call)
         }
-        let from = request.node.isEmpty ? act.origin.agent : NodeID(rawValue: request.node)
+        let from = request.node.isEmpty ? userRequest.origin.agent : NodeID(rawValue: request.node)
         guard from == node || state.node(from) != nil else { throw RPCFailure.noNode(from.rawValue, state) }
-        let what = "Asked to forward to \(request.address):\(request.port) from node \(from)."
-        return try await allow(wanted, on: from, .address(from: from), what, call)
+        let auditMessage = "Asked to forward to \(request.address):\(request.port) from node \(from)."
+        return try await allow(passRequest, on: from, .address(from: from), auditMessage, call)
     }
 
     func exec(_ request: WireJobExecRequest, _ call: RPCCall) async throws -> WirePortOpenReply {
         let job = try await replica.state.container(of: replica.resolve(request.job.nameOrID))
-        let holder = try holder(of: job, call)
+        let hostNode = try hostNode(of: job, call)
         guard let program = request.isOwn ? "its own program" : request.command.first else {
             throw RPCFailure(.invalid, "name a program")
         }
@@ -68,24 +71,24 @@ final class PortService: Sendable {
             throw RPCFailure(.conflict, "the job is paused; resume it with `godwit job resume \(job.id)`")
         }
         // The arguments are left out of the audit log, because they may be secret.
-        let what = "Asked to run \(program.prefix(100)) in job '\(job.specification.name)'."
-        let wanted = WirePortPassRequest.with {
+        let auditMessage = "Asked to run \(program.prefix(100)) in job '\(job.specification.name)'."
+        let passRequest = WirePortPassRequest.with {
             $0.jobID = job.id.rawValue
             $0.command = request.isOwn ? [] : request.command
             $0.isOwn = request.isOwn
         }
-        return try await allow(wanted, on: holder, AuditSubject(job), what, call)
+        return try await allow(passRequest, on: hostNode, AuditSubject(job), auditMessage, call)
     }
 
-    private func presentAct() throws -> UserRequest {
-        guard let act = AuditedOperation.present else {
+    private func currentUserRequest() throws -> UserRequest {
+        guard let userRequest = AuditedOperation.present else {
             throw RPCFailure(.unavailable, "the cluster was just upgraded; try again", wasNotBegun: true)
         }
-        return act
+        return userRequest
     }
 
     /// Checks that the caller may enter a job's container, and returns the node that runs it.
-    private func holder(of job: JobRecord, _ call: RPCCall) throws -> NodeID {
+    private func hostNode(of job: JobRecord, _ call: RPCCall) throws -> NodeID {
         try call.request.requireOwner(of: job)
         let name = job.specification.name
         guard !job.specification.type.isOwnerOnly || job.submitter.rawValue == call.peer.commonName else {
@@ -104,10 +107,10 @@ final class PortService: Sendable {
         guard job.function == nil else {
             throw RPCFailure(.conflict, "'\(name)' is a function; name one of its running calls, as '\(name)[N]'")
         }
-        guard job.state.mayHaveContainer, let holder = job.node else {
+        guard job.state.mayHaveContainer, let hostNode = job.node else {
             throw RPCFailure(.conflict, "job '\(name)' is not running; `godwit job explain \(name)` says why")
         }
-        return holder
+        return hostNode
     }
 
     /// Checks a request, writes it to the audit log, and asks the connecting node to issue a pass.
@@ -115,19 +118,19 @@ final class PortService: Sendable {
         _ request: WirePortPassRequest,
         on from: NodeID,
         _ subject: AuditSubject,
-        _ what: String,
+        _ auditMessage: String,
         _ call: RPCCall
     ) async throws -> WirePortOpenReply {
-        var wanted = request
-        wanted.user = call.peer.commonName
-        wanted.isAdmin = call.peer.right == .admin
+        var passRequest = request
+        passRequest.user = call.peer.commonName
+        passRequest.isAdmin = call.peer.right == .admin
         let state = await replica.state
-        if let objection = try PortTarget(wanted).objection(from: from, isForAdmin: wanted.isAdmin, in: state) {
-            throw objection
+        if let denial = try PortTarget(passRequest).denial(from: from, isForAdmin: passRequest.isAdmin, in: state) {
+            throw denial
         }
-        let entry = AttributedCommand.handedOn(act: try presentAct(), subject: subject, what: what)
+        let entry = AttributedCommand.handedOn(act: try currentUserRequest(), subject: subject, what: auditMessage)
         if let refusal = try await replica.propose(.attributed(entry)).refusal { throw refusal }
-        return try await from == node ? issuePass(wanted) : link.call(.portPass, wanted, on: from)
+        return try await from == node ? issuePass(passRequest) : link.call(.portPass, passRequest, on: from)
     }
 
     // MARK: On the node that connects
@@ -147,7 +150,7 @@ final class PortService: Sendable {
         // Retry, because this node's replica may lag behind the state in which the leader approved the request.
         try await withRetries(.constant(.milliseconds(20)), within: .seconds(5)) {
             let state = await replica.state
-            if let objection = target.objection(from: node, isForAdmin: request.isAdmin, in: state) { throw objection }
+            if let denial = target.denial(from: node, isForAdmin: request.isAdmin, in: state) { throw denial }
         }
         let id = UInt64.random(in: .min ... .max)
         passes.withLock { $0.add(id, to: target, for: request.user, now: .now) }
@@ -160,7 +163,7 @@ final class PortService: Sendable {
 
     func connect(
         _ request: WirePortConnectRequest,
-        _ further: AsyncThrowingMapSequence<RPCIncoming, WirePortConnectRequest>,
+        _ incoming: AsyncThrowingMapSequence<RPCIncoming, WirePortConnectRequest>,
         _ replies: Replies<WirePortConnectReply>
     ) async throws {
         let user = replies.call.peer.commonName
@@ -171,7 +174,7 @@ final class PortService: Sendable {
         try await authorize(target, replies.call)
         do {
             try await withThrowingTaskGroup(of: Void.self) { tasks in
-                tasks.addTask(name: "port.carry") { try await self.carry(to: target, request, further, replies) }
+                tasks.addTask(name: "port.carry") { try await self.carry(to: target, request, incoming, replies) }
                 tasks.addTask(name: "port.judge") {
                     while true {
                         try await Task.sleep(for: .seconds(1))
@@ -182,8 +185,8 @@ final class PortService: Sendable {
                 try await tasks.next()
             }
         } catch let error where !(error is RPCFailure || error is CancellationError) {
-            let goal = if case .command = target { "program" } else { "port" }
-            throw RPCFailure(.conflict, "the connection from node \(node) to the \(goal) failed: \(error)")
+            let targetKind = if case .command = target { "program" } else { "port" }
+            throw RPCFailure(.conflict, "the connection from node \(node) to the \(targetKind) failed: \(error)")
         }
     }
 
@@ -191,29 +194,29 @@ final class PortService: Sendable {
         let state = await replica.state
         if let job = target.job.flatMap(state.job) { try call.request.requireOwner(of: job) }
         if let job = target.job.flatMap(state.job) { try await replica.requireResidency(of: job, on: node, for: call) }
-        if let objection = target.objection(from: node, isForAdmin: call.peer.right == .admin, in: state) {
-            throw objection
+        if let denial = target.denial(from: node, isForAdmin: call.peer.right == .admin, in: state) {
+            throw denial
         }
     }
 
     private func carry(
         to target: PortTarget,
         _ request: WirePortConnectRequest,
-        _ further: AsyncThrowingMapSequence<RPCIncoming, WirePortConnectRequest>,
+        _ incoming: AsyncThrowingMapSequence<RPCIncoming, WirePortConnectRequest>,
         _ replies: Replies<WirePortConnectReply>
     ) async throws {
         let socket: TunnelledSocket
         switch target {
-        case .command(let id, let words):
+        case .command(let id, let arguments):
             // No program can start in a container that is still being created or is frozen.
             try await replica.wait(within: .seconds(120), every: .milliseconds(100)) {
                 guard let state = $0.job(id)?.state else { return true }
                 return !state.mayHaveContainer || state == .running || state == .stopping
             }
-            guard let command = try containers.run(words, id, TerminalSize(request)) else {
+            guard let command = try containers.run(arguments, id, TerminalSize(request)) else {
                 throw RPCFailure(.conflict, "the job has no container at the moment; try again when it runs")
             }
-            return try await command.carry(further, replies)
+            return try await command.carry(incoming, replies)
         case .job(let id, let port):
             let connected = try await JobPort.connect(to: port, of: containers.processes(id))
             socket = try await ClientBootstrap(group: group)
@@ -233,7 +236,7 @@ final class PortService: Sendable {
             reply.isLast = bytes == nil
             try await replies.send(reply)
         } receive: {
-            for try await piece in further { try await socket.write(piece.data) }
+            for try await piece in incoming { try await socket.write(piece.data) }
             await socket.finish()
         }
     }

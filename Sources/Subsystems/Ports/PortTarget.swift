@@ -44,7 +44,7 @@ enum PortTarget: Sendable, Equatable {
     }
 
     /// Returns why a node may not connect to this target now; nil if it may.
-    func objection(from node: NodeID, isForAdmin: Bool, in state: ClusterState) -> RPCFailure? {
+    func denial(from node: NodeID, isForAdmin: Bool, in state: ClusterState) -> RPCFailure? {
         switch self {
         case .job(let id, _), .command(let id, _):
             // Refuse a work space that is stopping or migrating, because open connections would delay its checkpoint.

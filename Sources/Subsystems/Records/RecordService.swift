@@ -22,15 +22,15 @@ actor RecordService: Service {
     private let logger: Logger
     private let now: @Sendable () -> Timestamp
     /// The log index up to which no records are missing.
-    private var complete: UInt64 = 0
+    private var completeThroughIndex: UInt64 = 0
     /// The number of consecutive passes in which no voter had the missing records.
     ///
     /// Several passes are made before giving up, because a voter may still be fetching them.
-    private var fruitlessPasses = 0
+    private var unsuccessfulPasses = 0
     /// The day before which all records have been deleted.
     private var expiredDay: Int64?
 
-    private static let fruitlessPassLimit = 30
+    private static let unsuccessfulPassLimit = 30
     /// With fewer voters than this, non-voters fetch records too, so that no single node has the only complete copy.
     private static let sufficientVoters = 3
 
@@ -74,33 +74,33 @@ actor RecordService: Service {
 
     private func fillGaps() async throws {
         let skipped = await replica.recordsSkippedThrough
-        guard skipped != complete else { return }
+        guard skipped != completeThroughIndex else { return }
         let state = await replica.state
         let group = await replica.status
         let voters = group.membership.voters
         guard voters.contains(group.member) || voters.count < Self.sufficientVoters else { return }
-        let others = voters.filter { $0 != group.member }.compactMap { state.node(withMember: $0.rawValue)?.node }
-        var lacking = RecordPage()
+        let otherVoters = voters.filter { $0 != group.member }.compactMap { state.node(withMember: $0.rawValue)?.node }
+        var unavailableRecords = RecordPage()
         var failure: (any Error)?
         for series in RecordSeries.allCases {
             for gap in try await replica.recordGaps(in: series).ranges {
                 do {
-                    for range in try await fill(gap, of: series, from: others).ranges {
-                        lacking.cover(range, of: series)
+                    for range in try await fill(gap, of: series, from: otherVoters).ranges {
+                        unavailableRecords.cover(range, of: series)
                     }
                 } catch { failure = error }
             }
         }
         if let failure { throw failure }
-        if lacking != RecordPage() {
-            fruitlessPasses += 1
-            guard voters == [group.member] || fruitlessPasses >= Self.fruitlessPassLimit else { return }
+        if unavailableRecords != RecordPage() {
+            unsuccessfulPasses += 1
+            guard voters == [group.member] || unsuccessfulPasses >= Self.unsuccessfulPassLimit else { return }
             // Expected once after an upgrade from a release that kept no records.
             logger.notice("records.unavailable", metadata: ["reason": "no voter has some older records"])
-            try await replica.recordStore().write(lacking)
+            try await replica.recordStore().write(unavailableRecords)
         }
-        complete = skipped
-        fruitlessPasses = 0
+        completeThroughIndex = skipped
+        unsuccessfulPasses = 0
         expiredDay = nil
     }
 
@@ -112,11 +112,11 @@ actor RecordService: Service {
         of series: RecordSeries,
         from voters: [NodeID]
     ) async throws -> RangeSet<UInt64> {
-        var rest = RangeSet(gap)
+        var missingNumbers = RangeSet(gap)
         var failure: (any Error)?
         for voter in voters.shuffled() {
             do {
-                for range in rest.ranges {
+                for range in missingNumbers.ranges {
                     var next = range.lowerBound
                     while next < range.upperBound,
                         let page = try await fetch(next..<range.upperBound, of: series, from: voter)
@@ -124,15 +124,15 @@ actor RecordService: Service {
                         let numbers = page.numbers(of: series)
                         guard let beyond = numbers.ranges.last?.upperBound, beyond > next else { break }
                         try await replica.recordStore().write(page)
-                        rest.subtract(numbers)
+                        missingNumbers.subtract(numbers)
                         next = beyond
-                        fruitlessPasses = 0
+                        unsuccessfulPasses = 0
                     }
                 }
             } catch { failure = error }
         }
-        if let failure, !rest.isEmpty { throw failure }
-        return rest
+        if let failure, !missingNumbers.isEmpty { throw failure }
+        return missingNumbers
     }
 
     private func fetch(_ range: Range<UInt64>, of series: RecordSeries, from voter: NodeID) async throws -> RecordPage?

@@ -19,8 +19,8 @@ package final class RequestAuditor: CallAuditing, Service {
     private let replica: Replica
     private let logger: Logger
     private let now: @Sendable () -> Timestamp
-    private let notes = Mutex(RequestNotes())
-    private let news = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+    private let limiter = Mutex(AuditRateLimiter())
+    private let wakeups = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
     package init(node: NodeID, replica: Replica, logger: Logger, now: @escaping @Sendable () -> Timestamp) {
         self.node = node
@@ -80,37 +80,37 @@ package final class RequestAuditor: CallAuditing, Service {
     private func add(_ kind: RequestNote.Kind, _ what: String, _ request: RPCRequest) {
         let user = UserID(rawValue: request.peer.commonName)
         let note = RequestNote(kind, user: user, address: request.address, what: what, time: now())
-        notes.withLock { $0.add(note) }
-        news.continuation.yield()
+        limiter.withLock { $0.add(note) }
+        wakeups.continuation.yield()
     }
 
     package func run() async throws {
         await cancelWhenGracefulShutdown { [self] in
-            for await _ in news.stream {
+            for await _ in wakeups.stream {
                 repeat {
                     await store()
                     do { try await Task.sleep(for: .seconds(1)) } catch { return }
-                } while !notes.withLock(\.isIdle)
+                } while !limiter.withLock(\.isIdle)
             }
         }
         // The agent is stopping, so write the remaining entries to its local log.
-        let rest = notes.withLock { notes in
-            notes.closePeriods(at: now() + RequestNotes.period)
-            return notes.pending
+        let rest = limiter.withLock { limiter in
+            limiter.closePeriods(at: now() + AuditRateLimiter.period)
+            return limiter.pending
         }
         rest.forEach(logUnstored)
     }
 
     private func store() async {
-        let batch = notes.withLock { notes in
-            notes.closePeriods(at: now())
-            return Array(notes.pending.prefix(RequestNote.batchLimit))
+        let batch = limiter.withLock { limiter in
+            limiter.closePeriods(at: now())
+            return Array(limiter.pending.prefix(RequestNote.batchLimit))
         }
         guard !batch.isEmpty else { return }
         do {
             let outcomes = try await replica.propose(commands(for: batch))
             if outcomes.contains(where: { $0.refusal != nil }) { batch.forEach(logUnstored) }
-            notes.withLock { $0.pending.removeFirst(batch.count) }
+            limiter.withLock { $0.pending.removeFirst(batch.count) }
         } catch {
             logger.debug("audit.entries.delayed", metadata: ["error": "\(error)"])
         }

@@ -65,6 +65,7 @@ struct UsageHandler: Sendable {
     }
 
     private static func rows(of report: UsageReport, by dimensions: Set<UsageReport.Dimension>) -> [WireUsageRow] {
+        // The length of `YYYY-MM`, of no date, or of `YYYY-MM-DD`.
         let dateLength = dimensions.contains(.month) ? 7 : dimensions.isDisjoint(with: [.day, .week]) ? 0 : 10
         var rows: [[String]: WireUsageRow] = [:]
         for (key, amounts) in report.rows {

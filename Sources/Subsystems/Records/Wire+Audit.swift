@@ -15,6 +15,7 @@ extension WireClusterEvent {
         if let origin = entry.origin {
             agent = origin.agent.rawValue
             address = origin.address
+            // Without the user's signature, only the forwarding agent vouches for the user's identity.
             onWordOfAgent = !origin.isProved
         }
         switch entry.subject {

@@ -6,25 +6,25 @@ import Providers
 /// Compares a provider's list of machines with the cluster's records.
 struct Inventory {
     /// How long a provider's list may omit a machine or lag behind a request.
-    static let settlingTime = Duration.seconds(120)
+    static let listingGracePeriod = Duration.seconds(120)
 
     let found: [FoundMachine]
 
     /// The change of a machine's state that the list shows, if any.
     ///
-    /// `isOrdered` means that the provider accepted the request before it made the list. `absence` is how long the
+    /// `wasAccepted` means that the provider accepted the request before it made the list. `absence` is how long the
     /// machine has been missing from every list.
-    func report(on record: MachineRecord, isOrdered: Bool, absence: Duration) -> MachineReport? {
-        let own = entry(of: record)
-        switch (record.power, own?.condition) {
-        case (.booting, .failed(let why)) where isOrdered: return .failed(why)
-        case (.stopping, nil) where isOrdered: return .gone
+    func report(on record: MachineRecord, wasAccepted: Bool, absence: Duration) -> MachineReport? {
+        let listedMachine = entry(of: record)
+        switch (record.power, listedMachine?.condition) {
+        case (.booting, .failed(let why)) where wasAccepted: return .failed(why)
+        case (.stopping, nil) where wasAccepted: return .gone
         // A machine without the cluster's tag is never destroyed, only switched off.
-        case (.stopping, .suspended) where isOrdered && (record.suspends || own?.mark.token == ""): return .suspended
+        case (.stopping, .suspended) where wasAccepted && (record.suspends || listedMachine?.mark.token == ""): return .suspended
         case (.stopping, .failed(let why)) where record.suspends: return .failed(why)
         case (.on, .reclaimed), (.draining, .reclaimed): return .reclaimed
         case (.on, .suspended), (.draining, .suspended): return .suspended
-        case (.on, nil), (.draining, nil), (.suspended, nil): return absence > Self.settlingTime ? .gone : nil
+        case (.on, nil), (.draining, nil), (.suspended, nil): return absence > Self.listingGracePeriod ? .gone : nil
         default: return nil
         }
     }
@@ -42,7 +42,7 @@ struct Inventory {
 
     /// Whether a machine runs although it was stopped long ago; somebody may have started it on purpose.
     func runsUnexpectedly(_ record: MachineRecord, now: Timestamp) -> Bool {
-        !record.power.isPaid && entry(of: record)?.condition == .running && now - record.since > Self.settlingTime
+        !record.power.isPaid && entry(of: record)?.condition == .running && now - record.since > Self.listingGracePeriod
     }
 
     /// The machines with this cluster's tag that have no record; `table` must be newer than the list.

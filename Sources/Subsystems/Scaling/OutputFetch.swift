@@ -28,8 +28,8 @@ struct OutputFetch: Sendable {
         if let machine = state.node(record.name), machine.owner == nil, machine.site != dependencies.facts.site,
             Self.hasRestrictedData(at: machine.site, in: state)
         {
-            let near = state.members.filter { $0.site == machine.site && $0.state == .active && $0.machineRank == nil }
-            if let keeper = await dependencies.replica.voters(among: near).first {
+            let siteNodes = state.members.filter { $0.site == machine.site && $0.state == .active && $0.machineRank == nil }
+            if let keeper = await dependencies.replica.voters(among: siteNodes).first {
                 _ = try await dependencies.link.call(
                     .outputCollect,
                     .with { $0.machine = record.name.rawValue },
@@ -63,17 +63,17 @@ struct OutputFetch: Sendable {
         let since =
             last.flatMap { $0.keeper == dependencies.facts.node ? $0.until - RequestStamp.tolerance : nil } ?? .epoch
         let request = WireOutputFetchRequest.with { $0.sinceUnixSeconds = since.seconds }
-        let tooSlow = RPCFailure(.unavailable, "its output was not fetched within \(Self.timeLimit.text)")
-        try await withTimeout(Self.timeLimit, throwing: tooSlow) {
-            var lack: String?
+        let timeoutError = RPCFailure(.unavailable, "its output was not fetched within \(Self.timeLimit.text)")
+        try await withTimeout(Self.timeLimit, throwing: timeoutError) {
+            var leftBehindReason: String?
             if await dependencies.replica.state.has(.keptOutputTransfer) {
-                lack = try await output.kept.takeAll(from: record.name, through: dependencies.link) {
+                leftBehindReason = try await output.kept.takeAll(from: record.name, through: dependencies.link) {
                     try await check($0, on: record)
                     return await dependencies.spaceCheck(JobID(rawValue: $0.job))
                 }
             }
             try await fetchLogs(request, from: record, into: output)
-            if let lack { throw RPCFailure(.conflict, "it has output that cannot be moved. \(lack)") }
+            if let leftBehindReason { throw RPCFailure(.conflict, "it has output that cannot be moved. \(leftBehindReason)") }
         }
     }
 

@@ -55,6 +55,7 @@ struct ProviderCalls: Sendable {
             throw ProviderError(.uncertain, "node \(agent): \((error as? RPCFailure)?.message ?? "\(error)")")
         }
         guard reply.refusal.isEmpty else { throw ProviderError(.refused, Self.sanitized(reply.refusal)) }
+        // `doubt` is an error after which the operation may or may not have taken effect.
         guard reply.doubt.isEmpty else { throw ProviderError(.uncertain, Self.sanitized(reply.doubt)) }
         return reply
     }

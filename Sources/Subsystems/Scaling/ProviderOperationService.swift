@@ -45,13 +45,13 @@ actor ProviderOperationService: Service {
     private let calls: ProviderCalls
     private var term: Term?
     /// The operations that an earlier leader may have requested already.
-    private var inherited: Set<MachineStep> = []
+    private var inheritedSteps: Set<MachineStep> = []
     private var operations: [NodeID: (step: MachineStep, isFetch: Bool, task: Task<Void, Never>)] = [:]
     /// The operations that their providers have accepted.
-    private var ordered: Set<MachineStep> = []
+    private var acceptedSteps: Set<MachineStep> = []
     private var listings: [Source: Listing] = [:]
     /// When each expected machine first went missing from its provider's listings.
-    private var missing: [MachineStep: Timestamp] = [:]
+    private var missingSince: [MachineStep: Timestamp] = [:]
     /// When a machine was last booting or stopping; a delayed request may still create an orphan after that.
     private var lastChange = ContinuousClock.now
 
@@ -77,29 +77,29 @@ actor ProviderOperationService: Service {
 
     /// Starts the operations and listings that are due; false unless this agent leads and there are machine classes.
     private func reconcile() async -> Bool {
-        guard let present = await dependencies.replica.leadingTerm,
+        guard let currentTerm = await dependencies.replica.leadingTerm,
             await !dependencies.replica.state.machines.classes.isEmpty
         else {
             return false
         }
-        if present != term {
+        if currentTerm != term {
             guard await dependencies.replica.isUpToDate() else { return true }
-            inherited = Set(await dependencies.replica.state.machines.all.map(MachineStep.init))
-            term = present
+            inheritedSteps = Set(await dependencies.replica.state.machines.all.map(MachineStep.init))
+            term = currentTerm
             operations = [:]
-            ordered = []
+            acceptedSteps = []
             listings = [:]
             lastChange = .now
         }
         let state = await dependencies.replica.state
         let steps = Set(state.machines.all.map(MachineStep.init))
-        ordered.formIntersection(steps)
-        missing = missing.filter { steps.contains($0.key) }
-        let doubted = shared.with(present) { termState in
+        acceptedSteps.formIntersection(steps)
+        missingSince = missingSince.filter { steps.contains($0.key) }
+        let suspectNodes = shared.with(currentTerm) { termState in
             termState.reports = termState.reports.filter { steps.contains($0.key) }
             return termState.observation.suspects
         }
-        var urgent: Set<Source> = []
+        var urgentSources: Set<Source> = []
         for record in state.machines.all {
             guard let settings = state.machines.settings(record.className) else { continue }
             let isChanging = record.power == .booting || record.power == .stopping
@@ -107,22 +107,22 @@ actor ProviderOperationService: Service {
             // Poll often for pilots (agents run as batch jobs), because listings announce their preemption. The
             // provider rate-limits its own queries to the batch system.
             if isChanging
-                || record.power.isPaid && (settings.timeLimit != nil || doubted?.contains(record.name) == true)
+                || record.power.isPaid && (settings.timeLimit != nil || suspectNodes?.contains(record.name) == true)
             {
-                urgent.insert(Source(settings))
+                urgentSources.insert(Source(settings))
             }
             if isChanging || record.power == .draining && state.jobsLeft(on: record.name).isEmpty {
-                begin(record, settings, in: present)
+                begin(record, settings, in: currentTerm)
             }
         }
-        let usual: Duration = lastChange.duration(to: .now) < .seconds(600) ? .seconds(10) : .seconds(60)
+        let defaultInterval: Duration = lastChange.duration(to: .now) < .seconds(600) ? .seconds(10) : .seconds(60)
         for settings in state.machines.classes {
-            list(for: settings, every: urgent.contains(Source(settings)) ? .seconds(2) : usual, in: present)
+            list(for: settings, every: urgentSources.contains(Source(settings)) ? .seconds(2) : defaultInterval, in: currentTerm)
         }
         return true
     }
 
-    // MARK: Orders
+    // MARK: Operations
 
     private func begin(_ record: MachineRecord, _ settings: ClassSettings, in term: Term) {
         let step = MachineStep(record)
@@ -200,7 +200,7 @@ actor ProviderOperationService: Service {
                 $0.seeds = state.seeds(for: settings)
                 $0.identity = identity ?? ""
             }
-            if self.term == term { ordered.insert(step) }
+            if self.term == term { acceptedSteps.insert(step) }
             if reply.canList { listings[Source(settings)]?.canList = true }
             if record.power == .stopping { listings[Source(settings)]?.last = nil }
             return record.power == .stopping && !reply.canList ? .suspended : nil
@@ -209,7 +209,7 @@ actor ProviderOperationService: Service {
             if action == .suspend, settings.nodes.isEmpty { return .failed(error.description) }
             guard record.power == .booting else { throw error }
             // An earlier attempt may have created the machine.
-            let mayExist = action == .start && (attempt > 0 || inherited.contains(step))
+            let mayExist = action == .start && (attempt > 0 || inheritedSteps.contains(step))
             return mayExist ? .failed(error.description) : .refused(error.description)
         }
     }
@@ -225,7 +225,7 @@ actor ProviderOperationService: Service {
         }
     }
 
-    // MARK: Lists
+    // MARK: Listings
 
     private func list(for settings: ClassSettings, every period: Duration, in term: Term) {
         let source = Source(settings)
@@ -249,7 +249,7 @@ actor ProviderOperationService: Service {
                 listings[source]?.failureCount += 1
                 // Reset the absence times, because only consecutive successful listings prove that a machine is gone.
                 let machines = await dependencies.replica.state.machines
-                missing = missing.filter { machines.settings(of: $0.key.name).map(Source.init) != source }
+                missingSince = missingSince.filter { machines.settings(of: $0.key.name).map(Source.init) != source }
                 setProblem(
                     "The machines of \(subject) cannot be checked: \(error).",
                     about: subject,
@@ -264,7 +264,7 @@ actor ProviderOperationService: Service {
     /// Compares a provider's list with the records and destroys orphans; returns a problem that needs an operator.
     private func reconcileInventory(for settings: ClassSettings, attempt: Int, in term: Term) async throws -> String? {
         let before = await dependencies.replica.state.machines
-        let taken = ordered
+        let acceptedBeforeListing = acceptedSteps
         let reply = try await calls.call(.list, for: settings, attempt: attempt)
         listings[Source(settings)]?.canList = reply.canList
         guard reply.canList, await dependencies.replica.isUpToDate(), await dependencies.replica.leadingTerm == term
@@ -273,15 +273,15 @@ actor ProviderOperationService: Service {
         }
         let inventory = Inventory(found: reply.machines.map { FoundMachine($0, of: before.owner) })
         let now = dependencies.now()
-        let own = before.all.filter { before.settings($0.className).map(Source.init) == Source(settings) }
-        for record in own {
+        let sourceMachines = before.all.filter { before.settings($0.className).map(Source.init) == Source(settings) }
+        for record in sourceMachines {
             let step = MachineStep(record)
-            missing[step] = inventory.lacks(record) ? missing[step] ?? now : nil
-            let absence = now - (missing[step] ?? now)
-            let report = inventory.report(on: record, isOrdered: taken.contains(step), absence: absence)
+            missingSince[step] = inventory.lacks(record) ? missingSince[step] ?? now : nil
+            let absence = now - (missingSince[step] ?? now)
+            let report = inventory.report(on: record, wasAccepted: acceptedBeforeListing.contains(step), absence: absence)
             shared.with(term) { $0.reports[step] = Inventory.merge(report, into: $0.reports[step], of: record) }
         }
-        var complaint = own.first { inventory.runsUnexpectedly($0, now: now) }.map {
+        var problem = sourceMachines.first { inventory.runsUnexpectedly($0, now: now) }.map {
             "Machine \($0.name) runs although it was stopped, and has not joined. Stop it at provider "
                 + "\(settings.provider) unless somebody is using it."
         }
@@ -296,10 +296,10 @@ actor ProviderOperationService: Service {
         for mark in orphans {
             let name = ProviderCalls.sanitized(mark.name)
             do { try await destroy(orphan: mark, called: name, settings, attempt: attempt, in: term) } catch {
-                complaint = "An orphan \(name) of provider \(settings.provider) cannot be destroyed: \(error)."
+                problem = "An orphan \(name) of provider \(settings.provider) cannot be destroyed: \(error)."
             }
         }
-        return complaint
+        return problem
     }
 
     private func destroy(

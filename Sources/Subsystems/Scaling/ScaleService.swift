@@ -19,14 +19,14 @@ struct ScaleService: Sendable {
         var reply = await status(for: call)
         if request.plan { reply.plan = try await plan(state) }
         // Scaling reasons name jobs, so callers with restricted visibility see them only for their own classes.
-        let shows = classFilter(for: call, in: state)
+        let isVisible = classFilter(for: call, in: state)
         let isRestricted = state.visibility(for: .present).isRestricted
-        let shown = isRestricted ? Set(state.machines.classes.filter { $0.owner != nil && shows($0) }.map(\.name)) : nil
+        let visibleClasses = isRestricted ? Set(state.machines.classes.filter { $0.owner != nil && isVisible($0) }.map(\.name)) : nil
         if request.eventLimit > 0 {
-            reply.events = try events(about: request.about, of: shown, state, limit: request.eventLimit)
+            reply.events = try events(about: request.about, of: visibleClasses, state, limit: request.eventLimit)
         }
         if isRestricted, request.plan { reply.plan = ["The plan is shown only to the roles read and admin."] }
-        for index in reply.machines.indices where shown?.contains(reply.machines[index].className) == false {
+        for index in reply.machines.indices where visibleClasses?.contains(reply.machines[index].className) == false {
             reply.machines[index].reason = ""
         }
         guard !request.imageOf.isEmpty else { return reply }
@@ -65,9 +65,9 @@ struct ScaleService: Sendable {
         }
         // User-owned machines get the site of their agent, so that a user cannot claim another site.
         if new.owner != nil, let site = new.via.first.flatMap(state.node)?.site { new.site = site }
-        let draw = hexDigits(try SecureRandom.bytes(8))
+        let randomSuffix = hexDigits(try SecureRandom.bytes(8))
         return try await change(
-            .setClass(new, cluster: dependencies.facts.cluster, draw: draw, by: user, time: dependencies.now()),
+            .setClass(new, cluster: dependencies.facts.cluster, draw: randomSuffix, by: user, time: dependencies.now()),
             call
         )
     }

@@ -16,6 +16,7 @@ extension ClassSettings {
     func changed(by request: WireScaleSetRequest) throws -> ClassSettings {
         var new = self
         let wire = request.settings
+        // Clamp numbers so that their conversion cannot trap; 9e9 s is near the limit of 64-bit nanoseconds.
         func bounded(_ number: Double) -> Double { number.isNaN ? 1e15 : min(max(number, -1), 1e15) }
         func time(_ seconds: Double) -> Duration { .seconds(min(bounded(seconds), 9e9)) }
         func bytes(_ count: Double) -> ByteCount { ByteCount(rawValue: Int64(bounded(count))) }

@@ -47,12 +47,12 @@ package struct OwnKeys: Sendable {
     func canOpen(_ key: CheckpointKey) -> Bool { key.shares?.contains { keys[$0.recipient] != nil } ?? true }
 
     /// Decrypts a key; nil if it has no share for this node.
-    func open(_ key: CheckpointKey?) -> OpenKey? {
+    func open(_ key: CheckpointKey?) -> DecryptedKey? {
         guard let key else { return nil }
-        guard let shares = key.shares else { return OpenKey(number: key.number, secret: key.secret) }
+        guard let shares = key.shares else { return DecryptedKey(number: key.number, secret: key.secret) }
         for share in shares {
-            let secret = keys[share.recipient]?.open([UInt8](base64: share.box), purpose: OpenKey.purpose(key.number))
-            if let secret { return OpenKey(number: key.number, secret: SecretBytes(secret)) }
+            let secret = keys[share.recipient]?.open([UInt8](base64: share.box), purpose: DecryptedKey.purpose(key.number))
+            if let secret { return DecryptedKey(number: key.number, secret: SecretBytes(secret)) }
         }
         return nil
     }
@@ -64,11 +64,11 @@ package struct OwnKeys: Sendable {
     }
 
     /// A message that names the live jobs whose secrets this node cannot decrypt, or nil if there are none.
-    package func lack(in state: ClusterState) -> String? {
-        lack(of: state.checkpointKeys.filter { !canOpen($0) }, in: state)
+    package func undecryptableJobsMessage(in state: ClusterState) -> String? {
+        undecryptableJobsMessage(of: state.checkpointKeys.filter { !canOpen($0) }, in: state)
     }
 
-    func lack(of undecryptable: [CheckpointKey], in state: ClusterState) -> String? {
+    func undecryptableJobsMessage(of undecryptable: [CheckpointKey], in state: ClusterState) -> String? {
         guard let newest = undecryptable.last else { return nil }
         let numbers = Set(undecryptable.map(\.number))
         let names = state.jobs(in: .live).filter { job in
@@ -77,8 +77,8 @@ package struct OwnKeys: Sendable {
             )
         }.map(\.specification.name)
         guard !names.isEmpty else { return nil }
-        let some = names.prefix(20).joined(separator: ", ") + (names.count > 20 ? " and \(names.count - 20) more" : "")
-        return "The environment or checkpoints of \(some) cannot be decrypted: \(Self.remedy(for: newest, in: state))."
+        let jobList = names.prefix(20).joined(separator: ", ") + (names.count > 20 ? " and \(names.count - 20) more" : "")
+        return "The environment or checkpoints of \(jobList) cannot be decrypted: \(Self.remedy(for: newest, in: state))."
     }
 
     /// The advice to show when no voter can decrypt a key.

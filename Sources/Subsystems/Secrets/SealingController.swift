@@ -38,9 +38,9 @@ struct SealingController: LeaderController {
         // Plaintext is encrypted one pass after the first key exists, when submissions in flight have arrived.
         if state.sealsSecrets { commands = try plan.shares(state, for: recipients, withdraws: withdraws) }
         if next == nil { commands += try plan.environments(state) }
-        let made = next.map { [LeaderStep.propose(.sealing($0), notice: "checkpoint.key.made")] } ?? []
+        let newKeySteps = next.map { [LeaderStep.propose(.sealing($0), notice: "checkpoint.key.made")] } ?? []
         let resealed = next == nil ? try plan.secrets(state) : []
-        return made + commands.map { .propose(.sealing($0)) } + resealed.map { .propose(.secret($0)) }
+        return newKeySteps + commands.map { .propose(.sealing($0)) } + resealed.map { .propose(.secret($0)) }
     }
 }
 
@@ -50,7 +50,7 @@ struct SealingPlan: Sendable {
 
     /// The most bytes that fit into one log entry once encrypted; also the budget of one pass.
     static let byteLimit = 760 << 10
-    private static let jobsAtOnce = 500
+    private static let jobsPerPass = 500
 
     /// Whether a node outside `recipients` has a share that this leader can remove.
     func hasSurplus(_ state: ClusterState, _ recipients: Set<String>) -> Bool {
@@ -69,7 +69,7 @@ struct SealingPlan: Sendable {
         let gossipKey = sending ?? GossipKeyring.firstNumber
         let newest = state.checkpointKeys.last
         if let newest, state.sealsSecrets, keys.canOpen(newest), newest.gossipKey == gossipKey, !isForced { return nil }
-        let key = OpenKey(number: (newest?.number ?? 0) + 1, secret: SecretBytes(try secret(CheckpointKeys.byteCount)))
+        let key = DecryptedKey(number: (newest?.number ?? 0) + 1, secret: SecretBytes(try secret(CheckpointKeys.byteCount)))
         return .addSealedKey(
             number: key.number,
             shares: try key.shares(for: recipients),
@@ -98,7 +98,7 @@ struct SealingPlan: Sendable {
         guard !jobs.isEmpty, let key = keys.open(newest) else { return [] }
         var commands: [SealingCommand] = []
         var byteCount = 0
-        for job in jobs where byteCount < Self.byteLimit && commands.count < Self.jobsAtOnce {
+        for job in jobs where byteCount < Self.byteLimit && commands.count < Self.jobsPerPass {
             guard let values = keys.values(of: job, in: state), !Self.isTooLong(values) else { continue }
             var parts = state.sealsParts && !job.hasSealedParts ? job.specification.privateParts : []
             if Self.isTooLong(values + parts) { parts = [] }

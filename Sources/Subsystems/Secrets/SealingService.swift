@@ -18,10 +18,10 @@ actor SealingService: Service {
     /// The state's erasure counter at the last pass, and the highest value that has been carried out.
     private var erasure = (wanted: 0, done: 0)
     private var failure: (text: String, retry: ContinuousClock.Instant)?
-    private var nextHandOver = ContinuousClock.now
+    private var nextTransfer = ContinuousClock.now
 
     /// The delay between erasures or leadership transfers, each of which stalls the log briefly.
-    private static let pause = Duration.seconds(30)
+    private static let retryDelay = Duration.seconds(30)
 
     init(keeper: SecretKeeper, store: any StateStoring, logger: Logger) {
         self.keeper = keeper
@@ -59,7 +59,7 @@ actor SealingService: Service {
             failure = nil
         } catch {
             failure = (
-                "The log of node \(keeper.node) still holds secrets that it should delete. \(error)", .now + Self.pause
+                "The log of node \(keeper.node) still holds secrets that it should delete. \(error)", .now + Self.retryDelay
             )
             logger.warning("secrets.erase.failed", metadata: ["error": "\(error)"])
         }
@@ -68,12 +68,12 @@ actor SealingService: Service {
     /// Transfers leadership if this leader has lost its key file; the next leader makes shares for its new key.
     private func handOver() async {
         let replica = keeper.replica
-        guard await replica.leadingTerm != nil, nextHandOver <= .now else { return }
+        guard await replica.leadingTerm != nil, nextTransfer <= .now else { return }
         for key in await replica.state.checkpointKeys where !keeper.keys.canOpen(key) {
-            let able = await keeper.voters(opening: key)
+            let keyHolders = await keeper.voters(opening: key)
             let peers = await replica.status.peers.filter { $0.contact + .seconds(1) > replica.clock() }
-            guard let next = peers.first(where: { able.contains($0.id) }) else { continue }
-            nextHandOver = .now + Self.pause
+            guard let next = peers.first(where: { keyHolders.contains($0.id) }) else { continue }
+            nextTransfer = .now + Self.retryDelay
             logger.notice("secrets.lead.left", metadata: ["key": "\(key.number)"])
             return await replica.handOver(to: next.id)
         }
@@ -86,9 +86,9 @@ actor SealingService: Service {
         for key in state.checkpointKeys where !keeper.keys.canOpen(key) {
             if await keeper.voters(opening: key).isEmpty { undecryptable.append(key) }
         }
-        let long = state.jobs(notSealedUnder: newest.number).first {
+        let oversizeProblem = state.jobs(notSealedUnder: newest.number).first {
             !$0.state.isFinal && SealingPlan.isTooLong($0.specification.environment.map(\.value))
         }.map { "The environment of \($0.specification.name) is too long to be encrypted; give it a file instead." }
-        return [failure?.text, keeper.keys.lack(of: undecryptable, in: state), long].compactMap(\.self)
+        return [failure?.text, keeper.keys.undecryptableJobsMessage(of: undecryptable, in: state), oversizeProblem].compactMap(\.self)
     }
 }

@@ -31,7 +31,7 @@ extension SecretKeeper {
             throw RPCFailure(.invalid, "public_key is not an X25519 public key")
         }
         try await recordBackup(by: replies.call.peer.commonName, at: time)
-        _ = try await leadersState()
+        _ = try await linearizableState()
         // Usage records are numbered by log index, so the index must be exactly that of the state.
         var (state, index) = await replica.indexedState
         let status = await replica.status
@@ -47,7 +47,7 @@ extension SecretKeeper {
         first.index = index
         first.term = status.term.rawValue
         first.stateBytes = UInt64(bytes.count)
-        first.warning = keys.lack(in: state) ?? ""
+        first.warning = keys.undecryptableJobsMessage(in: state) ?? ""
         try await replies.send(first)
         for start in stride(from: 0, to: bytes.count, by: Self.backupPieceBytes) {
             try await replies.send(.with { $0.state = Data(bytes[start...].prefix(Self.backupPieceBytes)) })

@@ -13,7 +13,7 @@ import Transport
 // assignments in the state.
 extension SecretKeeper {
     func take(_ request: WireSealingKeyRequest, from caller: NodeID) async throws {
-        let state = try await leadersState()
+        let state = try await linearizableState()
         guard caller == node || state.node(withMember: request.member)?.node == caller else {
             throw RPCFailure(
                 .forbidden,
@@ -30,11 +30,11 @@ extension SecretKeeper {
     }
 
     func answer(_ request: WireJobEnvironmentRequest, of caller: NodeID) async throws -> WireJobEnvironmentReply {
-        let state = try await leadersState()
+        let state = try await linearizableState()
         // The destination of a migration fetches the job's files itself.
         guard let record = state.job(JobID(rawValue: request.job)),
             record.runs(on: caller) || record.lease?.node == caller
-                || record.hasSealedParts && record.needsSupplies(on: caller)
+                || record.hasSealedParts && record.needsSecretsAndFiles(on: caller)
         else {
             throw Self.refusal(of: caller)
         }
@@ -45,7 +45,7 @@ extension SecretKeeper {
     }
 
     func answer(_ request: WireCheckpointKeyRequest, of caller: NodeID) async throws -> WireCheckpointKeyReply {
-        let state = try await leadersState()
+        let state = try await linearizableState()
         guard let record = state.job(JobID(rawValue: request.job)), let key = state.checkpointKey(request.number),
             record.entitles(caller, to: key)
                 || state.activeJobs(on: caller).contains(where: {
@@ -86,7 +86,7 @@ extension SecretKeeper {
     }
 
     /// The state after confirming leadership; a stale one could give secrets to a node that has lost the job.
-    func leadersState() async throws -> ClusterState {
+    func linearizableState() async throws -> ClusterState {
         guard await replica.isUpToDate() else {
             throw RPCFailure(.unavailable, "node \(node) is not the leader; try again", wasNotBegun: true)
         }

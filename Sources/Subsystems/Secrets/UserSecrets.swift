@@ -26,13 +26,13 @@ extension SecretKeeper {
             let leader = try await leader(opening: replica.state.checkpointKeys.last?.number ?? 0)
             return try await link.call(.jobSecrets, request, on: leader, timeout: limit).values.mapValues(Array.init)
         }
-        guard let lacking = names.first(where: { values[$0] == nil }) else { return values }
-        throw RPCFailure(.notFound, SecretTable.missingSecretMessage(for: lacking, owner: record.submitter))
+        guard let missingName = names.first(where: { values[$0] == nil }) else { return values }
+        throw RPCFailure(.notFound, SecretTable.missingSecretMessage(for: missingName, owner: record.submitter))
     }
 
     /// Decrypts a user's secret on the leader, for work that the leader does on that user's behalf.
     package func secret(_ name: String, of owner: UserID) async throws -> [UInt8] {
-        let state = try await leadersState()
+        let state = try await linearizableState()
         guard let secret = state.secrets.secret(name, of: owner) else {
             throw RPCFailure(.notFound, SecretTable.missingSecretMessage(for: name, owner: owner))
         }
@@ -41,8 +41,8 @@ extension SecretKeeper {
     }
 
     func answer(_ request: WireJobSecretsRequest, of caller: NodeID) async throws -> WireJobSecretsReply {
-        let state = try await leadersState()
-        guard let record = state.job(JobID(rawValue: request.job)), record.needsSupplies(on: caller) else {
+        let state = try await linearizableState()
+        guard let record = state.job(JobID(rawValue: request.job)), record.needsSecretsAndFiles(on: caller) else {
             throw RPCFailure(
                 .forbidden,
                 "node \(caller) does not run this job, and only the node that does is given its secrets"
@@ -65,7 +65,7 @@ extension SecretKeeper {
         return values
     }
 
-    // MARK: What users ask
+    // MARK: User requests
 
     func set(_ request: WireSecretSetRequest, _ call: RPCCall, at time: Timestamp) async throws -> WireSecretListReply {
         let owner = try Self.owner("", call)
@@ -92,7 +92,7 @@ extension SecretKeeper {
         at time: Timestamp
     ) async throws -> WireSecretListReply {
         let owner = try Self.owner(request.user, call)
-        if !request.force, let user = await replica.state.lastingUse(ofSecret: request.name, of: owner) {
+        if !request.force, let user = await replica.state.recurringJob(ofSecret: request.name, of: owner) {
             throw RPCFailure(
                 .conflict,
                 "the secret '\(request.name)' is in use by '\(user.specification.name)'; change or remove that first, "
@@ -137,7 +137,7 @@ extension SecretKeeper {
 
 extension ClusterState {
     /// A service, function or schedule that will need a stored secret again.
-    fileprivate func lastingUse(ofSecret name: String, of owner: UserID) -> JobRecord? {
+    fileprivate func recurringJob(ofSecret name: String, of owner: UserID) -> JobRecord? {
         guard secrets.secret(name, of: owner) != nil else { return nil }
         func needsIt(_ job: JobRecord) -> Bool {
             job.submitter == owner && job.specification.neededSecrets.contains(name)
@@ -155,12 +155,12 @@ extension ClusterState {
 
 extension JobRecord {
     /// Whether a node needs the job's secrets and files, because it runs the job or is about to start or receive it.
-    package func needsSupplies(on other: NodeID) -> Bool {
+    package func needsSecretsAndFiles(on other: NodeID) -> Bool {
         state.mayHaveContainer && (node == other || migration?.destination == other) || lease?.node == other
     }
 }
 
-extension OpenKey {
+extension DecryptedKey {
     func seal(_ value: [UInt8], as name: String, of owner: UserID, at time: Timestamp) throws -> StoredSecret {
         let box = try SealedMessage.seal(value, under: secret.bytes, purpose: Self.purpose(name, owner))
         return StoredSecret(owner: owner, name: name, key: number, box: box.base64, time: time)
@@ -176,7 +176,7 @@ extension OwnKeys {
             SealedMessage.open(
                 [UInt8](base64: stored.box),
                 under: $0.secret.bytes,
-                purpose: OpenKey.purpose(stored.name, stored.owner)
+                purpose: DecryptedKey.purpose(stored.name, stored.owner)
             )
         }
     }

@@ -21,7 +21,7 @@ package final class ServiceCaller: Sendable {
     /// The call counters by service, or nil while there is nothing to report.
     private let traffic = Mutex<[JobID: ProxyTraffic]?>(nil)
     /// Yields when a load report should be sent at once.
-    let news = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+    let reportRequests = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
 
     package init(replica: Replica, hub: ChangeHub) {
         self.replica = replica
@@ -39,8 +39,8 @@ package final class ServiceCaller: Sendable {
             let (service, instance, endpoint) = try await readyInstance(for: call)
             let began = ContinuousClock.now
             var status: Int?
-            note(service) { $0.servers[instance, default: .init()].inFlight += 1 }
-            defer { noteEnd(status: status, after: began.duration(to: .now), on: instance, of: service) }
+            updateTraffic(service) { $0.servers[instance, default: .init()].inFlight += 1 }
+            defer { recordCompletion(status: status, after: began.duration(to: .now), on: instance, of: service) }
             do {
                 status = try await whileRunning(instance) { try await request(endpoint) }
             } catch {
@@ -57,8 +57,8 @@ package final class ServiceCaller: Sendable {
     /// Waits for a ready instance, and picks the one with the fewest requests in flight from this node.
     private func readyInstance(for call: JobID) async throws -> (service: JobID, instance: JobID, endpoint: String) {
         let began = ContinuousClock.now
-        var awaited: JobID?
-        defer { if let awaited { note(awaited) { $0.waiting -= 1 } } }
+        var awaitedService: JobID?
+        defer { if let awaitedService { updateTraffic(awaitedService) { $0.waiting -= 1 } } }
         while true {
             let state = await replica.state
             guard let job = state.job(call) else { throw CancellationError() }
@@ -87,11 +87,11 @@ package final class ServiceCaller: Sendable {
                         "service '\(name)' was not ready within \(limit.text); see `godwit service show \(name)`"
                 )
             }
-            if awaited != id {
-                if let awaited { note(awaited) { $0.waiting -= 1 } }
-                awaited = id
-                note(id) { $0.waiting += 1 }
-                news.continuation.yield()
+            if awaitedService != id {
+                if let awaitedService { updateTraffic(awaitedService) { $0.waiting -= 1 } }
+                awaitedService = id
+                updateTraffic(id) { $0.waiting += 1 }
+                reportRequests.continuation.yield()
             }
             try await Task.sleep(for: .milliseconds(waited < .seconds(3) ? 5 : 100))
         }
@@ -119,8 +119,8 @@ package final class ServiceCaller: Sendable {
         }
     }
 
-    private func noteEnd(status: Int?, after time: Duration, on instance: JobID, of service: JobID) {
-        note(service) { traffic in
+    private func recordCompletion(status: Int?, after time: Duration, on instance: JobID, of service: JobID) {
+        updateTraffic(service) { traffic in
             var server = traffic.servers[instance] ?? .init()
             server.inFlight -= 1
             server.requests += 1
@@ -130,14 +130,14 @@ package final class ServiceCaller: Sendable {
         }
     }
 
-    private func note(_ service: JobID, _ change: (inout ProxyTraffic) -> Void) {
-        let wasQuiet = traffic.withLock { traffic in
+    private func updateTraffic(_ service: JobID, _ change: (inout ProxyTraffic) -> Void) {
+        let wasIdle = traffic.withLock { traffic in
             var all = traffic ?? [:]
             defer { traffic = all }
             change(&all[service, default: ProxyTraffic()])
             return traffic?.isEmpty ?? true
         }
-        if wasQuiet { news.continuation.yield() }
+        if wasIdle { reportRequests.continuation.yield() }
     }
 
     /// Returns the counters since the last call, and the current gauges.

@@ -12,7 +12,7 @@ package final class ServiceLoads: Sendable {
     let replica: Replica
     let now: @Sendable () -> Timestamp
     private let leadership: Leadership
-    private let held = Mutex<(term: Term, load: ServiceLoad)?>(nil)
+    private let termLoad = Mutex<(term: Term, load: ServiceLoad)?>(nil)
 
     package init(replica: Replica, leadership: Leadership, now: @escaping @Sendable () -> Timestamp) {
         self.replica = replica
@@ -41,10 +41,10 @@ package final class ServiceLoads: Sendable {
 
     /// Gives access to the load of a Raft term, which starts empty; returns nil for a past term.
     func with<Result: Sendable>(_ term: Term, _ body: (inout ServiceLoad) -> Result) -> Result? {
-        held.withLock { held in
-            if let known = held?.term, known > term { return nil }
-            var load = held.take().flatMap { $0.term == term ? $0.load : nil } ?? ServiceLoad(since: now())
-            defer { held = (term, load) }
+        termLoad.withLock { termLoad in
+            if let known = termLoad?.term, known > term { return nil }
+            var load = termLoad.take().flatMap { $0.term == term ? $0.load : nil } ?? ServiceLoad(since: now())
+            defer { termLoad = (term, load) }
             return body(&load)
         }
     }

@@ -21,13 +21,13 @@ package protocol ProxyTrafficSource: Sendable {
     ///
     /// That is when a request begins to wait, when a server is disabled or has drained, and for the first request after
     /// a ``takeTraffic()`` that found no requests. It does not yield for every request.
-    var news: AsyncStream<Void> { get }
+    var reportRequests: AsyncStream<Void> { get }
 }
 
 /// Reports this node's proxy traffic and the resource usage of its service instances to the leader.
 package struct ServiceReporter: Service {
     /// The shortest time between two reports.
-    private static let gap = Duration.milliseconds(5)
+    private static let minimumInterval = Duration.milliseconds(5)
 
     private let node: NodeID
     private let loads: ServiceLoads
@@ -76,9 +76,9 @@ package struct ServiceReporter: Service {
                         if changed.contains(where: { state.job($0)?.instance != nil }) { wake.yield() }
                     }
                 }
-                tasks.addTask(name: "services.calls") { for await _ in caller.news.stream { wake.yield() } }
+                tasks.addTask(name: "services.calls") { for await _ in caller.reportRequests.stream { wake.yield() } }
                 guard let proxy else { return }
-                tasks.addTask(name: "services.proxy") { for await _ in proxy.news { wake.yield() } }
+                tasks.addTask(name: "services.proxy") { for await _ in proxy.reportRequests { wake.yield() } }
             }
         }
     }
@@ -109,7 +109,7 @@ package struct ServiceReporter: Service {
                     wake.yield()
                 }
             }
-            try? await Task.sleep(until: moment + Self.gap)
+            try? await Task.sleep(until: moment + Self.minimumInterval)
         }
     }
 
@@ -128,9 +128,9 @@ package struct ServiceReporter: Service {
     private func traffic() async -> [JobID: ProxyTraffic]? {
         guard let services = await proxy?.takeTraffic() else { return nil }
         let state = await loads.replica.state
-        return services.mapValues { whole in
-            var traffic = whole
-            traffic.servers = whole.servers.filter { job, server in
+        return services.mapValues { unfiltered in
+            var traffic = unfiltered
+            traffic.servers = unfiltered.servers.filter { job, server in
                 server.inFlight > 0 || server.requests > 0
                     || state.job(job).map { $0.instance?.retirement != nil && !$0.isAsleep && !$0.state.isFinal }
                         == true

@@ -30,7 +30,7 @@ final class Dialler: Sendable {
         for channel in open.values { try? await channel.close() }
     }
 
-    private func keep(_ channel: any Channel) throws {
+    private func track(_ channel: any Channel) throws {
         let id = ObjectIdentifier(channel)
         guard channels.withLock({ $0?[id] = channel }) != nil else { throw CancellationError() }
         channel.closeFuture.whenComplete { _ in self.channels.withLock { $0?[id] = nil } }
@@ -41,7 +41,7 @@ final class Dialler: Sendable {
             .connectTimeout(TimeAmount(settings.dialTimeout))
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
             .channelOption(.writeBufferWaterMark, value: .init(low: 64 << 10, high: 512 << 10))
-            .channelInitializer { channel in channel.eventLoop.makeCompletedFuture { try self.keep(channel) } }
+            .channelInitializer { channel in channel.eventLoop.makeCompletedFuture { try self.track(channel) } }
     }
 
     /// Connects to an address, through HTTP CONNECT if requested and a proxy is set; throws `DialFailure`.

@@ -10,7 +10,7 @@ import Transport
 /// A persistent control connection between two agents, which carries heartbeats, adverts and requests for streams.
 final class Link {
     /// How the dialling end reached its peer; the link's segments are dialled in the same manner.
-    struct Approach {
+    struct DialInfo {
         let address: PeerAddress
         /// The IP address that was reached, kept because one name may resolve to several gateways.
         ///
@@ -23,8 +23,8 @@ final class Link {
     let peer: OverlayNode
     let certificate: CertificateSummary
     /// How this end dialled the peer, or nil if this end accepted the connection.
-    let approach: Approach?
-    var pulse: LinkHealth
+    let dialInfo: DialInfo?
+    var health: LinkHealth
     var isLive = false
     /// The round-trip time that this node last advertised for the link.
     var advertised = Duration.zero
@@ -39,13 +39,13 @@ final class Link {
     /// They are checked again, because a new node learns of intermediate CAs only later.
     var unverifiedAdverts: [String: WireSignedAdvert] = [:]
 
-    init?(_ channel: any Channel, _ certificate: CertificateSummary, approach: Approach?) {
+    init?(_ channel: any Channel, _ certificate: CertificateSummary, dialInfo: DialInfo?) {
         guard let peer = OverlayNode(anyNode: certificate.identity) else { return nil }
         self.channel = channel
         self.peer = peer
         self.certificate = certificate
-        self.approach = approach
-        pulse = LinkHealth(now: channel.eventLoop.uptime)
+        self.dialInfo = dialInfo
+        health = LinkHealth(now: channel.eventLoop.uptime)
     }
 
     /// Sends a message, or closes the link if the peer has left megabytes unread.
@@ -85,12 +85,12 @@ final class LinkReader: ChannelInboundHandler {
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         guard let completion = event as? TLSHandshakeCompletion else { return }
-        guard let shown = completion.certificate, shown.identity.cluster == cluster, shown.identity.node != nil else {
+        guard let presented = completion.certificate, presented.identity.cluster == cluster, presented.identity.node != nil else {
             handshake.fail(TLSError(.wrongPeer, "the peer is not an agent of cluster \(cluster)"))
             return context.close(promise: nil)
         }
-        certificate = shown
-        handshake.succeed(shown)
+        certificate = presented
+        handshake.succeed(presented)
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {

@@ -65,13 +65,13 @@ extension Relay {
         let external = Set(dialledAs.values).subtracting(listening).map { $0.text() }.sorted()
         advert.addresses = Array((listening.map { $0.text() } + external).prefix(Self.addressLimit))
         for link in links.values where link.isLive {
-            link.advertised = link.pulse.roundTrip ?? .zero
+            link.advertised = link.health.roundTrip ?? .zero
             var entry = WireSiteLink()
             entry.to = link.peer.node.rawValue
             entry.roundTripSeconds = link.advertised.inSeconds
-            if let approach = link.approach {
-                entry.address = approach.address.text()
-                entry.throughProxy = approach.isProxied
+            if let dialInfo = link.dialInfo {
+                entry.address = dialInfo.address.text()
+                entry.throughProxy = dialInfo.isProxied
             }
             advert.links.append(entry)
         }
@@ -106,7 +106,7 @@ extension Relay {
         for link in links.values {
             let unverifiedAdverts = exchange(&link.unverifiedAdverts, with: [:])
             for signed in unverifiedAdverts.values { receive(signed, from: link) }
-            guard link.isLive, let time = link.pulse.roundTrip else { continue }
+            guard link.isLive, let time = link.health.roundTrip else { continue }
             if max(time - link.advertised, link.advertised - time) > max(.milliseconds(1), time / 8) {
                 scheduleRouteUpdate(advertising: true)
             }

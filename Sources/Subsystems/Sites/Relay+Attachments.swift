@@ -45,7 +45,7 @@ extension Relay {
             // Keep the old attachment: a restarted agent has none yet, but its kernel still uses the previous keys.
             guard !advert.attachment.isEmpty else { return }
             let seen = link(to: node).flatMap {
-                $0.approach?.isProxied == true ? nil : $0.channel.remoteAddress?.ipAddress
+                $0.dialInfo?.isProxied == true ? nil : $0.channel.remoteAddress?.ipAddress
             }
             var hosts: [IPv4Address] = []
             for text in [seen] + advert.addresses.reversed().map({ try? PeerAddress($0).host }) {

@@ -57,7 +57,7 @@ extension Relay {
     private func targets() -> Set<Target> {
         guard owner == nil else { return dialledUplink == nil ? Set(settings.seeds.map { Target(address: $0) }) : [] }
         // A link that has just fallen silent is more likely to recover than a new connection is to succeed.
-        let recent = links.values.filter { $0.isLive || eventLoop.uptime - $0.pulse.lastArrival < settings.dialTimeout }
+        let recent = links.values.filter { $0.isLive || eventLoop.uptime - $0.health.lastArrival < settings.dialTimeout }
         let routes = routes
         let linked = Set(recent.map(\.peer))
         let wanted = plan.wanted(by: own, linked: linked) { routes[$0] != nil }
@@ -93,8 +93,8 @@ extension Relay {
         defer { if links[id] == nil, uplinks[id] == nil { channel.close(promise: nil) } }
         let numeric = isProxied ? nil : channel.remoteAddress?.ipAddress.flatMap { try? PeerAddress($0) }
         let resolved = numeric?.with(port: target.address.port ?? PeerAddress.standardPort) ?? target.address
-        let approach = Link.Approach(address: target.address, resolved: resolved, isProxied: isProxied)
-        guard let link = Link(channel, certificate, approach: approach) else { return }
+        let dialInfo = Link.DialInfo(address: target.address, resolved: resolved, isProxied: isProxied)
+        guard let link = Link(channel, certificate, dialInfo: dialInfo) else { return }
         let peer = link.peer
         // Sites may use the same private addresses.
         if let expected = target.overlayNode?.node, expected != peer.node {
@@ -111,7 +111,7 @@ extension Relay {
             return
         }
         let others = Set(
-            links.values.filter { $0.isLive || $0.pulse.roundTrip == nil && $0.approach != nil }.map(\.peer)
+            links.values.filter { $0.isLive || $0.health.roundTrip == nil && $0.dialInfo != nil }.map(\.peer)
         )
         guard !others.contains(peer),
             peer.site == own.site || routes[peer.node] == nil || plan.wantsMoreLinks(own, linked: others)
@@ -212,7 +212,7 @@ extension Relay {
             if let link = self.links[id] ?? self.uplinks[id] { return self.receive(message, on: link) }
             guard target == nil, case .hello(let address) = message.kind,
                 self.owner == nil || certificate.identity.owner == self.owner,
-                let link = Link(channel, certificate, approach: nil)
+                let link = Link(channel, certificate, dialInfo: nil)
             else { return channel.close(promise: nil) }
             if link.peer.site != self.own.site, !self.isUplink(link) {
                 self.dialledAs[link.peer.site] = try? PeerAddress(address)

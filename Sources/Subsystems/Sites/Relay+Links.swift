@@ -26,7 +26,7 @@ extension Relay {
         unidentified[id] = nil
         if isUplink(link) { uplinks[id] = link } else { links[id] = link }
         whenClosed(link.channel) { $0.remove(id) }
-        if let approach = link.approach { link.send(.hello(approach.address.text())) }
+        if let dialInfo = link.dialInfo { link.send(.hello(dialInfo.address.text())) }
         sendHeartbeat(on: link)
         for known in adverts.values where !isUplink(link) { link.send(.advert(known.signed)) }
         guard ticker == nil else { return }
@@ -43,17 +43,17 @@ extension Relay {
         for segment in link.tickets.compactMap({ segments[$0] }) {
             end(segment, "the link to \(link.peer.node) has ended")
         }
-        if link.pulse.roundTrip != nil { linkChanged(link, "link.closed") }
+        if link.health.roundTrip != nil { linkChanged(link, "link.closed") }
     }
 
     /// Returns the link for new segments to a node; if there are two, both ends choose the same one.
     func link(to node: NodeID) -> Link? {
         let live = links.values.filter { $0.isLive && $0.peer.node == node && $0.channel.isActive }
-        return live.first { ($0.approach != nil) == (own.node < node) } ?? live.first
+        return live.first { ($0.dialInfo != nil) == (own.node < node) } ?? live.first
     }
 
     func receive(_ message: WireLinkMessage, on link: Link) {
-        link.pulse.recordArrival(at: eventLoop.uptime)
+        link.health.recordArrival(at: eventLoop.uptime)
         switch message.kind {
         case .beat(let beat): receive(beat, on: link)
         case .advert where isUplink(link), .datagram where isUplink(link): link.close()
@@ -84,7 +84,7 @@ extension Relay {
         if isFirst { self.sendHeartbeat(on: link) }
         guard beat.echo != 0 else { return }
         let time = min(max(.zero, moment - .nanoseconds(beat.echo)), settings.timeout)
-        link.pulse.measured(time)
+        link.health.measured(time)
         if time < .seconds(1) {
             link.clockOffset = Double(beat.timeUnixNanoseconds) / 1e9 + time.inSeconds / 2 - now().seconds
         }
@@ -94,7 +94,7 @@ extension Relay {
             attempts[target]?.count = 0
             attempts[target]?.failure = nil
         }
-        if let approach = link.approach, link.peer.site != own.site, owner == nil { remember([approach.address]) }
+        if let dialInfo = link.dialInfo, link.peer.site != own.site, owner == nil { remember([dialInfo.address]) }
         publishSeedProblems()
         linkChanged(link, "link.opened")
     }
@@ -115,31 +115,32 @@ extension Relay {
         let stall = max(.zero, moment - tickedAt - LinkHealth.period)
         tickedAt = moment
         var queueing: [SiteID: Duration] = [:]
-        var sharers: [String: Set<NodeID>] = [:]
+        var busyGateways: [String: Set<NodeID>] = [:]
         for link in allLinks {
-            link.pulse.discountStall(stall, now: moment)
+            link.health.discountStall(stall, now: moment)
             sendHeartbeat(on: link)
-            if moment - link.pulse.lastArrival > settings.timeout { link.close() }
+            if moment - link.health.lastArrival > settings.timeout { link.close() }
             // There is no alternative route to an uplink, so it is used until it is closed.
             guard link.isLive, !isUplink(link) else { continue }
-            if !link.pulse.isLive(at: moment, silenceLimit: settings.silenceLimit) {
+            if !link.health.isLive(at: moment, silenceLimit: settings.silenceLimit) {
                 link.isLive = false
                 linkChanged(link, "link.silent")
             } else if link.peer.site == own.site {
                 guard link.peer.isGateway else { continue }
                 for site in link.lastHeartbeat?.beat.busySites ?? [] {
-                    sharers[site, default: []].insert(link.peer.node)
+                    busyGateways[site, default: []].insert(link.peer.node)
                 }
             } else if link.tickets.contains(where: { segments[$0]?.isBulk == true }) {
-                queueing[link.peer.site] = max(queueing[link.peer.site] ?? .zero, link.pulse.queueing)
+                queueing[link.peer.site] = max(queueing[link.peer.site] ?? .zero, link.health.queueing)
             }
         }
         for (site, shared) in paces {
-            shared.pace.limit = bytesPerSecond(to: site).map { $0 / Double(1 + (sharers[site.rawValue]?.count ?? 0)) }
+            shared.pace.limit = bytesPerSecond(to: site).map { $0 / Double(1 + (busyGateways[site.rawValue]?.count ?? 0)) }
             shared.pace.adjustRate(queueing: queueing[site] ?? .zero, now: moment)
         }
     }
 
+    /// The bandwidth limit to a site, converted from Mbit/s.
     func bytesPerSecond(to site: SiteID) -> Double? { limit(to: site).map { Double($0) * 125_000 } }
 
     /// Closes links that are redundant or whose certificates are no longer valid, and forgets old dial attempts.
@@ -147,10 +148,10 @@ extension Relay {
         let hasGateway = !own.isGateway && linked.contains { $0.isGateway && $0.site == own.site }
         for link in allLinks {
             if link.certificate.notAfter < now() || tls.server.revocations.revokes(link.certificate) { link.close() }
-            guard link.approach != nil, link.isLive, !isUplink(link) else { continue }
-            let isSecond = link.tickets.isEmpty && self.link(to: link.peer.node) !== link
+            guard link.dialInfo != nil, link.isLive, !isUplink(link) else { continue }
+            let isDuplicate = link.tickets.isEmpty && self.link(to: link.peer.node) !== link
             let wasOnlySeed = !own.isGateway && (!link.peer.isGateway || hasGateway && link.peer.site != own.site)
-            if isSecond || !roster.isLeaderless && (wasOnlySeed || !plan.needsLinks) { link.close() }
+            if isDuplicate || !roster.isLeaderless && (wasOnlySeed || !plan.needsLinks) { link.close() }
         }
         attempts = attempts.filter { target, attempt in
             attempt.task != nil || eventLoop.uptime - attempt.at < .seconds(60)

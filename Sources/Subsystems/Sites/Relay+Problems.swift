@@ -26,10 +26,10 @@ extension Relay {
             + "\(address.host), \(direction). If the rule exists, a machine or the network is down."
     }
 
-    /// The advice for when site `hidden` may be behind NAT, so that no firewall rule could make it reachable.
-    private static func natRemedy(for hidden: SiteID, joining open: SiteID) -> String {
-        "If site \(hidden) is behind NAT, it must dial out: its `cluster.join` must name a gateway of site \(open) at "
-            + "an address that it can reach. `godwit node invite --site \(open) --role gateway` adds a gateway."
+    /// The advice for when site `natSite` may be behind NAT, so that no firewall rule could make it reachable.
+    private static func natRemedy(for natSite: SiteID, joining publicSite: SiteID) -> String {
+        "If site \(natSite) is behind NAT, it must dial out: its `cluster.join` must name a gateway of site \(publicSite) at "
+            + "an address that it can reach. `godwit node invite --site \(publicSite) --role gateway` adds a gateway."
     }
 
     /// Why a worker that has reached only workers of another site may never hear from the leader.
@@ -48,14 +48,14 @@ extension Relay {
         guard !linked.contains(where: { $0.site == site && ($0.isGateway || own.isGateway) }) else { return nil }
         let failed = attempts.filter { ($0.key.overlayNode ?? $0.value.answered)?.site == site && $0.value.failure != nil }
             .sorted { $0.key.address.text() < $1.key.address.text() }
-        let proven = failed.first { $0.value.answered != nil || remembered.contains($0.key.address) }
-        if proven == nil, let address = dialledAs[site] {
+        let previouslyLinked = failed.first { $0.value.answered != nil || remembered.contains($0.key.address) }
+        if previouslyLinked == nil, let address = dialledAs[site] {
             return "Site \(site) no longer dials node \(own.node). "
                 + Self.firewallAdvice(address, from: site, to: own.site)
         }
-        let chosen = proven ?? (evenIfNeverLinked ? failed.first { !$0.key.address.isPrivate } ?? failed.first : nil)
+        let chosen = previouslyLinked ?? (evenIfNeverLinked ? failed.first { !$0.key.address.isPrivate } ?? failed.first : nil)
         guard let (target, attempt) = chosen, let failure = attempt.failure else { return nil }
-        if proven == nil, site != own.site, failure.blocked == target.address, target.address.isPrivate {
+        if previouslyLinked == nil, site != own.site, failure.blocked == target.address, target.address.isPrivate {
             return "No link to site \(site): its private address \(target.address.text()) does not answer. "
                 + Self.natRemedy(for: site, joining: own.site)
                 + " If the sites are routed to each other, check the firewall between them."
@@ -66,12 +66,12 @@ extension Relay {
     /// Explains why this node cannot reach these sites.
     func unreachableReasons(to sites: [SiteID]) -> [String] {
         guard !sites.isEmpty else { return [] }
-        let asked = plan.dialsOtherSites(own) ? sites : [own.site]
+        let sitesToExplain = plan.dialsOtherSites(own) ? sites : [own.site]
         // Two sites that only dial out never had a link, so no firewall rule is missing between them.
         let isAlone = !linked.contains { $0.site != own.site }
-        let proven = asked.compactMap { unreachableReason(to: $0, evenIfNeverLinked: false) }
-        return proven.isEmpty && isAlone
-            ? asked.compactMap { unreachableReason(to: $0, evenIfNeverLinked: true) } : proven
+        let previouslyLinked = sitesToExplain.compactMap { unreachableReason(to: $0, evenIfNeverLinked: false) }
+        return previouslyLinked.isEmpty && isAlone
+            ? sitesToExplain.compactMap { unreachableReason(to: $0, evenIfNeverLinked: true) } : previouslyLinked
     }
 
     /// Reports the nodes whose clocks differ from those of most others.

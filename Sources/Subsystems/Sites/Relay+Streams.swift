@@ -62,7 +62,7 @@ extension Relay {
     /// Opens a raw connection to the RPC server at the other end of an uplink.
     func stream(toNeighbour node: NodeID) async throws -> any Channel {
         // Use the link heard from last, because a stale link may remain after that node has restarted.
-        let link = uplinks.values.filter { $0.isLive && $0.peer.node == node }.max { $0.pulse.lastArrival < $1.pulse.lastArrival }
+        let link = uplinks.values.filter { $0.isLive && $0.peer.node == node }.max { $0.health.lastArrival < $1.health.lastArrival }
         return try await extend([own.node.rawValue, node.rawValue], to: node, over: link, isBulk: false).opened()
     }
 
@@ -95,16 +95,16 @@ extension Relay {
     /// Handles a request for a stream: extends it to the next node, or hands it to the RPC server.
     func open(_ request: WireLinkStream, on link: Link) {
         Task(name: "relay.open") {
-            var made: [Segment] = []
+            var newSegments: [Segment] = []
             do {
                 let next = try next(on: request.way, from: link)
-                made.append(try begin(Array(request.ticket), on: link, isBulk: request.isBulk))
-                made[0].confirmed.succeed()
+                newSegments.append(try begin(Array(request.ticket), on: link, isBulk: request.isBulk))
+                newSegments[0].confirmed.succeed()
                 if let next {
-                    made.append(try extend(request.way, to: next, over: self.link(to: next), isBulk: request.isBulk))
-                    try await Splice.join(made[1].opened(), made[0].opened())
+                    newSegments.append(try extend(request.way, to: next, over: self.link(to: next), isBulk: request.isBulk))
+                    try await Splice.join(newSegments[1].opened(), newSegments[0].opened())
                 } else {
-                    let channel = try await made[0].opened()
+                    let channel = try await newSegments[0].opened()
                     try await running?.server.accept(channel).get()
                 }
                 link.send(.opened(.with { $0.ticket = request.ticket }))
@@ -114,8 +114,8 @@ extension Relay {
                 reply.refusal = "\(error)"
                 link.send(.opened(reply))
                 // Closing the first segment here could overtake the refusal, so the peer or the timeout closes it.
-                made.first?.isOpen = false
-                for segment in made.dropFirst() { end(segment, "\(error)") }
+                newSegments.first?.isOpen = false
+                for segment in newSegments.dropFirst() { end(segment, "\(error)") }
             }
         }
     }
@@ -142,10 +142,10 @@ extension Relay {
             guard let segment = relay.segments[ticket], !segment.isOpen else { return }
             relay.end(segment, "\(segment.link.peer.node) did not open the stream in time")
         }
-        if let approach = link.approach {
+        if let dialInfo = link.dialInfo {
             Task(name: "relay.dial") {
                 do {
-                    let channel = try await dialler.connect(to: approach.resolved, throughProxy: approach.isProxied)
+                    let channel = try await dialler.connect(to: dialInfo.resolved, throughProxy: dialInfo.isProxied)
                     channel.writeAndFlush(ByteBuffer(bytes: Greeting.magic + ticket), promise: nil)
                     attach(channel, to: segment)
                 } catch { end(segment, "\(error)") }
@@ -180,9 +180,9 @@ extension Relay {
         segment.connected.succeed(channel)
     }
 
-    private func pace(to site: SiteID) -> SharedPace {
+    private func pace(to site: SiteID) -> SharedPacer {
         if let known = paces[site] { return known }
-        let shared = SharedPace()
+        let shared = SharedPacer()
         shared.pace.limit = bytesPerSecond(to: site)
         paces[site] = shared
         return shared

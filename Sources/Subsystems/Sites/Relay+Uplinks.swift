@@ -14,7 +14,7 @@ extension Relay {
     var allLinks: [Link] { Array(links.values) + uplinks.values }
 
     /// The uplink that this agent has dialled, if its node is user-owned.
-    var dialledUplink: Link? { uplinks.values.first { $0.approach != nil } }
+    var dialledUplink: Link? { uplinks.values.first { $0.dialInfo != nil } }
 
     nonisolated func isUplink(_ link: Link) -> Bool { owner != nil || link.certificate.identity.owner != nil }
 

@@ -114,7 +114,7 @@ package actor Relay {
     var segments: [[UInt8]: Segment] = [:]
     /// Connections that arrived before the request for their segment, by ticket.
     var earlyConnections: [[UInt8]: any Channel] = [:]
-    var paces: [SiteID: SharedPace] = [:]
+    var paces: [SiteID: SharedPacer] = [:]
     /// Nodes that did not answer a direct connection.
     var indirect: Set<NodeID> = []
     /// Direct bulk connections, which bypass pacing and are closed when a bandwidth limit is set.

@@ -60,9 +60,9 @@ extension SiteService {
         } else if let time = await roundTrip(toAnyOf: Array(live.prefix(8))) {
             summary.roundTripSeconds = time.inSeconds
         } else {
-            let noticed = await relay?.plan.needsLinks == true ? await relay?.lostSince[site] : nil
+            let detectedAt = await relay?.plan.needsLinks == true ? await relay?.lostSince[site] : nil
             summary.state = Self.cutOff
-            summary.cutOffSinceUnixSeconds = (state.sites[site].cutOffSince ?? noticed)?.seconds ?? 0
+            summary.cutOffSinceUnixSeconds = (state.sites[site].cutOffSince ?? detectedAt)?.seconds ?? 0
         }
         return summary
     }
@@ -140,14 +140,14 @@ extension SiteService {
     func problems() async -> [String] {
         // These come from the state, so all agents use the same words and `godwit status` prints them once.
         let records = await replica.status.hearsLeader(at: replica.clock()) ? await replica.state.sites.records : []
-        let noted = records.compactMap { record -> String? in
+        let partitionProblems = records.compactMap { record -> String? in
             guard let since = record.cutOffSince, record.site != own.site else { return nil }
             let times = fencing.raised(to: record.partitionTimeout.settled)
             return
                 "Site \(record.site) is cut off since \(since). \(Self.partitionEffect(after: times.partitionTimeout)) "
                 + "After \(times.lossDelay.text) they may start elsewhere."
         }
-        return noted + (await linkProblems())
+        return partitionProblems + (await linkProblems())
     }
 
     private static func partitionEffect(after time: Duration) -> String {

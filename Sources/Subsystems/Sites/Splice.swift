@@ -53,7 +53,7 @@ final class Splice: ChannelDuplexHandler {
 }
 
 /// The rate limiter that all bulk streams to one site share.
-final class SharedPace {
+final class SharedPacer {
     var pace = BulkPacer()
 }
 
@@ -62,11 +62,11 @@ final class PacedWriter: ChannelOutboundHandler {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    private let shared: SharedPace
+    private let shared: SharedPacer
     private var waiting = CircularBuffer<(bytes: ByteBuffer, promise: EventLoopPromise<Void>?)>()
     private var scheduledWrite: Scheduled<Void>?
 
-    init(_ shared: SharedPace) { self.shared = shared }
+    init(_ shared: SharedPacer) { self.shared = shared }
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         waiting.append((unwrapOutboundIn(data), promise))

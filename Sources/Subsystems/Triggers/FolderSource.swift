@@ -7,12 +7,12 @@ import Synchronization
 
 /// Lists and watches the folder whose new files trigger a function, keeping state between listings.
 final class FolderSource: Sendable {
-    private struct Memory {
-        var files: SettlingFiles
+    private struct State {
+        var files: FileCompletionTracker
         /// When files were last closed by a writer or moved in.
-        var closings: [[UInt8]: Timestamp] = [:]
+        var closeTimes: [[UInt8]: Timestamp] = [:]
         /// Each listed file's ctime at its last close, for files whose mtime was set explicitly.
-        var written: [[UInt8]: Timestamp] = [:]
+        var writeTimes: [[UInt8]: Timestamp] = [:]
         var watch: FolderWatch?
         /// The relative path of each watched folder, with a trailing slash, by watch descriptor.
         var watched: [Int32: String] = [:]
@@ -21,9 +21,9 @@ final class FolderSource: Sendable {
 
     /// One pass through the folder, on one thread.
     private struct Walk {
-        var files: SettlingFiles
+        var files: FileCompletionTracker
         var listing = SourceListing()
-        var written: [[UInt8]: Timestamp] = [:]
+        var writeTimes: [[UInt8]: Timestamp] = [:]
         var entriesLeft = SourceListing.entryLimit
         /// The device to stay on, if mounts below the folder must be skipped.
         var device: UInt64?
@@ -31,17 +31,17 @@ final class FolderSource: Sendable {
 
     private static let depthLimit = 32
     private static let watchLimit = 8192
-    private static let closingLimit = 200_000
+    private static let closeTimeLimit = 200_000
     private static let walkLimit = 2
 
     private let path: String
     private let marker: String?
-    private let memory: Mutex<Memory>
+    private let state: Mutex<State>
 
     init(_ path: String, of trigger: FunctionTrigger) {
         self.path = path
         marker = trigger.marker
-        memory = Mutex(Memory(files: SettlingFiles(trigger)))
+        state = Mutex(State(files: FileCompletionTracker(trigger)))
     }
 
     /// Lists the folder as `account`, or as the agent if that is nil.
@@ -51,51 +51,51 @@ final class FolderSource: Sendable {
         as account: UnixUser?,
         opening open: @escaping @Sendable () throws -> HeldFile?
     ) async throws -> SourceListing {
-        try memory.withLock { memory in
-            guard memory.walkCount < Self.walkLimit else {
+        try state.withLock { state in
+            guard state.walkCount < Self.walkLimit else {
                 throw ListingError("earlier listings of \(path) have not returned; check its file system or NFS server")
             }
-            memory.walkCount += 1
+            state.walkCount += 1
         }
         let (results, continuation) = AsyncThrowingStream.makeStream(of: SourceListing.self)
         Task(name: "trigger.folder") {
             let result = await onThread { Result { try self.walk(open(), as: account) } }
-            memory.withLock { $0.walkCount -= 1 }
+            state.withLock { $0.walkCount -= 1 }
             continuation.yield(with: result)
         }
         for try await listing in results { return listing }
         throw CancellationError()
     }
 
-    /// Calls `hint` for each batch of events until the task is cancelled.
-    func watch(_ hint: @escaping @Sendable () -> Void) async {
+    /// Calls `onChange` for each batch of events until the task is cancelled.
+    func watch(_ onChange: @escaping @Sendable () -> Void) async {
         guard let watch = try? FolderWatch() else { return }
-        memory.withLock {
+        state.withLock {
             $0.watch = watch
             $0.watched = [:]
         }
-        defer { memory.withLock { if $0.watch === watch { $0.watch = nil } } }
+        defer { state.withLock { if $0.watch === watch { $0.watch = nil } } }
         // Request a listing now, because listing is what adds the folders to the watch.
-        hint()
+        onChange()
         await withTaskCancellationHandler {
-            await onThread { while let events = watch.next() { if self.note(events) { hint() } } }
+            await onThread { while let events = watch.next() { if self.record(events) { onChange() } } }
         } onCancel: {
             watch.stop()
         }
     }
 
     /// Records inotify events, and returns whether they call for a new listing.
-    private func note(_ events: [FolderWatch.Event]) -> Bool {
+    private func record(_ events: [FolderWatch.Event]) -> Bool {
         let events = events.filter { $0.name == marker || !SourceListing.isTemporary($0.name) }
         let now = WallClock.now()
-        memory.withLock { memory in
+        state.withLock { state in
             for event in events {
-                if event.kind == .unwatched { memory.watched[event.folder] = nil }
+                if event.kind == .unwatched { state.watched[event.folder] = nil }
                 // Beyond the limit a close is not recorded, so the file must stay unchanged for the full settle time.
-                guard event.kind == .file, let folder = memory.watched[event.folder],
-                    memory.closings.count < Self.closingLimit
+                guard event.kind == .file, let folder = state.watched[event.folder],
+                    state.closeTimes.count < Self.closeTimeLimit
                 else { continue }
-                memory.closings[Array((folder + event.name).utf8)] = now
+                state.closeTimes[Array((folder + event.name).utf8)] = now
             }
         }
         return events.contains { $0.kind != .unwatched }
@@ -108,7 +108,7 @@ final class FolderSource: Sendable {
             )
         }
         let began = WallClock.now()
-        var walk = Walk(files: memory.withLock { $0.files })
+        var walk = Walk(files: state.withLock { $0.files })
         func read() throws {
             let folder = try OpenFolder(root)
             // The allowed paths were checked only for the folder's own file system.
@@ -127,10 +127,10 @@ final class FolderSource: Sendable {
             throw ListingError(error.reason + remedy)
         }
         walk.files.endListing()
-        memory.withLock { [files = walk.files, written = walk.written] memory in
-            memory.written = written
-            memory.files = files
-            memory.closings = memory.closings.filter { $0.value >= began }
+        state.withLock { [files = walk.files, writeTimes = walk.writeTimes] state in
+            state.writeTimes = writeTimes
+            state.files = files
+            state.closeTimes = state.closeTimes.filter { $0.value >= began }
         }
         return walk.listing
     }
@@ -161,7 +161,7 @@ final class FolderSource: Sendable {
                 continue
             }
             if entry.status.kind == .file {
-                var file = SettlingFiles.File(
+                var file = FileCompletionTracker.File(
                     path: Array((prefix + name).utf8),
                     version: "\(entry.status.size.rawValue) \(entry.status.modified.rawValue)",
                     changed: entry.changed
@@ -195,24 +195,24 @@ final class FolderSource: Sendable {
     /// When a file was last seen being written or moved in.
     ///
     /// The ctime alone does not show this, because `chmod` changes it too.
-    private func lastWrite(of file: SettlingFiles.File, _ walk: inout Walk) -> Timestamp? {
-        let time = memory.withLock { memory in
-            let isClosed = memory.closings[file.path].map { $0 >= file.changed } ?? false
-            return isClosed ? file.changed : memory.written[file.path]
+    private func lastWrite(of file: FileCompletionTracker.File, _ walk: inout Walk) -> Timestamp? {
+        let time = state.withLock { state in
+            let isClosed = state.closeTimes[file.path].map { $0 >= file.changed } ?? false
+            return isClosed ? file.changed : state.writeTimes[file.path]
         }
-        if walk.written.count < Self.closingLimit { walk.written[file.path] = time }
+        if walk.writeTimes.count < Self.closeTimeLimit { walk.writeTimes[file.path] = time }
         return time
     }
 
     private func add(
-        _ file: SettlingFiles.File,
+        _ file: FileCompletionTracker.File,
         size: ByteCount,
         created: Timestamp?,
         to walk: inout Walk,
         isOpen: () -> Bool
     ) {
         guard marker == nil || file.marked != nil else { return walk.listing.addUnfinished(settlingIn: nil) }
-        let closed = memory.withLock { $0.closings[file.path] }
+        let closed = state.withLock { $0.closeTimes[file.path] }
         if let delay = walk.files.delay(of: file, closed: closed, now: WallClock.now(), isOpen: isOpen) {
             return walk.listing.addUnfinished(settlingIn: delay)
         }
@@ -225,9 +225,9 @@ final class FolderSource: Sendable {
 
     /// Watches a folder, which must happen before it is read so that no new file is missed.
     private func addToWatch(_ folder: OpenFolder, at prefix: String) {
-        guard let watch = memory.withLock({ $0.watched.count < Self.watchLimit ? $0.watch : nil }),
+        guard let watch = state.withLock({ $0.watched.count < Self.watchLimit ? $0.watch : nil }),
             let number = watch.add(folder)
         else { return }
-        memory.withLock { if $0.watch === watch { $0.watched[number] = prefix } }
+        state.withLock { if $0.watch === watch { $0.watched[number] = prefix } }
     }
 }

@@ -23,7 +23,7 @@ final class LocalSources: Sendable {
 
     private static let timeLimit = Duration.seconds(600)
     /// A source's cached state is dropped when its next listing is overdue by this long.
-    private static let memoryTime = Duration.seconds(3600)
+    private static let cacheLifetime = Duration.seconds(3600)
     /// The maximum number of watches.
     ///
     /// Each needs a thread and an inotify instance, and by default all of root's programs share 128 instances.
@@ -41,20 +41,20 @@ final class LocalSources: Sendable {
     }
 
     func list(
-        _ order: ListingOrder,
+        _ request: ListingRequest,
         login: [UInt8],
         under context: SecurityContext?,
         refusing refusal: (@Sendable (String, UInt16) -> String?)?
     ) async throws -> SourceListing {
         let http = http.refusing(refusal)
-        let tooSlow = ListingError("the listing took longer than \(Self.timeLimit.text); check the storage")
-        return try await withTimeout(Self.timeLimit, throwing: tooSlow) { [self] in
-            switch source(of: order) {
+        let timeoutError = ListingError("the listing took longer than \(Self.timeLimit.text); check the storage")
+        return try await withTimeout(Self.timeLimit, throwing: timeoutError) { [self] in
+            switch source(of: request) {
             case .folder(let folder):
-                try await folder.list(as: context?.unixUser) { try self.open(order.trigger.folder ?? "", context) }
+                try await folder.list(as: context?.unixUser) { try self.open(request.trigger.folder ?? "", context) }
             case .storage(let place):
                 try await list(
-                    BucketListing(of: place, secret: login, named: order.trigger.login ?? ""),
+                    BucketListing(of: place, secret: login, named: request.trigger.login ?? ""),
                     through: http
                 )
             case .orthanc(let server): try await server.list(login: login, through: http)
@@ -65,10 +65,10 @@ final class LocalSources: Sendable {
     /// Calls `hint` when a folder changes, until the task is cancelled.
     ///
     /// It returns at once for other kinds of source, or if there are too many watches.
-    func watch(_ order: ListingOrder, hint: @escaping @Sendable () -> Void) async {
+    func watch(_ request: ListingRequest, hint: @escaping @Sendable () -> Void) async {
         defer { watchCount.subtract(1, ordering: .relaxed) }
         guard watchCount.add(1, ordering: .relaxed).newValue <= Self.watchLimit else { return }
-        if case .folder(let folder) = source(of: order) { await folder.watch(hint) }
+        if case .folder(let folder) = source(of: request) { await folder.watch(hint) }
     }
 
     private func list(_ bucket: BucketListing, through http: any HTTPClient) async throws -> SourceListing {
@@ -94,19 +94,19 @@ final class LocalSources: Sendable {
         return listing
     }
 
-    private func source(of order: ListingOrder) -> Source {
+    private func source(of request: ListingRequest) -> Source {
         entries.withLock { entries in
             let now = ContinuousClock.now
-            entries[order.function]?.used = now
-            entries = entries.filter { $1.used + $1.trigger.interval + Self.memoryTime > now }
-            if let entry = entries[order.function], entry.trigger == order.trigger { return entry.source }
+            entries[request.function]?.used = now
+            entries = entries.filter { $1.used + $1.trigger.interval + Self.cacheLifetime > now }
+            if let entry = entries[request.function], entry.trigger == request.trigger { return entry.source }
             let source: Source =
-                switch order.trigger.source {
-                case .folder(let path): .folder(FolderSource(path, of: order.trigger))
+                switch request.trigger.source {
+                case .folder(let path): .folder(FolderSource(path, of: request.trigger))
                 case .storage(let place): .storage(place)
                 case .dicom(let url): .orthanc(OrthancSource(url: url))
                 }
-            entries[order.function] = Entry(trigger: order.trigger, source: source)
+            entries[request.function] = Entry(trigger: request.trigger, source: source)
             return source
         }
     }

@@ -46,7 +46,7 @@ package final class TriggerLister: TriggerSource {
     }
 
     package func list(_ function: JobRecord, page: ([SourceObject]) -> Void) async throws -> ListingSummary {
-        guard let order = ListingOrder(function) else { return ListingSummary() }
+        guard let order = ListingRequest(function) else { return ListingSummary() }
         var login: [UInt8] = []
         if let name = order.trigger.login { login = try await secrets.secret(name, of: order.owner) }
         var failure = ListingError("no active node meets the function's constraints, so its source cannot be listed")
@@ -64,7 +64,7 @@ package final class TriggerLister: TriggerSource {
     }
 
     package func watch(_ function: JobRecord, hint: @escaping @Sendable () -> Void) async {
-        guard let order = ListingOrder(function), order.trigger.folder != nil,
+        guard let order = ListingRequest(function), order.trigger.folder != nil,
             let lister = listers(of: function, in: await replica.state).first
         else { return }
         await withTaskGroup { group in
@@ -111,7 +111,7 @@ package final class TriggerLister: TriggerSource {
         return allowed.sorted { (rank($0), $0.node) < (rank($1), $1.node) }.map(\.node)
     }
 
-    private func list(_ order: ListingOrder, _ login: [UInt8]) async throws -> SourceListing {
+    private func list(_ order: ListingRequest, _ login: [UInt8]) async throws -> SourceListing {
         let state = await replica.state
         let account = state.node(node)?.owner?.user == order.owner ? nil : order.account
         let context = account.map { state.access.securityContext(of: order.owner, boundTo: $0) }
@@ -122,7 +122,7 @@ package final class TriggerLister: TriggerSource {
         }
     }
 
-    private func list(_ order: ListingOrder, _ login: [UInt8], on lister: NodeID) async throws -> SourceListing {
+    private func list(_ order: ListingRequest, _ login: [UInt8], on lister: NodeID) async throws -> SourceListing {
         var request = try WireTriggerListRequest(order)
         request.login = Data(login)
         let received = ReceivedListing()
@@ -138,7 +138,7 @@ package final class TriggerLister: TriggerSource {
                 "node \(caller) is not a voter, and only a leader lists the sources of triggers"
             )
         }
-        guard let order = try? StateCoding.decode(ListingOrder.self, from: Array(request.order)) else {
+        guard let order = try? StateCoding.decode(ListingRequest.self, from: Array(request.order)) else {
             throw RPCFailure(.invalid, "this agent cannot read the trigger; upgrade it")
         }
         if request.watch { return try await sendEvents(of: order, to: replies) }
@@ -155,7 +155,7 @@ package final class TriggerLister: TriggerSource {
         try await replies.send(last)
     }
 
-    private func sendEvents(of order: ListingOrder, to replies: Replies<WireTriggerListReply>) async throws {
+    private func sendEvents(of order: ListingRequest, to replies: Replies<WireTriggerListReply>) async throws {
         let (events, continuation) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         try await withThrowingDiscardingTaskGroup { group in
             group.addTask(name: "trigger.watch") { [local] in
@@ -206,7 +206,7 @@ private final class ReceivedListing: Sendable {
     }
 }
 
-extension ListingOrder {
+extension ListingRequest {
     fileprivate init?(_ function: JobRecord) {
         guard let trigger = function.specification.files.trigger else { return nil }
         self.init(function: function.id, owner: function.submitter, account: function.account, trigger: trigger)
@@ -215,7 +215,7 @@ extension ListingOrder {
 }
 
 extension WireTriggerListRequest {
-    fileprivate init(_ order: ListingOrder) throws {
+    fileprivate init(_ order: ListingRequest) throws {
         self.init()
         self.order = Data(try StateCoding.encode(order))
     }

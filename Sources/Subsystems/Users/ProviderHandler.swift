@@ -93,15 +93,15 @@ extension LoginProvider {
             setupJob = request.setupJob.isEmpty ? nil : SetupJob(text: request.setupJob, owner: user)
         }
         if request.hasUnmap {
-            guard let place = mappings.firstIndex(where: { $0.group == request.unmap }) else {
+            guard let index = mappings.firstIndex(where: { $0.group == request.unmap }) else {
                 throw RPCFailure(.notFound, "this group has no mapping; `godwit access login show` lists them")
             }
-            mappings.remove(at: place)
+            mappings.remove(at: index)
         }
         if request.hasMap {
             let mapping = try GroupMapping(request.map)
-            let place = mappings.firstIndex { $0.group == mapping.group }
-            if let place { mappings[place] = mapping } else { mappings.append(mapping) }
+            let index = mappings.firstIndex { $0.group == mapping.group }
+            if let index { mappings[index] = mapping } else { mappings.append(mapping) }
         }
     }
 

@@ -25,27 +25,27 @@ struct TokenHandler: Sendable {
         guard caller.role.permissions.allowRequests(of: role.permissions) else {
             throw RPCFailure(.forbidden, "a token has at most its owner's role, which is \(caller.role)")
         }
-        let maker = try await store.callers.grant(of: call, at: now)
+        let creator = try await store.callers.grant(of: call, at: now)
         // A token that a job created would outlive the job.
-        if maker.isJobToken { throw RPCFailure(.forbidden, "a job cannot create tokens; use your own login") }
+        if creator.isJobToken { throw RPCFailure(.forbidden, "a job cannot create tokens; use your own login") }
         var key = UserKey(
             hash: request.keyHash,
             kind: request.isLink ? .link : .token,
             user: caller.name,
             role: role,
             created: now,
-            expires: try Self.expiry(request, limit: request.isLink ? maker.expires : maker.limit, now: now)
+            expires: try Self.expiry(request, limit: request.isLink ? creator.expires : creator.limit, now: now)
         )
         key.name = request.name
-        key.origins = maker.origins
+        key.origins = creator.origins
         key.grantLimit = key.expires
-        key.authenticated = maker.authenticated
+        key.authenticated = creator.authenticated
         if role == .read, await store.replica.state.mayUse(.limitedReadKeys) {
             key.makerSeesAll = call.peer.right?.permissions.contains(.viewAll) == true
         }
         if request.isLink {
             key.sessionExpires = key.expires
-            key.grantLimit = maker.limit
+            key.grantLimit = creator.limit
             key.expires = min(key.expires, now + UserKey.linkLifetime)
         }
         try await store.commit(.createKey(key))
@@ -55,14 +55,14 @@ struct TokenHandler: Sendable {
     /// A token's expiry; the default lifetime is shortened to `limit`, and a longer explicit one is refused.
     static func expiry(_ request: WireTokenCreateRequest, limit: Timestamp?, now: Timestamp) throws -> Timestamp {
         guard request.lifetimeSeconds != 0 else {
-            let usual = now + .seconds(request.isLink ? 12 * 3600 : 30 * 86_400)
-            return min(usual, limit ?? usual)
+            let defaultExpiry = now + .seconds(request.isLink ? 12 * 3600 : 30 * 86_400)
+            return min(defaultExpiry, limit ?? defaultExpiry)
         }
         guard (1...UserKey.lifetimeLimit.inSeconds).contains(request.lifetimeSeconds) else {
             throw RPCFailure(.invalid, "a token's lifetime must be 1s to 366d")
         }
-        let wanted = now + .seconds(request.lifetimeSeconds)
-        guard let limit, wanted > limit else { return wanted }
+        let requestedExpiry = now + .seconds(request.lifetimeSeconds)
+        guard let limit, requestedExpiry > limit else { return requestedExpiry }
         throw RPCFailure(
             .invalid,
             "a token cannot outlive the credential that creates it, which expires at \(limit); request a shorter lifetime"

@@ -106,7 +106,7 @@ struct UserHandler: Sendable {
             removal.successor = successor
             removal.deletesData = request.deleteData
             try await store.commit(.removeUser(removal))
-            try await awaitEndOfWork(of: name)
+            try await waitForJobsToEnd(of: name)
         } else if let successor, !request.remove, !request.deleteData {
             try await store.commit(
                 .transferData(of: name, to: successor, only: request.only, by: caller, time: store.now())
@@ -123,20 +123,20 @@ struct UserHandler: Sendable {
     /// Waits for a user's jobs to end.
     ///
     /// The wait is shorter than the request timeout, and the client repeats the removal if jobs remain.
-    private func awaitEndOfWork(of user: UserID) async throws {
+    private func waitForJobsToEnd(of user: UserID) async throws {
         try await store.replica.wait(within: Self.stopTimeout, every: .milliseconds(500)) { state in
             state.work(where: { $0.submitter == user }).isEmpty
         }
     }
 
-    private static func list(_ possessions: [UserResource], in reply: inout WireUserReply) {
-        let jobs = possessions.filter { $0.kind == .job }
+    private static func list(_ resources: [UserResource], in reply: inout WireUserReply) {
+        let jobs = resources.filter { $0.kind == .job }
         reply.omittedJobs = UInt32(clamping: jobs.count - jobLimit)
-        reply.possessions = (jobs.prefix(jobLimit) + possessions.filter { $0.kind != .job }).map { possession in
+        reply.possessions = (jobs.prefix(jobLimit) + resources.filter { $0.kind != .job }).map { resource in
             .with {
-                $0.kind = possession.kind.rawValue
-                $0.name = possession.name
-                $0.detail = possession.detail
+                $0.kind = resource.kind.rawValue
+                $0.name = resource.name
+                $0.detail = resource.detail
             }
         }
     }

@@ -10,7 +10,7 @@ enum BatchProgram {
     /// The prefixes of environment variables that are not passed on.
     ///
     /// They would change the behaviour or output of the commands, or configure agents in the jobs that inherit them.
-    private static let withheld = [
+    private static let excludedPrefixes = [
         "GODWIT_", "SQUEUE_", "SCANCEL_", "SBATCH_WAIT=", "SBATCH_ARRAY_INX=", "SLURM_TIME_FORMAT=",
     ]
 
@@ -24,7 +24,7 @@ enum BatchProgram {
         folder: String = "/",
         kind: (Int32, String) -> BatchError.Kind
     ) async throws(BatchError) -> String {
-        let replaced = withheld + variables.map { String($0.prefix { $0 != "=" }) + "=" }
+        let replaced = excludedPrefixes + variables.map { String($0.prefix { $0 != "=" }) + "=" }
         let environment = ProcessRunner.environment.filter { !replaced.contains(where: $0.hasPrefix) } + variables
         let command = ProgramCommand(program, arguments, environment: environment, workingDirectory: folder)
         let result: ProgramResult
@@ -41,11 +41,11 @@ enum BatchProgram {
         // A list that is cut short would lack jobs that exist.
         guard !result.isTruncated else { throw BatchError(.uncertain, "\(program) printed more than 16 MiB") }
         if result.isSuccess { return result.outputText }
-        let words = oneLine(result.complaint)
+        let errorLine = oneLine(result.complaint)
         guard case .exited(let code) = result.exit else {
             throw BatchError(.uncertain, "\(program) ended with \(result.exit)")
         }
-        throw BatchError(kind(code, result.complaint), words.isEmpty ? "\(program) ended with \(result.exit)" : words)
+        throw BatchError(kind(code, result.complaint), errorLine.isEmpty ? "\(program) ended with \(result.exit)" : errorLine)
     }
 
     /// Sanitises another program's output for logs, terminals and the replicated state.

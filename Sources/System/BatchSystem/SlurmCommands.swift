@@ -17,16 +17,16 @@ package struct SlurmCommands: BatchCommands {
         if let output = request.output {
             words += ["--output", "--error"].map { "\($0)=\(output.replacing("%", with: "%%"))" }
         }
-        let answer = try await BatchProgram.run(
+        let stdout = try await BatchProgram.run(
             "sbatch",
             words + [request.script] + request.arguments,
             variables: request.environment,
             folder: request.folder
         ) { Self.kind(ofFailure: $1) }
         // A site's wrapper may print a banner first, and a federation appends `;CLUSTER`.
-        let ids = answer.split(whereSeparator: \.isNewline).compactMap { UInt32($0.prefix { $0 != ";" }) }
+        let ids = stdout.split(whereSeparator: \.isNewline).compactMap { UInt32($0.prefix { $0 != ";" }) }
         guard let id = ids.last else {
-            throw BatchError(.uncertain, "sbatch printed no job ID: \(BatchProgram.oneLine(answer))")
+            throw BatchError(.uncertain, "sbatch printed no job ID: \(BatchProgram.oneLine(stdout))")
         }
         return String(id)
     }
@@ -44,10 +44,10 @@ package struct SlurmCommands: BatchCommands {
         do {
             _ = try await BatchProgram.run("scancel", [id]) { _, _ in .uncertain }
         } catch {
-            let isOver = ["Invalid job id", "already completing or completed"].contains {
+            let hasEnded = ["Invalid job id", "already completing or completed"].contains {
                 error.description.contains($0)
             }
-            guard isOver else { throw error }
+            guard hasEnded else { throw error }
         }
     }
 
@@ -55,11 +55,11 @@ package struct SlurmCommands: BatchCommands {
     /// created.
     package static func kind(ofFailure words: String) -> BatchError.Kind {
         if words.contains("connect failure") || words.contains("temporarily unable") { return .unavailable }
-        let lost = [
+        let connectionErrors = [
             "timed out", "Unable to contact", "Zero Bytes", "Unexpected message", "Communication", "Connection reset",
             "Broken pipe", "receive failure", "Transport endpoint",
         ]
-        return lost.contains { words.contains($0) } ? .uncertain : .refused
+        return connectionErrors.contains { words.contains($0) } ? .uncertain : .refused
     }
 
     /// Reads the output of ``query()``, and skips the user's other jobs.

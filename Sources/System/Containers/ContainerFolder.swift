@@ -25,7 +25,7 @@ struct ContainerFolder: Sendable, Equatable {
     /// The folder with mount points for extra lower layers while a restore mounts the root; see ``KeptInodes``.
     var inodeLayers: String { "\(path)/inodes" }
     /// Exists once the program of an interactive container has started.
-    var attendedMark: String { "\(path)/attended" }
+    var interactiveMarker: String { "\(path)/attended" }
     var record: String { "\(path)/container.json" }
     var logs: String { "\(path)/logs" }
     var runtimeLog: String { "\(path)/runc.log" }
@@ -33,23 +33,23 @@ struct ContainerFolder: Sendable, Equatable {
     var criuOptions: String { "\(path)/criu.conf" }
     var criuWork: String { "\(path)/criu" }
     /// Exists while the container is frozen for a checkpoint; holds the CPU quota to restore and the dump's folder.
-    var freezeMark: String { "\(path)/frozen" }
+    var freezeMarker: String { "\(path)/frozen" }
     /// Exists while a user has paused the container.
-    var pauseMark: String { "\(path)/paused" }
+    var pauseMarker: String { "\(path)/paused" }
     /// The FIFO that tells the shim the container's time limit.
     var alarm: String { "\(path)/alarm" }
     /// Exists while a post-copy restore is still fetching memory.
-    var pagesMark: String { "\(path)/pages" }
+    var postCopyMarker: String { "\(path)/pages" }
     /// Holds the CPU time that the restore consumed in the container's cgroup, in nanoseconds.
     var restoreTime: String { "\(path)/restore-time" }
     /// A marker that exists if the container was killed for excessive disk use.
-    var diskMark: String { "\(path)/disk-excess" }
+    var diskExcessMarker: String { "\(path)/disk-excess" }
     /// The limits and readings that agent and shim exchange when there is no cgroup; see ``ProcessTree``.
     var control: String { "\(path)/control" }
     /// `/dev/shm` of a ``PortableContainer``.
     var sharedMemory: String { "\(path)/shm" }
     /// Exists until CRIU has restored the job in a ``PortableContainer``.
-    var restoreMark: String { "\(path)/restoring" }
+    var restoreMarker: String { "\(path)/restoring" }
     func network(_ file: String) -> String { "\(path)/etc/\(file)" }
 
     /// The agent's metadata about the container, stored as `container.json`.
@@ -95,7 +95,7 @@ struct ContainerFolder: Sendable, Equatable {
             // overlayfs gives `/` the attributes of the upper folder.
             try FileSystem.createReadableFolder(upper)
             // Without root, overlayfs cannot copy up a folder of another user.
-            if !Privileges.current.isRoot, image.key.isOfFolder,
+            if !Privileges.current.isRoot, image.key.isHostFolder,
                 FileSystem.status(image.rootFolder + "/tmp")?.kind == .folder
             {
                 try FileSystem.createFolder(upper + "/tmp")
@@ -127,7 +127,7 @@ struct ContainerFolder: Sendable, Equatable {
     /// The overlay is `volatile` (never synced to disk), because the layer does not outlive the container.
     func mountRoot(image: PreparedImage, mappedBy map: IDMap? = nil) throws {
         try withErrorContext("mounting the container's root file system") { () throws(SystemError) in
-            try mountLayers(over: image.rootFolder, mappedBy: map, mayLackMap: image.key.isOfFolder)
+            try mountLayers(over: image.rootFolder, mappedBy: map, mayLackMap: image.key.isHostFolder)
         }
     }
 
@@ -272,8 +272,8 @@ struct ContainerFolder: Sendable, Equatable {
         guard let text = try? FileSystem.readText("\(path)/\(file)", limit: 4096) else { return [:] }
         var lines: [String: [String]] = [:]
         for line in text.split(separator: "\n") {
-            let words = line.split(separator: " ").map(String.init)
-            if let key = words.first { lines[key] = Array(words.dropFirst()) }
+            let fields = line.split(separator: " ").map(String.init)
+            if let key = fields.first { lines[key] = Array(fields.dropFirst()) }
         }
         return lines
     }

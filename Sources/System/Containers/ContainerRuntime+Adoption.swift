@@ -15,7 +15,7 @@ extension ContainerRuntime {
         }
         var adopted: [AdoptedContainer] = []
         // Interrupted dumps run concurrently, so they share one deadline.
-        let dumpsEnd = MonotonicClock.nanoseconds() + configuration.interruptedDumpTimeout.nanoseconds
+        let dumpDeadline = MonotonicClock.nanoseconds() + configuration.interruptedDumpTimeout.nanoseconds
         for name in names {
             if name.hasPrefix(".") {
                 let leftover = "\(configuration.containersFolder)/\(name)"
@@ -25,7 +25,7 @@ extension ContainerRuntime {
                 }
                 continue
             }
-            adopted.append(try await adopt(ContainerID(rawValue: name), holding: held, dumpsEnd: dumpsEnd))
+            adopted.append(try await adopt(ContainerID(rawValue: name), holding: held, dumpDeadline: dumpDeadline))
         }
         await removeStrayNetworks(besides: Set(names))
         let known = Set(names.map { networkPrefix + $0 })
@@ -36,7 +36,7 @@ extension ContainerRuntime {
     private func adopt(
         _ id: ContainerID,
         holding held: Set<ContainerID>,
-        dumpsEnd: Int64
+        dumpDeadline: Int64
     ) async throws -> AdoptedContainer {
         let folder = try folder(of: id)
         let record = folder.readRecord()
@@ -51,7 +51,7 @@ extension ContainerRuntime {
             return found
         }
         found.devices = (record.devices ?? []).compactMap { Int($0) }
-        try await InterruptedDump(folder, runc: runc)?.end(by: dumpsEnd)
+        try await InterruptedDump(folder, runc: runc)?.end(by: dumpDeadline)
         try endCommands(in: id)
         // If the previous agent stopped during a start, wait for the shim to report the result.
         if let shim = folder.readShim() {
@@ -66,7 +66,7 @@ extension ContainerRuntime {
             }
         }
         clearSources(of: id)
-        if FileSystem.exists(folder.restoreMark) {
+        if FileSystem.exists(folder.restoreMarker) {
             try await group(of: id).kill()
             found.mayHaveRun = false
         } else if let exit = folder.readExit() {
@@ -74,7 +74,7 @@ extension ContainerRuntime {
         } else if awaitsInspection(id) {
             try await kill(id)
         } else if let process = folder.readProcess() {
-            if let exit = try await endWithoutMemory(id, folder, process.identity) {
+            if let exit = try await killIfPostCopyInterrupted(id, folder, process.identity) {
                 found.state = .exited(exit)
             } else if process.identity.isAlive {
                 // On failure the container keeps running in its current cgroup.
@@ -84,7 +84,7 @@ extension ContainerRuntime {
                 }
                 setKillOrder(.withDeadline, of: id)
                 if !held.contains(id) {
-                    found.wasThawed = FileSystem.exists(folder.freezeMark)
+                    found.wasThawed = FileSystem.exists(folder.freezeMarker)
                     try await thaw(id)
                     // A changed bridge leaves the container disconnected, but it is still adopted.
                     await bestEffort("reconnect a network", of: id) { try await adoptNetwork(of: id) }

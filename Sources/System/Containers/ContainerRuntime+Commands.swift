@@ -11,12 +11,12 @@ package struct ContainerCommand: Sendable {
     fileprivate let group: any ProcessGroup
     fileprivate let folder: String
     /// The interactive container whose main program this is; nil for `job exec`.
-    fileprivate var attended: ContainerFolder?
+    fileprivate var interactiveContainer: ContainerFolder?
 
     /// Waits for the exit code; an interactive container exits with its main program's code.
     package func status() async -> Int32 {
         let status = await program.status()
-        attended?.signalInit(InitProcess.endedSignal, status)
+        interactiveContainer?.signalInit(InitProcess.endedSignal, status)
         return status
     }
 
@@ -24,9 +24,9 @@ package struct ContainerCommand: Sendable {
     ///
     /// Returns immediately for `job exec`.
     package func killLeftoverProcesses() async throws {
-        guard let first = attended?.readProcess()?.identity.pid else { return }
+        guard let first = interactiveContainer?.readProcess()?.identity.pid else { return }
         try await waitUntil(every: .milliseconds(100)) { Self.session(folder).map { Glibc.kill($0, 0) != 0 } ?? false }
-        if attended?.usesApptainer == true {
+        if interactiveContainer?.usesApptainer == true {
             // Under Apptainer the program ran outside the container, so its orphans are found by process group.
             if let session = Self.session(folder) { _ = Glibc.kill(-session, SIGKILL) }
             return
@@ -38,7 +38,7 @@ package struct ContainerCommand: Sendable {
     package func end() {
         Self.end(folder, in: group)
         program.kill()
-        attended?.hangUp()
+        interactiveContainer?.hangUp()
     }
 
     fileprivate static func end(_ folder: String, in group: any ProcessGroup) {
@@ -57,7 +57,7 @@ package struct ContainerCommand: Sendable {
 
 extension RuntimeSpecification {
     /// The program that an interactive container starts when a user attaches; nil for other containers.
-    var attendedProgram: [String]? {
+    var interactiveProgram: [String]? {
         process.args.starts(with: InitProcess.attending) ? Array(process.args.dropFirst(2)) : nil
     }
 }
@@ -75,11 +75,11 @@ extension ContainerFolder {
 
     /// Waits up to `limit` while any command that is younger than `limit` meets the condition.
     fileprivate func waitForCommands(within limit: Duration, where isAwaited: (String) -> Bool) async throws {
-        func isYoung(_ command: String) -> Bool {
+        func isRecent(_ command: String) -> Bool {
             FileSystem.status(command).map { WallClock.now() - $0.modified < limit } ?? false
         }
         try await waitUntil(within: limit, every: .milliseconds(20)) {
-            !commands.contains { isYoung($0) && isAwaited($0) }
+            !commands.contains { isRecent($0) && isAwaited($0) }
         }
     }
 
@@ -100,8 +100,8 @@ extension ContainerRuntime {
         process.args = SIFLauncher.prefix(in: process.env) + arguments
         process.terminal = terminal != nil
         if arguments.isEmpty {
-            guard let own = specification.attendedProgram,
-                (try? FileSystem.create(container.attendedMark, mode: 0o600)) != nil
+            guard let mainProgram = specification.interactiveProgram,
+                (try? FileSystem.create(container.interactiveMarker, mode: 0o600)) != nil
             else {
                 throw ContainerError(
                     .programInvalid,
@@ -109,7 +109,7 @@ extension ContainerRuntime {
                     remedy: "Use `godwit job exec`."
                 )
             }
-            process.args = own
+            process.args = mainProgram
         }
         // Reuse the init's working directory. runc runs as root and would resolve paths and groups through files that
         // the job controls, and an exec, unlike a start, cannot be inspected before the program runs.
@@ -119,8 +119,8 @@ extension ContainerRuntime {
         if terminal != nil, !process.env.contains(where: { $0.hasPrefix("TERM=") }) { process.env.append("TERM=xterm") }
         let folder = "\(container.path)/command-\(UInt64.random(in: 0 ... .max))"
         let document = try JSONEncoder().encode(process)
-        let words = ["exec", "--process", folder + "/process.json", "--pid-file", folder + "/pid", id.rawValue]
-        var command = ProgramCommand.tool(runc.path, ["--root", configuration.runcRoot] + words).withOpenUmask
+        let execArguments = ["exec", "--process", folder + "/process.json", "--pid-file", folder + "/pid", id.rawValue]
+        var command = ProgramCommand.tool(runc.path, ["--root", configuration.runcRoot] + execArguments).withOpenUmask
         let program = try withErrorContext("starting a program in the container") { () throws(SystemError) in
             try FileSystem.createFolder(folder, mode: 0o700)
             try FileSystem.writePlain(Array(document), to: folder + "/process.json")
@@ -135,9 +135,9 @@ extension ContainerRuntime {
             }
             return try AttachedProgram(command, terminal: terminal, isRaw: !container.usesApptainer)
         }
-        let attended = arguments.isEmpty ? container : nil
-        attended?.signalInit(InitProcess.attachedSignal)
-        return ContainerCommand(program: program, group: try group(of: id), folder: folder, attended: attended)
+        let interactiveContainer = arguments.isEmpty ? container : nil
+        interactiveContainer?.signalInit(InitProcess.attachedSignal)
+        return ContainerCommand(program: program, group: try group(of: id), folder: folder, interactiveContainer: interactiveContainer)
     }
 
     /// Waits up to 5 s for `job exec` commands to finish, because a checkpoint does not include them.
@@ -145,7 +145,7 @@ extension ContainerRuntime {
     /// An older command, such as an open shell, causes no delay.
     package func waitForCommands(in id: ContainerID) async throws {
         let container = try folder(of: id)
-        guard !FileSystem.exists(container.attendedMark) else { return }
+        guard !FileSystem.exists(container.interactiveMarker) else { return }
         try await container.waitForCommands(within: .seconds(5)) { _ in true }
     }
 
@@ -164,6 +164,6 @@ extension ContainerRuntime {
     func endCommands(in id: ContainerID) throws {
         let container = try folder(of: id)
         for command in container.commands { ContainerCommand.end(command, in: try group(of: id)) }
-        if FileSystem.exists(container.attendedMark) { container.hangUp() }
+        if FileSystem.exists(container.interactiveMarker) { container.hangUp() }
     }
 }

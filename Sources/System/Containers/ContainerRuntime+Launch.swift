@@ -68,8 +68,8 @@ extension ContainerRuntime {
         let report = await onThread {
             Self.firstLine(of: spawned.report, timeout: timeout) { CRIULog.reportsFatalError(restoreLog) }
         }
-        let words = report?.split(separator: " ", maxSplits: 3).map(String.init) ?? []
-        if words.count >= 3, words[0] == "running", let pid = Int32(words[1]), let ticks = UInt64(words[2]) {
+        let fields = report?.split(separator: " ", maxSplits: 3).map(String.init) ?? []
+        if fields.count >= 3, fields[0] == "running", let pid = Int32(fields[1]), let ticks = UInt64(fields[2]) {
             let identity = ProcessIdentity(pid: pid, startTicks: ticks, boot: Machine.bootID)
             watch(id, folder)
             return RunningContainer(
@@ -90,7 +90,7 @@ extension ContainerRuntime {
         _ = try? await watcher.exit(of: spawned.pid)
         guard let report else {
             if CRIULog.reportsFatalError(restoreLog) {
-                throw failure(of: operation, folder, shimSaid: "CRIU did not exit.")
+                throw failure(of: operation, folder, shimMessage: "CRIU did not exit.")
             }
             throw ContainerError(
                 .timedOut,
@@ -98,7 +98,7 @@ extension ContainerRuntime {
                 remedy: "Look at the load and the disk of this node; the job can be started again."
             )
         }
-        if words.first == "fenced" {
+        if fields.first == "fenced" {
             throw ContainerError(
                 .fenced,
                 "This node's lease has expired, because it has been out of touch with its cluster for too long, "
@@ -106,7 +106,7 @@ extension ContainerRuntime {
                 remedy: "It starts jobs again when it reaches the leader; check its network."
             )
         }
-        throw failure(of: operation, folder, shimSaid: report)
+        throw failure(of: operation, folder, shimMessage: report)
     }
 
     /// Reads the shim's report, or returns nil after `timeout`.

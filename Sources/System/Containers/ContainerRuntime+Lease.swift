@@ -12,7 +12,7 @@ extension ContainerRuntime {
 
     /// The containers that were frozen because the lease expired.
     package func frozenForLease() -> [ContainerID] {
-        ((try? FileSystem.list(configuration.leaseMarksFolder)) ?? []).map(ContainerID.init(rawValue:))
+        ((try? FileSystem.list(configuration.leaseMarkersFolder)) ?? []).map(ContainerID.init(rawValue:))
     }
 
     /// Undoes the freeze for an expired lease; a container that its user has paused stays frozen.
@@ -26,7 +26,7 @@ extension ContainerRuntime {
         if !FileSystem.exists(leaseMark(of: id)) { try group(of: id).thaw() }
     }
 
-    func leaseMark(of id: ContainerID) -> String { "\(configuration.leaseMarksFolder)/\(id)" }
+    func leaseMark(of id: ContainerID) -> String { "\(configuration.leaseMarkersFolder)/\(id)" }
 
     /// The lines of the shim's specification that describe the lease.
     func leaseLines(of id: ContainerID, _ cgroup: Cgroup?) -> [String] {

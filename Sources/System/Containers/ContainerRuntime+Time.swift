@@ -39,7 +39,7 @@ extension ContainerRuntime {
 
     /// Freezes a container for a user, or thaws it.
     package func setPaused(_ isPaused: Bool, of id: ContainerID) async throws {
-        let mark = try folder(of: id).pauseMark
+        let mark = try folder(of: id).pauseMarker
         let group = try group(of: id)
         guard isPaused else {
             try FileSystem.removeAll(mark)
@@ -51,5 +51,5 @@ extension ContainerRuntime {
     }
 
     /// Whether a container is frozen for a user.
-    package func isPaused(_ id: ContainerID) -> Bool { (try? FileSystem.exists(folder(of: id).pauseMark)) ?? false }
+    package func isPaused(_ id: ContainerID) -> Bool { (try? FileSystem.exists(folder(of: id).pauseMarker)) ?? false }
 }

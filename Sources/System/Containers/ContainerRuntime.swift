@@ -16,7 +16,7 @@ package final class ContainerRuntime: Sendable {
     ///
     /// If it does not work, checkpoints fail with its error message.
     package let criu: CRIUFacts?
-    let leavesOutMasks: @Sendable () async -> Bool
+    let omitsMasks: @Sendable () async -> Bool
     let watcher: ProcessWatcher
     let runc: Tool
     let shim: String
@@ -30,18 +30,18 @@ package final class ContainerRuntime: Sendable {
     let holds = Mutex<[ContainerID: NetworkHold]>([:])
     /// The cached ID map for isolated containers; nil until the first one starts.
     let knownLayerMap = Mutex<Result<IDMap, SystemError>?>(nil)
-    let disk = Mutex((watch: DiskWatch(), inodes: DiskWatch(), isRunning: false))
+    let disk = Mutex((watch: DiskMonitor(), inodes: DiskMonitor(), isRunning: false))
 
     /// Creates missing folders and locates the executables, without touching any container.
     ///
-    /// `leavesOutMasks` says whether every node can restore a dump that omits its ``MaskedFolders``.
+    /// `omitsMasks` says whether every node can restore a dump that omits its ``MaskedFolders``.
     package init(
         _ configuration: ContainersConfiguration,
         slice: CgroupSlice?,
         criu: CRIUFacts?,
-        leavesOutMasks: @escaping @Sendable () async -> Bool = { true }
+        omitsMasks: @escaping @Sendable () async -> Bool = { true }
     ) throws {
-        self.leavesOutMasks = leavesOutMasks
+        self.omitsMasks = omitsMasks
         self.configuration = configuration
         self.slice = slice
         self.criu = criu
@@ -54,7 +54,7 @@ package final class ContainerRuntime: Sendable {
             try FileSystem.createFolder(configuration.runcRoot, mode: 0o700)
             // CRIU must traverse this folder from a user namespace; runc's files in it stay private.
             try FileSystem.setMode(configuration.runcRoot, 0o711)
-            try FileSystem.createFolder(configuration.leaseMarksFolder, mode: 0o700)
+            try FileSystem.createFolder(configuration.leaseMarkersFolder, mode: 0o700)
             return try ProcessWatcher()
         }
     }
@@ -124,7 +124,7 @@ package final class ContainerRuntime: Sendable {
         let isHeld = inspected != nil || request.tracking != nil
         let specification = try bundle.specification(for: unlimited)
         let hasNetworkHook = specification.makesNetwork && request.network != nil
-        try specification.process.requireRights(allowing: configuration.allowedCapabilities)
+        try specification.process.requireAllowedPrivileges(allowing: configuration.allowedCapabilities)
         return try await removingOnFailure(request.id) {
             try folder.create(
                 image: request.image,
@@ -199,7 +199,7 @@ package final class ContainerRuntime: Sendable {
             if let checkpoint = request.checkpoint {
                 try await resumePortable(running, from: checkpoint)
                 try group.setLimits(weight: request.cpuAllocation, cpu: request.cpuLimit, memory: request.memoryLimit)
-                forgetRun(of: request.id)
+                clearRunMark(of: request.id)
             }
             watchDisk(of: request.id, request.isolation)
             return running
@@ -259,9 +259,9 @@ package final class ContainerRuntime: Sendable {
             // ESRCH means that the process has just exited.
             try? pidfd.signal(folder.readRecord()?.stopSignal ?? SIGTERM)
         }
-        let ending = watch(id, folder)
+        let exitTask = watch(id, folder)
         let exit = await withTaskGroup(of: ContainerExit?.self) { group in
-            group.addTask { await ending.value }
+            group.addTask { await exitTask.value }
             group.addTask {
                 try? await Task.sleep(for: grace)
                 return nil
@@ -286,7 +286,7 @@ package final class ContainerRuntime: Sendable {
         }
         // Rename the marker instead of deleting it: the shim checks it to decide whether the last log line is partial.
         bestEffort("rename the freeze marker", of: id) {
-            try FileSystem.move(folder.freezeMark, to: folder.freezeMark + ".killed", durably: false)
+            try FileSystem.move(folder.freezeMarker, to: folder.freezeMarker + ".killed", durably: false)
         }
     }
 
@@ -295,7 +295,7 @@ package final class ContainerRuntime: Sendable {
         let folder = try folder(of: id)
         let group = try group(of: id)
         if FileSystem.exists(folder.path), folder.readExit() == nil {
-            bestEffort("remove the freeze marker", of: id) { try FileSystem.removeAll(folder.freezeMark) }
+            bestEffort("remove the freeze marker", of: id) { try FileSystem.removeAll(folder.freezeMarker) }
             try await group.kill()
             if let shim = folder.readShim(), shim.isAlive { _ = await watch(id, folder).value }
         }
@@ -324,31 +324,31 @@ package final class ContainerRuntime: Sendable {
             disk.inodes.remove(id)
         }
         bestEffort("remove the lease marker", of: id) { try FileSystem.removeAll(leaseMark(of: id)) }
-        forgetRun(of: id)
+        clearRunMark(of: id)
         watches.withLock { $0[id] = nil }
     }
 
     /// Deletes runc's state directly if it is only `state.json`, which saves a short job one run of runc.
     private func forgetRuntimeState(_ id: ContainerID) {
-        let known = "\(configuration.runcRoot)/\(id)"
-        if (try? FileSystem.list(known)) == ["state.json"] {
-            bestEffort("delete runc's state", of: id) { try FileSystem.removeAll(known) }
+        let statePath = "\(configuration.runcRoot)/\(id)"
+        if (try? FileSystem.list(statePath)) == ["state.json"] {
+            bestEffort("delete runc's state", of: id) { try FileSystem.removeAll(statePath) }
         }
     }
 
     func deleteRuntimeState(_ id: ContainerID) async throws {
-        let known = "\(configuration.runcRoot)/\(id)"
-        if !FileSystem.exists(known) { return }
+        let statePath = "\(configuration.runcRoot)/\(id)"
+        if !FileSystem.exists(statePath) { return }
         // A CRIU that was killed leaves the container's root mounted here.
-        try withErrorContext("unmounting what is left in \(known)") { () throws(SystemError) in
-            try Mounts.unmountAll(within: known)
+        try withErrorContext("unmounting what is left in \(statePath)") { () throws(SystemError) in
+            try Mounts.unmountAll(within: statePath)
         }
         let result = try await runc.run(
             ["--root", configuration.runcRoot, "delete", "--force", id.rawValue],
             timeout: configuration.startTimeout
         )
         // A runc that was killed at the wrong moment leaves a folder without state, which it then refuses to delete.
-        if !result.isSuccess { bestEffort("delete runc's state", of: id) { try FileSystem.removeAll(known) } }
+        if !result.isSuccess { bestEffort("delete runc's state", of: id) { try FileSystem.removeAll(statePath) } }
     }
 
     // MARK: Watching

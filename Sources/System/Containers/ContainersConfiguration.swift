@@ -88,6 +88,6 @@ package struct ContainersConfiguration: Sendable, Equatable {
         }
     }
     var imagesFolder: String { "\(stateFolder)/images" }
-    var leaseMarksFolder: String { "\(runtimeFolder)/lease-expired" }
+    var leaseMarkersFolder: String { "\(runtimeFolder)/lease-expired" }
     var runcRoot: String { "\(runtimeFolder)/runc" }
 }

@@ -20,6 +20,7 @@ package struct Extractor: Sendable {
 
     /// Unpacks a tar or zip file, making its files world-readable and owned by the agent.
     package func unpackInput(_ archive: HeldFile) async throws -> ProgramResult {
+        // A zip file begins with the bytes "PK", 3, 4.
         let result =
             if try FileSystem.readHead(archive.path, count: 4) == [0x50, 0x4B, 3, 4] {
                 try await run(Tool("unzip"), ["-qqo", Self.source, "-d", target], on: [archive])

@@ -18,8 +18,8 @@ struct HeldPaths {
         supplied: [SuppliedMount] = [],
         by pathGuard: PathGuard
     ) throws {
-        root = image.key.isOfFolder ? try pathGuard.require(image.rootFolder, for: .image) : nil
-        let seesNode = root != nil || !mounts.isEmpty || image.key.isOfNode
+        root = image.key.isHostFolder ? try pathGuard.require(image.rootFolder, for: .image) : nil
+        let seesNode = root != nil || !mounts.isEmpty || image.key.isNodeRoot
         // An agent without root runs every job as its own user.
         unixUser = !seesNode || !Privileges.current.isRoot ? nil : pathGuard.securityContext?.unixUser
         isRecursive = pathGuard.isRecursive

@@ -66,30 +66,30 @@ package struct LogReader: Sendable {
     package func tail(_ count: Int) throws -> (lines: [LogLine], end: LogPosition) {
         var lines: [LogLine] = []
         var bytes = 0
-        let files = numbers()
+        let files = fileNumbers()
         var end = LogPosition(file: files.last ?? 1, offset: 0)
         for number in files.reversed() {
-            var fromHere: [LogLine] = []
+            var fileLines: [LogLine] = []
             var position = LogPosition(file: number, offset: 0)
             while let chunk = read(at: position), !chunk.isEmpty {
                 let parsed = Self.lines(in: chunk)
                 if parsed.consumed == 0 { break }
-                fromHere += parsed.lines
+                fileLines += parsed.lines
                 position.offset += Int64(parsed.consumed)
                 // Drop lines that cannot be in the result, so that memory does not grow with the file.
-                if fromHere.count > 2 * count + 2000 { fromHere.removeFirst(fromHere.count - count - 1000) }
-                Self.cut(&fromHere, to: Self.tailBytes - bytes)
+                if fileLines.count > 2 * count + 2000 { fileLines.removeFirst(fileLines.count - count - 1000) }
+                Self.trim(&fileLines, to: Self.tailBytes - bytes)
             }
             if number == files.last { end = position }
-            lines = fromHere + lines
-            bytes += fromHere.reduce(0) { $0 + $1.bytes.count }
+            lines = fileLines + lines
+            bytes += fileLines.reduce(0) { $0 + $1.bytes.count }
             if lines.count(where: { !$0.isPartial }) > count || bytes >= Self.tailBytes / 2 { break }
         }
         return (Array(lines.suffix(wholeLines: count, isPartial: \.isPartial)), end)
     }
 
     /// Drops the oldest lines until the rest take at most `limit` bytes.
-    private static func cut(_ lines: inout [LogLine], to limit: Int) {
+    private static func trim(_ lines: inout [LogLine], to limit: Int) {
         var sum = 0
         var kept = 0
         for line in lines.reversed() {
@@ -117,7 +117,7 @@ package struct LogReader: Sendable {
                     return parsed.lines
                 }
             }
-            let files = numbers()
+            let files = fileNumbers()
             guard let next = files.first(where: { $0 > position.file }) else { return [] }
             // The next file exists, so this one is complete: look once more, since lines may have come in between.
             if let chunk = read(at: position), Self.lines(in: chunk).consumed > 0 { continue }
@@ -168,7 +168,7 @@ package struct LogReader: Sendable {
         return bytes
     }
 
-    private func numbers() -> [Int] {
+    private func fileNumbers() -> [Int] {
         ((try? FileSystem.list(folder)) ?? []).compactMap { $0.hasSuffix(".log") ? Int($0.dropLast(4)) : nil }.sorted()
     }
 }

@@ -41,7 +41,7 @@ extension Parts {
             guards: [FirewallPart(context, filter: dependencies.filter, tunnelPort: port)],
             parts: [
                 HostFirewallPart(dependencies.hostFirewall, tunnelPort: port), paths, vpn,
-                NamePart(
+                DNSPart(
                     dependencies.nameServer,
                     isolated: dependencies.isolatedNameServer,
                     domain: dependencies.userDomain

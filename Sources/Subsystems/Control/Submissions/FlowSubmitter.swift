@@ -86,7 +86,7 @@ struct FlowSubmitter: Sendable {
         _ submission: Submission,
         after earlier: [Submission],
         before: [DependencyStatus]? = nil,
-        mayPromise: Bool = false
+        mayGuarantee: Bool = false
     ) async throws -> Submission {
         let job = submission.specification
         var result = submission
@@ -132,7 +132,7 @@ struct FlowSubmitter: Sendable {
             let tasks = array.indices.count == 1 ? "one task" : "\(array.indices.count) tasks"
             sentences.append("It has \(tasks)\(array.atOnce.map { ", \($0) at once" } ?? "").")
         }
-        if earlier.isEmpty, var plan = await controller.estimator.admission(ofArray: result, mayPromise: mayPromise) {
+        if earlier.isEmpty, var plan = await controller.estimator.admission(ofArray: result, mayGuarantee: mayGuarantee) {
             guard !plan.verdict.isAdmitted else {
                 plan.reason = ([plan.reason] + sentences).joined(separator: " ")
                 result.admission = plan

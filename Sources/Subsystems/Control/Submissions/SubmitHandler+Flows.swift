@@ -104,7 +104,7 @@ extension SubmitHandler {
             let admitted = try await checks.admit(job, entry, call)
             var submission = submitter.submission(of: admitted.job, by: call.user)
             submission.account = admitted.account
-            newJobs.append(try await submitter.resolved(submission, after: newJobs, mayPromise: work.workflow == nil))
+            newJobs.append(try await submitter.resolved(submission, after: newJobs, mayGuarantee: work.workflow == nil))
         }
         guard let name = work.workflow else { return newJobs }
         if let schedule = work.schedule { return try await submitter.workflow(name, of: newJobs, on: schedule) }

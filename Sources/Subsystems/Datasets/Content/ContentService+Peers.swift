@@ -199,6 +199,6 @@ extension ClusterState {
     func job(_ id: String, reads version: DatasetVersion, on caller: NodeID) -> Bool {
         guard let job = job(JobID(rawValue: id)), let pinned = job.datasets else { return false }
         return version.isUsable && pinned.denial == nil && pinned.inputs.contains(version.id)
-            && job.needsSupplies(on: caller)
+            && job.needsSecretsAndFiles(on: caller)
     }
 }

@@ -51,5 +51,5 @@ import class Containers.WritePermit
     func report(_ commands: [Command]) async -> [Outcome] { await runner.report(commands) }
     func note(_ event: JobEvent) async { await runner.note(event) }
     func warnAboutFiles(_ text: String) async { await runner.warnAboutFiles(text) }
-    func noteFilesPutBack(_ sentence: String) async { await runner.noteFilesPutBack(sentence) }
+    func noteFileRollback(_ sentence: String) async { await runner.noteFileRollback(sentence) }
 }

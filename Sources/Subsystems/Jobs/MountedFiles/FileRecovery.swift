@@ -150,7 +150,7 @@ import LinuxSystem
                 "What changed after \(point) is kept for a week on node \(context.node), in \($0)."
             },
         ].compactMap(\.self)
-        if !sentences.isEmpty { await context.noteFilesPutBack(sentences.joined(separator: " ")) }
+        if !sentences.isEmpty { await context.noteFileRollback(sentences.joined(separator: " ")) }
         if !result.renumbered.isEmpty {
             await context.warnAboutFiles(
                 "Open files that were deleted after \(point) came back as copies, which a program may refuse to change "

@@ -40,9 +40,9 @@ extension JobRecord {
             job.specification.mounts.filter { !$0.isReadOnly }.map { NodePath($0.source) }
                 + (job.specification.runsOnNodeFiles && submitter == other.submitter ? [NodePath("/")] : [])
         }
-        let theirs = folders(other)
+        let otherFolders = folders(other)
         return writtenVolumes.contains(where: other.writtenVolumes.contains)
-            || folders(self).contains { theirs.contains(where: $0.overlaps) }
+            || folders(self).contains { otherFolders.contains(where: $0.overlaps) }
     }
 }
 

@@ -12,14 +12,14 @@ extension JobRunner {
 
 extension NodeController {
     /// Starts the periodic check of the mounts in the background, if it is due.
-    func reviewMounts(among records: [JobRecord], _ state: ClusterState) {
-        guard let due = mountReviewDue, due <= steady() else { return }
+    func recheckMounts(among records: [JobRecord], _ state: ClusterState) {
+        guard let due = nextMountCheck, due <= steady() else { return }
         let running = records.filter { runners[$0.id]?.isIdle == false && $0.specification.touchesNodePaths }
         guard !running.isEmpty || settings.mounts.hasFaults else { return }
-        mountReviewDue = nil
+        nextMountCheck = nil
         Task(name: "mounts.review") {
             try? await settings.mounts.review(running: running, on: node, state)
-            mountReviewDue = steady() + MountMonitor.period
+            nextMountCheck = steady() + MountMonitor.period
         }
     }
 }

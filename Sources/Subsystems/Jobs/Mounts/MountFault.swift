@@ -3,7 +3,7 @@ import JobModel
 import Placement
 
 /// A path of the node that a job uses.
-struct MountNeed: Sendable, Hashable {
+struct RequiredPath: Sendable, Hashable {
     /// How a missing path is interpreted.
     enum Absence: Hashable {
         /// The path is created, or its content is fetched from elsewhere.
@@ -23,7 +23,7 @@ struct MountNeed: Sendable, Hashable {
 
 /// A path that a job needs, and that is missing or unresponsive on this node.
 struct MountFault: Error, Equatable, CustomStringConvertible {
-    var need: MountNeed
+    var need: RequiredPath
     var state: PathState
     /// The job that needs the path, or its array.
     var job: JobID
@@ -50,7 +50,7 @@ struct MountFault: Error, Equatable, CustomStringConvertible {
     }
 
     func problem(on node: NodeID) -> Problem {
-        let (what, remedy) =
+        let (summary, remedy) =
             switch (state, need.absence) {
             case (.unresponsive(let place), _):
                 (
@@ -63,24 +63,24 @@ struct MountFault: Error, Equatable, CustomStringConvertible {
             }
         return Problem(
             Reason(code, node: node, job: code == .mountMissing ? job : nil),
-            message: "\(what) on node \(node), so jobs that need it start elsewhere or wait. \(remedy)"
+            message: "\(summary) on node \(node), so jobs that need it start elsewhere or wait. \(remedy)"
         )
     }
 }
 
 extension ClusterState {
     /// The paths that a node touches for a job.
-    func mountNeeds(of job: JobRecord, on node: NodeID) -> [MountNeed] {
+    func requiredPaths(of job: JobRecord, on node: NodeID) -> [RequiredPath] {
         let specification = job.specification
         guard specification.hasContainer else { return [] }
-        var needs = specification.usedNodePaths.map { path in
+        var paths = specification.usedNodePaths.map { path in
             let isRequired =
                 specification.image == .rootFolder(path: path) || specification.mounts.contains { $0.source == path }
-            return MountNeed(key: .path(path), path: path, absence: isRequired ? .ambiguous : .harmless, name: path)
+            return RequiredPath(key: .path(path), path: path, absence: isRequired ? .ambiguous : .harmless, name: path)
         }
         if specification.runsOnNodeFiles, let context = securityContext(of: job) {
-            needs += context.openFolders(beside: specification.mounts).map {
-                MountNeed(key: .openFolders(of: job.submitter), path: $0.source, absence: .harmless, name: $0.source)
+            paths += context.openFolders(beside: specification.mounts).map {
+                RequiredPath(key: .openFolders(of: job.submitter), path: $0.source, absence: .harmless, name: $0.source)
             }
         }
         // If a volume is refused, the volumes are skipped here. Starting the job reports that error.
@@ -88,20 +88,20 @@ extension ClusterState {
             let key = MountKey.volume(mount.name, of: job.submitter)
             let name = "volume '\(mount.name)'"
             let storage = folder.storage
-            needs.append(MountNeed(key: key, path: proofOfMount(storage), absence: .storage(storage.name), name: name))
+            paths.append(RequiredPath(key: key, path: mountSentinel(storage), absence: .storage(storage.name), name: name))
             if folder.volume.measurement != nil {
-                needs.append(MountNeed(key: key, path: folder.path, absence: .ambiguous, name: name))
+                paths.append(RequiredPath(key: key, path: folder.path, absence: .ambiguous, name: name))
             }
         }
-        return needs
+        return paths
     }
 
     /// Whether the fault is the node's and not the job's, and is still relevant.
-    func blames(_ node: NodeID, for fault: MountFault) -> Bool {
+    func isNodeFault(_ node: NodeID, for fault: MountFault) -> Bool {
         guard fault.state == .missing else { return fault.state != .present }
         switch fault.need.absence {
         case .harmless: return false
-        case .storage(let name): return volumes.storage(name).map(proofOfMount) == fault.need.path
+        case .storage(let name): return volumes.storage(name).map(mountSentinel) == fault.need.path
         case .ambiguous:
             guard let job = job(fault.job), !job.state.isFinal else { return false }
             return nodes.contains { $0.node != node && $0.mayHaveMounts(of: job) }
@@ -111,7 +111,7 @@ extension ClusterState {
     /// A path that exists only while the storage is mounted.
     ///
     /// An empty mount point exists too, but lacks the folder that was created for the first volume.
-    private func proofOfMount(_ storage: VolumeStorage) -> String {
+    private func mountSentinel(_ storage: VolumeStorage) -> String {
         volumes.all.contains { $0.storage == storage.name && $0.measurement != nil } ? storage.root : storage.path
     }
 }

@@ -7,12 +7,12 @@ package final class MountMonitor: Sendable {
     /// The interval at which known faults and the mounts of running jobs are checked again.
     static let period = Duration.seconds(10)
 
-    private let look: @Sendable (String) async throws -> PathState
+    private let probe: @Sendable (String) async throws -> PathState
     /// The known faults, oldest first.
     private let faults = Mutex<[MountFault]>([])
 
-    /// Creates a monitor that checks each path with `look`, which must throw only when it is cancelled.
-    package init(look: @escaping @Sendable (String) async throws -> PathState = { _ in .present }) { self.look = look }
+    /// Creates a monitor that checks each path with `probe`, which must throw only when it is cancelled.
+    package init(probe: @escaping @Sendable (String) async throws -> PathState = { _ in .present }) { self.probe = probe }
 
     /// The node labels with which placement keeps the affected jobs away.
     package var labels: [Label] { MountKey.labels(for: faults.withLock { $0.map(\.key) }) }
@@ -27,10 +27,10 @@ package final class MountMonitor: Sendable {
 
     /// Throws a ``MountFault`` if one of the job's paths is unavailable and the node, not the job, is at fault.
     func check(_ job: JobRecord, on node: NodeID, _ state: ClusterState) async throws {
-        for need in state.mountNeeds(of: job, on: node) {
+        for requiredPath in state.requiredPaths(of: job, on: node) {
             let owner = job.arrayID ?? job.id
-            let fault = MountFault(need: need, state: try await look(need.path), job: owner)
-            guard state.blames(node, for: fault) else { continue }
+            let fault = MountFault(need: requiredPath, state: try await probe(requiredPath.path), job: owner)
+            guard state.isNodeFault(node, for: fault) else { continue }
             remember(fault)
             throw fault
         }
@@ -39,14 +39,14 @@ package final class MountMonitor: Sendable {
     /// Forgets resolved faults, and checks the mounts of running jobs for hangs.
     func review(running jobs: [JobRecord], on node: NodeID, _ state: ClusterState) async throws {
         for fault in faults.withLock({ $0 }) {
-            let isUnchanged = try await look(fault.need.path) == fault.state
-            if !isUnchanged || !state.blames(node, for: fault) { faults.withLock { $0.removeAll { $0 == fault } } }
+            let isUnchanged = try await probe(fault.need.path) == fault.state
+            if !isUnchanged || !state.isNodeFault(node, for: fault) { faults.withLock { $0.removeAll { $0 == fault } } }
         }
         var seen: Set<String> = []
         for job in jobs {
-            for need in state.mountNeeds(of: job, on: node) where seen.insert(need.path).inserted {
-                let found = try await CurrentJob.$id.withValue(job.id) { [look] in try await look(need.path) }
-                if case .unresponsive = found { remember(MountFault(need: need, state: found, job: job.id)) }
+            for requiredPath in state.requiredPaths(of: job, on: node) where seen.insert(requiredPath.path).inserted {
+                let pathState = try await CurrentJob.$id.withValue(job.id) { [probe] in try await probe(requiredPath.path) }
+                if case .unresponsive = pathState { remember(MountFault(need: requiredPath, state: pathState, job: job.id)) }
             }
         }
     }

@@ -27,7 +27,7 @@ package final class PathProbe: Sendable {
     }
 
     /// With this many lookups in progress, the paths of new submissions are not checked.
-    private static let busyCount = 64
+    private static let concurrentLookupLimit = 64
     /// The kernel's `MAXSYMLINKS`.
     private static let linkLimit = 40
     private static let serverErrors = [ENOTCONN, ECONNABORTED, ESTALE, EIO, EHOSTDOWN, ETIMEDOUT]
@@ -54,7 +54,7 @@ package final class PathProbe: Sendable {
         let (states, sink) = AsyncStream<PathState>.makeStream()
         let timer = Task(name: "paths.timeout") {
             try await Task.sleep(for: timeout)
-            if let place = markOverdue(id) { sink.yield(.unresponsive(place: place)) }
+            if let place = markTimedOut(id) { sink.yield(.unresponsive(place: place)) }
         }
         Task(executorPreference: ThreadExecutor.shared) { [self] in
             let state = resolve(at: path, as: id)
@@ -66,9 +66,9 @@ package final class PathProbe: Sendable {
         throw CancellationError()
     }
 
-    /// The first of the paths that is not there; nil when all are, or when that takes too long to find out.
+    /// The first path that is missing; nil if all exist, or if the check times out.
     func firstMissing(of paths: [String], within limit: Duration = .seconds(2)) async -> String? {
-        guard !paths.isEmpty, lookups.withLock({ $0.values.count { $0.hungMount == nil } }) < Self.busyCount else {
+        guard !paths.isEmpty, lookups.withLock({ $0.values.count { $0.hungMount == nil } }) < Self.concurrentLookupLimit else {
             return nil
         }
         let search = Task<String?, any Error>(name: "paths.search") {
@@ -85,21 +85,21 @@ package final class PathProbe: Sendable {
 
     /// Resolves the path one component at a time, so that a hang behind a symlink is attributed to the right mount.
     private func resolve(at path: String, as id: UInt64) -> PathState {
-        let hung = hungPlaces()
-        let expected = expectedMountPoints()
-        var rest = path.split(separator: "/")[...]
+        let hungPaths = findHungPaths()
+        let fstabMountPoints = expectedMountPoints()
+        var components = path.split(separator: "/")[...]
         var resolved = "/"
         var linksLeft = Self.linkLimit
-        while let name = rest.popFirst(), linksLeft > 0 {
+        while let name = components.popFirst(), linksLeft > 0 {
             guard name != "." else { continue }
             let place = name == ".." ? FileSystem.parent(of: resolved) : NodePath("\(resolved)/\(name)").text
-            if hung.contains(place) { return .unresponsive(place: place) }
+            if hungPaths.contains(place) { return .unresponsive(place: place) }
             lookups.withLock { $0[id]?.place = place }
             if let target = linkTarget(place) {
-                rest = target.split(separator: "/")[...] + rest
+                components = target.split(separator: "/")[...] + components
                 if target.hasPrefix("/") { resolved = "/" }
                 linksLeft -= 1
-            } else if expected.contains(place), Self.isBareMountPoint(place) {
+            } else if fstabMountPoints.contains(place), Self.isBareMountPoint(place) {
                 return .unresponsive(place: place)
             } else {
                 resolved = place
@@ -129,28 +129,28 @@ package final class PathProbe: Sendable {
             && (try? Machine.mounts())?.contains { $0.mountPoint == place } == false
     }
 
-    private func markOverdue(_ id: UInt64) -> String? {
+    private func markTimedOut(_ id: UInt64) -> String? {
         let mounts = (try? Machine.mounts()) ?? []
         return lookups.withLock { lookups in
             guard var lookup = lookups[id] else { return nil }
             lookup.hungMount = Self.mount(of: lookup.place, in: mounts)
             lookups[id] = lookup
-            return Self.blamedPlace(of: lookup)
+            return Self.reportedPath(of: lookup)
         }
     }
 
     /// The paths that are known to hang, except on mounts that have since been detached or covered.
-    private func hungPlaces() -> [String] {
+    private func findHungPaths() -> [String] {
         let overdue = lookups.withLock { $0.values.filter { $0.hungMount != nil } }
         guard !overdue.isEmpty, let mounts = try? Machine.mounts() else { return [] }
-        return overdue.filter { Self.mount(of: $0.place, in: mounts)?.id == $0.hungMount?.id }.map(Self.blamedPlace)
+        return overdue.filter { Self.mount(of: $0.place, in: mounts)?.id == $0.hungMount?.id }.map(Self.reportedPath)
     }
 
     /// The path to report as hung, normally the mount point.
     ///
     /// On the root file system or autofs only the path itself is reported, because other mounts below them may be
     /// healthy.
-    private static func blamedPlace(of lookup: Lookup) -> String {
+    private static func reportedPath(of lookup: Lookup) -> String {
         guard let mount = lookup.hungMount, mount.mountPoint != "/", mount.fileSystem != "autofs" else {
             return lookup.place
         }

@@ -167,11 +167,11 @@ package struct KeptOutputs: Sendable {
         check: (WireKeptOutput) async throws -> (@Sendable () async throws -> Void)?
     ) async throws -> String? {
         let order = WireKeptOutputOrder.with { $0.withResults = true }
-        var left = Set<String>()
+        var skippedIDs = Set<String>()
         var reason = String?.none
         // Each reply lists only the oldest outputs.
         while case let outputs = try await link.call(.keptOrder, order, on: node).outputs.filter({
-            !left.contains($0.id)
+            !skippedIDs.contains($0.id)
         }),
             !outputs.isEmpty
         {
@@ -184,7 +184,7 @@ package struct KeptOutputs: Sendable {
                             "It may not leave its site, which has no voter to take it; use `godwit output fetch` there"
                     }
                     guard !Task.isCancelled, let refusal else { throw error }
-                    left.insert(kept.id)
+                    skippedIDs.insert(kept.id)
                     reason = reason ?? refusal
                 }
             }

@@ -72,8 +72,8 @@ struct LogArchive: Sendable {
                     cursor = (incarnation, position)
                     if lines.isEmpty { break }
                     isIdle = false
-                    let wanted = lines.filter(query.wants).map { $0.wire(of: incarnation) }
-                    if !wanted.isEmpty { try await emit(wanted) }
+                    let selectedLines = lines.filter(query.wants).map { $0.wire(of: incarnation) }
+                    if !selectedLines.isEmpty { try await emit(selectedLines) }
                 }
                 // If the container was removed meanwhile, the next round reads the rest from the archive.
                 hasMoved = hasMoved || !FileSystem.exists(folder)
@@ -89,9 +89,9 @@ struct LogArchive: Sendable {
         of job: JobID,
         _ present: () -> [(incarnation: Incarnation, folder: String)]
     ) -> [(incarnation: Incarnation, folder: String)] {
-        let there = present()
-        let archived = incarnations(of: job).filter { one in !there.contains { $0.incarnation == one } }
-        return (archived.map { ($0, "\(folder)/\(job)/\($0)") } + there).sorted { $0.incarnation < $1.incarnation }
+        let liveLogs = present()
+        let archived = incarnations(of: job).filter { incarnation in !liveLogs.contains { $0.incarnation == incarnation } }
+        return (archived.map { ($0, "\(folder)/\(job)/\($0)") } + liveLogs).sorted { $0.incarnation < $1.incarnation }
     }
 
     private func emitTail(
@@ -101,17 +101,17 @@ struct LogArchive: Sendable {
         _ emit: ([WireLogLine]) async throws -> Void
     ) async throws -> (Incarnation, LogPosition)? {
         var batches: [[WireLogLine]] = []
-        var missing = count
+        var remainingCount = count
         var end: (Incarnation, LogPosition)?
         for (incarnation, folder) in folders(of: query.job, present).reversed() {
             // Read extra lines if one stream is filtered out.
             let factor = query.includesOutput && query.includesErrors ? 1 : 8
-            let (lines, position) = try LogReader(folder: folder) { false }.tail(max(1, missing) * factor)
+            let (lines, position) = try LogReader(folder: folder) { false }.tail(max(1, remainingCount) * factor)
             if end == nil { end = (incarnation, position) }
-            let wanted = lines.filter(query.wants).suffix(wholeLines: missing, isPartial: \.isPartial)
-            batches.append(wanted.map { $0.wire(of: incarnation) })
-            missing -= wanted.count { !$0.isPartial } + (wanted.last?.isPartial ?? false ? 1 : 0)
-            if missing <= 0 { break }
+            let selectedLines = lines.filter(query.wants).suffix(wholeLines: remainingCount, isPartial: \.isPartial)
+            batches.append(selectedLines.map { $0.wire(of: incarnation) })
+            remainingCount -= selectedLines.count { !$0.isPartial } + (selectedLines.last?.isPartial ?? false ? 1 : 0)
+            if remainingCount <= 0 { break }
         }
         for batch in batches.reversed() where !batch.isEmpty {
             for start in stride(from: 0, to: batch.count, by: 500) {

@@ -27,22 +27,22 @@ final class LogQuota: Sendable {
         try entries.withLock { entries in
             if entries == nil { entries = try read() }
             try FileSystem.replace(ownerFile(of: key.job), with: owner.rawValue)
-            var own = entries?.removeValue(forKey: owner) ?? []
-            defer { entries?[owner] = own + [entry] }
-            own.removeAll { $0.folder == folder }
-            func total() -> ByteCount { own.reduce(entry.size) { $0 + $1.size } }
-            guard total() > limit || own.count >= countLimit else { return }
+            var userLogs = entries?.removeValue(forKey: owner) ?? []
+            defer { entries?[owner] = userLogs + [entry] }
+            userLogs.removeAll { $0.folder == folder }
+            func total() -> ByteCount { userLogs.reduce(entry.size) { $0 + $1.size } }
+            guard total() > limit || userLogs.count >= countLimit else { return }
             // The archive deletes the logs of old jobs without telling the quota.
-            own.removeAll { !FileSystem.exists($0.folder) }
+            userLogs.removeAll { !FileSystem.exists($0.folder) }
             // Shrink to 90 % of the limits, so that this does not run for every container.
-            let surplus = max(0, own.count - countLimit / 10 * 9)
-            for old in own.prefix(surplus) { try remove(old.folder) }
-            own.removeFirst(surplus)
+            let surplus = max(0, userLogs.count - countLimit / 10 * 9)
+            for old in userLogs.prefix(surplus) { try remove(old.folder) }
+            userLogs.removeFirst(surplus)
             var excess = total().rawValue - limit.rawValue / 10 * 9
-            for index in own.indices where excess > 0 && own[index].size > .zero {
-                excess -= own[index].size.rawValue
-                try replaceWithNote(own[index].folder)
-                own[index].size = .zero
+            for index in userLogs.indices where excess > 0 && userLogs[index].size > .zero {
+                excess -= userLogs[index].size.rawValue
+                try replaceWithNotice(userLogs[index].folder)
+                userLogs[index].size = .zero
             }
         }
     }
@@ -77,7 +77,7 @@ final class LogQuota: Sendable {
     }
 
     /// Replaces a log with a notice, whose file number tells readers that earlier lines are missing.
-    private func replaceWithNote(_ folder: String) throws {
+    private func replaceWithNotice(_ folder: String) throws {
         for name in (try? FileSystem.list(folder)) ?? [] { try FileSystem.removeAll("\(folder)/\(name)") }
         let text =
             "godwit: this log was removed, since its owner's logs took more than \(limit) (containerLogs.userLimit)"

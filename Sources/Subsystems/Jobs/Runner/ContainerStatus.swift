@@ -15,7 +15,7 @@ struct ContainerStatus {
     /// The memory cap last applied to a container that has no memory limit of its own.
     var memoryShare: ByteCount?
     /// Whether `memoryShare` is being written.
-    var isSharingMemory = false
+    var isWritingMemoryShare = false
     /// The vCPU seconds that were available to the container since its start, for the speed-up model.
     var availableSeconds = 0.0
     var watchedSeconds = 0.0
@@ -48,7 +48,7 @@ struct ContainerStatus {
     /// The exit to report if this agent kills the container.
     var killCause: ContainerExit?
     var suspendedGPUs: SuspendedGPUs?
-    var usageMark: UsageMark?
+    var usageSnapshot: UsageSnapshot?
     var gpus = GPUStatus()
     var exit: ContainerExit?
     var watch: Task<Void, Never>?

@@ -11,7 +11,7 @@ extension JobRunner {
         switch found.state {
         case .ended(let exit):
             container = ContainerStatus(key: key, allocation: record.allocation)
-            await settleInterruptedCheckpoint(record, stored: stored)
+            await recordCompletedCheckpoint(record, stored: stored)
             await failInterruptedCheckpoint(record)
             // The deadline is judged by the container's real end, not by the time of the adoption.
             let moment = found.endedAt.map { min(max($0, record.incarnationStarted ?? $0), now()) }
@@ -23,7 +23,7 @@ extension JobRunner {
             watch(key, allocation: .zero, cpuLimit: record.cpuLimit, memoryLimit: nil)
             container?.isPaused = host.isPaused(key)
             container?.isAlarmUnknown = true
-            await settleInterruptedCheckpoint(record, stored: stored)
+            await recordCompletedCheckpoint(record, stored: stored)
             await failInterruptedCheckpoint(record)
             // If the completed checkpoint was meant to stop the job, the container must not run again.
             guard await newestState.job(key.job)?.state.mayHaveContainer == true else { return }
@@ -42,7 +42,7 @@ extension JobRunner {
         guard !record.specification.execution.isExternallyManaged else { return }
         switch record.state {
         case .running, .checkpointing, .stopping:
-            await settleInterruptedCheckpoint(record, stored: stored)
+            await recordCompletedCheckpoint(record, stored: stored)
             await failInterruptedCheckpoint(record)
             await report([
                 .job(.exited(job: record.id, incarnation: record.incarnation, exit: .lost, consumed: nil, time: now()))

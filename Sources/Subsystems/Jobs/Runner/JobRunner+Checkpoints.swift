@@ -25,10 +25,10 @@ extension JobRunner {
             // For a gang member the state has begun the whole gang's checkpoint, and `checkpointMember` follows.
             if !record.role.hasOwnLifecycle { return }
             // Check the record and not the outcome, because a repeated write is refused if the first one was applied.
-            guard let begun = await newestState.job(key.job), begun.state == .checkpointing,
-                begun.incarnation == key.incarnation, let open = begun.openCheckpoint
+            guard let currentRecord = await newestState.job(key.job), currentRecord.state == .checkpointing,
+                currentRecord.incarnation == key.incarnation, let open = currentRecord.openCheckpoint
             else { return }
-            await take(open, of: begun, key)
+            await take(open, of: currentRecord, key)
         }
     }
 
@@ -51,9 +51,9 @@ extension JobRunner {
         else { return false }
         // On a host without checkpoint support, try only if the job set an interval, so that the failure warns its
         // owner.
-        let isAble =
+        let supportsCheckpoints =
             host.checkpoints != nil && !settings.missingFeatures.contains(record.specification.checkpointFeature)
-        guard isAble || record.specification.checkpoint.interval != nil else { return false }
+        guard supportsCheckpoints || record.specification.checkpoint.interval != nil else { return false }
         checkpoint(record, container.key)
         return true
     }
@@ -81,13 +81,13 @@ extension JobRunner {
             beginResumingGPUs()
             return await checkpointFailed(open.generation, failure, isInterrupted: controller.isStopping)
         }
-        let isLast = controller.isShuttingDown && !open.stops && record.role.hasOwnLifecycle
-        container?.isStoppedForShutdown = isLast
+        let stopsForShutdown = controller.isShuttingDown && !open.stops && record.role.hasOwnLifecycle
+        container?.isStoppedForShutdown = stopsForShutdown
         let request = CheckpointRequest(
             job: key.job,
             incarnation: key.incarnation,
             generation: open.generation,
-            stopsContainer: open.stops || isLast,
+            stopsContainer: open.stops || stopsForShutdown,
             expectedBytes: gpus.memory + (container?.recent.last?.memory ?? .zero)
         )
         let shell = CheckpointShell(
@@ -178,7 +178,7 @@ extension JobRunner {
     // MARK: After a restart
 
     /// Records a checkpoint that the previous agent completed but did not report.
-    func settleInterruptedCheckpoint(_ record: JobRecord, stored: [CheckpointRecord]) async {
+    func recordCompletedCheckpoint(_ record: JobRecord, stored: [CheckpointRecord]) async {
         guard record.state == .checkpointing, let open = record.openCheckpoint,
             let complete = stored.first(where: {
                 $0.job == record.id && $0.generation == open.generation && $0.state == .complete

@@ -93,7 +93,7 @@ extension JobRunner {
         await postCopy?.value
         operation?.containerEnded?()
         let last = host.sample(key)
-        let cause = await causeOfEnd(exit, last)
+        let cause = await exitCause(exit, last)
         let available = container.flatMap { status in
             status.watchedSeconds > 0 ? VCPUCount(status.availableSeconds / status.watchedSeconds) : nil
         }

@@ -10,7 +10,7 @@ extension JobRunner {
     /// When the whole node runs out of memory, a killed job normally counts as lost and uses no retry. A job without a
     /// limit that held at least half of the memory counts as out of memory instead. Otherwise it would fill the node
     /// again and again.
-    func causeOfEnd(_ exit: ContainerExit, _ last: CgroupSample?) async -> ContainerExit {
+    func exitCause(_ exit: ContainerExit, _ last: CgroupSample?) async -> ContainerExit {
         if let cause = await gpuCause(of: exit) { return cause }
         if let cause = container?.killCause,
             [.killed, .exited(code: ContainerExit.killedShellCode)].contains(exit)

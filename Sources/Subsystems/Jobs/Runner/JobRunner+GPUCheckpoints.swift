@@ -79,15 +79,15 @@ extension JobRunner {
     }
 
     /// Resumes suspended GPUs once no dump is pending, or returns false if there is nothing to resume.
-    func carryOutGPUResume(_ record: JobRecord) -> Bool {
+    func reconcileGPUResume(_ record: JobRecord) -> Bool {
         guard let status = container, let gpus = status.suspendedGPUs, status.exit == nil, !status.isFrozen else {
             return false
         }
-        let isWanted: @Sendable (JobRecord?) -> Bool = { [node, key = status.key] record in
+        let shouldResume: @Sendable (JobRecord?) -> Bool = { [node, key = status.key] record in
             guard let record, record.node == node, record.incarnation == key.incarnation else { return false }
             return record.state == .running
         }
-        guard isWanted(record) else { return false }
+        guard shouldResume(record) else { return false }
         if let migration = record.migration {
             // A container frozen by lease expiry is not thawed during a migration, so the migration must end first.
             if status.leaseExpired != nil || (migration.number == gpus.migration && record.request == nil) {
@@ -97,7 +97,7 @@ extension JobRunner {
         let resuming = beginResumingGPUs()
         operate(.resumeGPUs) { await resuming?.value }
         operation?.containerEnded = { resuming?.cancel() }
-        operation?.recordChanged = { if !isWanted($0) { resuming?.cancel() } }
+        operation?.recordChanged = { if !shouldResume($0) { resuming?.cancel() } }
         return true
     }
 
@@ -189,8 +189,8 @@ extension JobRecord {
         guard let due = nextCheckpointDue(now: now), let interval = specification.checkpoint.interval,
             let started = incarnationStarted
         else { return nil }
-        let saved: Int = newestGoodCheckpoint.map { Int($0.incarnation.rawValue) } ?? completedIterations
-        let unsaved: Int = min(10, Int(incarnation.rawValue) - saved - 1)
-        return unsaved > 0 ? max(due, started + interval * (1 << unsaved)) : due
+        let lastSavedIncarnation: Int = newestGoodCheckpoint.map { Int($0.incarnation.rawValue) } ?? completedIterations
+        let unsavedIncarnations: Int = min(10, Int(incarnation.rawValue) - lastSavedIncarnation - 1)
+        return unsavedIncarnations > 0 ? max(due, started + interval * (1 << unsavedIncarnations)) : due
     }
 }

@@ -47,9 +47,9 @@ extension JobRunner {
         if let record { return record.openCheckpoint?.generation == generation }
         // Unlock before reporting, because the report waits for a leader.
         await bestEffort("unlock the network", of: key) { try await host.network?.unlockNetwork(key) }
-        let isLate = ContinuousClock.now >= deadline
-        let reason = isLate ? await barrierTimeoutReason() : "it was interrupted before the dump"
-        await checkpointFailed(generation, reason, isInterrupted: !isLate)
+        let hasTimedOut = ContinuousClock.now >= deadline
+        let reason = hasTimedOut ? await barrierTimeoutReason() : "it was interrupted before the dump"
+        await checkpointFailed(generation, reason, isInterrupted: !hasTimedOut)
         return false
     }
 
@@ -69,8 +69,8 @@ extension JobRunner {
     private func barrierTimeoutReason() async -> String {
         let state = await newestState
         let members = state.job(job)?.parent.map { state.members(of: $0) } ?? []
-        let late = members.first { $0.barrier == nil }?.node.map { "node \($0)" } ?? "the other members"
-        return "it waited \(Self.lockTimeout.text) for \(late) to lock the network"
+        let lateMember = members.first { $0.barrier == nil }?.node.map { "node \($0)" } ?? "the other members"
+        return "it waited \(Self.lockTimeout.text) for \(lateMember) to lock the network"
     }
 
     /// Keeps the container frozen until all members have stored their parts, or one has failed to.
@@ -120,7 +120,7 @@ extension JobRunner {
     ) async -> JobRecord? {
         let (records, sink) = AsyncStream<JobRecord?>.makeStream(bufferingPolicy: .bufferingNewest(1))
         await onAbort { _ in sink.finish() }
-        let following = Task(name: "gang.barrier") {
+        let observer = Task(name: "gang.barrier") {
             if let command, await report([command]).first?.acceptance == nil { return sink.finish() }
             guard !Task.isCancelled else { return }
             operation?.recordChanged = { sink.yield($0) }
@@ -131,7 +131,7 @@ extension JobRunner {
             try? await Task.sleep(until: deadline, clock: .continuous)
             sink.finish()
         }
-        defer { for task in [following, timer] { task.cancel() } }
+        defer { for task in [observer, timer] { task.cancel() } }
         for await record in records where record.map(isMet) ?? true { return record }
         return nil
     }

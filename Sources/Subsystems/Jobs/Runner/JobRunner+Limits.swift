@@ -30,14 +30,14 @@ extension JobRunner {
         logger.warning("container.limits.failed", metadata: ["container": "\(status.key)", "error": "\(problem)"])
         var failure = LimitFailure(warning: JobEvent.limitNotApplied(problem).decision(for: record.id, at: now()))
         if let refused {
-            let before = status.memoryLimit ?? record.specification.resources.memory
+            let previousLimit = status.memoryLimit ?? record.specification.resources.memory
             // A memory limit of zero means none.
-            let undo = Resize(job: record.id, memory: before ?? .zero, by: UserID(rawValue: node.rawValue), time: now())
+            let undo = Resize(job: record.id, memory: previousLimit ?? .zero, by: UserID(rawValue: node.rawValue), time: now())
             // After a restore the current limit may be unknown. Revert to the job file's limit only if that is larger.
-            let isLarger = before.map { $0 > refused } ?? true
+            let isLarger = previousLimit.map { $0 > refused } ?? true
             guard status.memoryLimit != nil || isLarger else { return failure }
             failure.refused = (refused, undo)
-            let event = JobEvent.memoryLimitRefused(refused, keeping: before, problem)
+            let event = JobEvent.memoryLimitRefused(refused, keeping: previousLimit, problem)
             failure.warning = event.decision(for: record.id, at: now())
         }
         return failure

@@ -7,18 +7,18 @@ extension JobRunner {
     /// Takes the next step of pausing or resuming; false if there is none.
     ///
     /// A freeze is reported after it happens and a thaw before, so all running time counts against the time limit.
-    func carryOutPause(_ record: JobRecord) -> Bool {
+    func reconcilePause(_ record: JobRecord) -> Bool {
         guard let status = container, status.exit == nil, status.key.incarnation == record.incarnation,
             record.state.mayHaveContainer
         else { return false }
         let key = status.key
-        let wanted = record.shouldBeFrozen
-        let isReported = (record.frozen != nil) == wanted
-        let isDone = status.isPaused == wanted
-        guard !isReported || !isDone else { return false }
+        let shouldPause = record.shouldBeFrozen
+        let isReported = (record.frozen != nil) == shouldPause
+        let isApplied = status.isPaused == shouldPause
+        guard !isReported || !isApplied else { return false }
         operate(.pause) { [self] in
-            guard !isReported, isDone || !wanted else { return await setPaused(wanted, of: key) }
-            await report([.steer(.frozen(job: key.job, incarnation: key.incarnation, isFrozen: wanted, time: now()))])
+            guard !isReported, isApplied || !shouldPause else { return await setPaused(shouldPause, of: key) }
+            await report([.steer(.frozen(job: key.job, incarnation: key.incarnation, isFrozen: shouldPause, time: now()))])
         }
         return true
     }

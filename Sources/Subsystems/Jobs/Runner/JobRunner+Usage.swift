@@ -98,7 +98,7 @@ extension JobRunner {
 
     /// The container's CPU time to record, when a history write is due or the job has just reached its objective.
     func ledgerReading(_ record: JobRecord, isDue: Bool) -> LedgerReading? {
-        guard isDue || isNewlyGranted(record), let container, container.exit == nil,
+        guard isDue || hasJustMetObjective(record), let container, container.exit == nil,
             let reading = container.recent.last?.cpuTime, record.incarnationStarted != nil,
             reading > record.ledger.current
         else { return nil }
@@ -108,17 +108,17 @@ extension JobRunner {
     /// Whether the job has just received all the CPU time that its objective requests.
     ///
     /// That moment determines whether the job met its deadline.
-    private func isNewlyGranted(_ record: JobRecord) -> Bool {
+    private func hasJustMetObjective(_ record: JobRecord) -> Bool {
         guard case .cpuTime(let amount, _) = record.specification.objective, consumed(record) >= amount else {
             return false
         }
-        return !exchange(&isGrantReported, with: true)
+        return !exchange(&isObjectiveReported, with: true)
     }
 
     /// Removes the gauges of a job that has ended, and counts its end.
     func forgetRuntimeStatus(_ record: JobRecord) {
         guard runtimeStatus.take() != nil else { return }
-        isGrantReported = false
+        isObjectiveReported = false
         metrics.removeJob(name: record.specification.name, user: record.submitter)
         switch record.state {
         case .completed: metrics.jobsCompleted.increment()

@@ -23,7 +23,7 @@ extension JobRunner {
     }
 
     /// Records in the job's history that files were rolled back.
-    func noteFilesPutBack(_ sentence: String) async {
+    func noteFileRollback(_ sentence: String) async {
         await note(.filesPutBack(redactsPaths ? withoutPaths(sentence) : sentence))
     }
 }

@@ -71,7 +71,7 @@ import Waiting
     /// Whether a restore found that only this node's copy of the checkpoint is damaged.
     var hasDamagedCopy = false
     /// Whether the job's CPU time was reported when it reached the amount in its objective.
-    var isGrantReported = false
+    var isObjectiveReported = false
 
     init(job: JobID, controller: NodeController) {
         self.job = job
@@ -139,7 +139,7 @@ import Waiting
         if record.specification.execution.isExternallyManaged, record.state.mayHaveContainer, record.node == node {
             return driver(for: record).start(record, ContainerKey(job: job, incarnation: record.incarnation))
         }
-        if carryOutGPUResume(record) || carryOutPause(record) { return }
+        if reconcileGPUResume(record) || reconcilePause(record) { return }
         let status = container
         if let migration = record.migration, let task = record.migrationTask(on: node),
             migrator.carryOut(task, record, migration)

@@ -37,7 +37,7 @@ package actor UnknownDataService: Service {
     private let stores: [any UnknownDataStore]
     private let logger: Logger
     /// The kinds of data that the last scan found.
-    private var found: Set<WireUnknownItem.Kind> = []
+    private var foundKinds: Set<WireUnknownItem.Kind> = []
     private var nextScan = ContinuousClock.now
     private var scannedStorages: [VolumeStorage] = []
 
@@ -62,8 +62,8 @@ package actor UnknownDataService: Service {
         nextScan = .now + .seconds(600)
         let reply = await list("")
         let kinds = Set(reply.items.compactMap(\.kind))
-        if !kinds.isSubset(of: found) { logger.warning("unknown.kept", metadata: ["items": "\(reply.items.count)"]) }
-        found = kinds
+        if !kinds.isSubset(of: foundKinds) { logger.warning("unknown.kept", metadata: ["items": "\(reply.items.count)"]) }
+        foundKinds = kinds
         if !kinds.isEmpty || !reply.warnings.isEmpty { nextScan = min(nextScan, .now + .seconds(30)) }
     }
 
@@ -117,8 +117,8 @@ package actor UnknownDataService: Service {
                 + "they are with `godwit volume storage set \(storage.name) --node NODE --repoint`."
             return Problem(Reason(.volumesStranded), message: message)
         }
-        guard !found.isEmpty else { return problems }
-        let kinds = found.map(\.plural).sorted().joined(separator: ", ")
+        guard !foundKinds.isEmpty else { return problems }
+        let kinds = foundKinds.map(\.plural).sorted().joined(separator: ", ")
         let message =
             "Data that the cluster has no record of is being kept (\(kinds)). An administrator can adopt or delete it; "
             + "see `godwit cluster unknown list`."

@@ -40,8 +40,8 @@ package struct UnknownCheckpoints: UnknownDataStore {
     }
 
     package func adoptionRecord(of item: WireUnknownItem) async throws -> Data {
-        let whole = try await records()[JobID(rawValue: item.name)]?.filter { $0.state == .complete } ?? []
-        return try JSONEncoder().encode(whole.map { CatalogEntry($0, on: node, completedIterations: 0) })
+        let completeCheckpoints = try await records()[JobID(rawValue: item.name)]?.filter { $0.state == .complete } ?? []
+        return try JSONEncoder().encode(completeCheckpoints.map { CatalogEntry($0, on: node, completedIterations: 0) })
     }
 
     package func delete(_ item: WireUnknownItem) async throws {

@@ -16,7 +16,7 @@ package actor UnknownVolumes: UnknownDataStore {
     private let node: NodeID
     private let replica: Replica
     /// The storage roots that are being listed, tracked so that a hung file server blocks only one background thread.
-    private var listing: Set<String> = []
+    private var rootsBeingListed: Set<String> = []
     private var folders: [String: [VolumeFolderName]] = [:]
 
     package init(node: NodeID, replica: Replica) {
@@ -27,19 +27,19 @@ package actor UnknownVolumes: UnknownDataStore {
     package func unknownItems() async throws -> [WireUnknownItem] {
         let before = await replica.state
         let storages = before.volumes.storages.filter { storage in
-            let able = before.nodes.filter { $0.state == .active && $0.hasStorage(of: storage.nodes) }
-            return able.prefix(Self.scannerLimit).contains { $0.node == node }
+            let eligibleNodes = before.nodes.filter { $0.state == .active && $0.hasStorage(of: storage.nodes) }
+            return eligibleNodes.prefix(Self.scannerLimit).contains { $0.node == node }
         }
-        for storage in storages where listing.insert(storage.root).inserted {
+        for storage in storages where rootsBeingListed.insert(storage.root).inserted {
             Task(name: "volume.scan") {
                 let found = await onThread { storage.folders() }
                 folders[storage.root] = found
-                listing.remove(storage.root)
+                rootsBeingListed.remove(storage.root)
             }
         }
-        let end = ContinuousClock.now + .seconds(10)
-        while let slow = storages.first(where: { listing.contains($0.root) }) {
-            guard .now < end else { throw RPCFailure(.unavailable, "storage '\(slow.name)' does not answer") }
+        let deadline = ContinuousClock.now + .seconds(10)
+        while let pendingStorage = storages.first(where: { rootsBeingListed.contains($0.root) }) {
+            guard .now < deadline else { throw RPCFailure(.unavailable, "storage '\(pendingStorage.name)' does not answer") }
             try await Task.sleep(for: .milliseconds(20))
         }
         // A volume may have been created or deleted meanwhile.
@@ -57,7 +57,7 @@ package actor UnknownVolumes: UnknownDataStore {
     /// The folder's disk usage as JSON, or null if measuring takes too long.
     package func adoptionRecord(of item: WireUnknownItem) async throws -> Data {
         let use = await DiskUse.of([try await path(of: item)], timeout: .seconds(7))
-        return try JSONEncoder().encode(use.map(QuotaWatch.weight))
+        return try JSONEncoder().encode(use.map(QuotaMonitor.weight))
     }
 
     package func delete(_ item: WireUnknownItem) async throws {

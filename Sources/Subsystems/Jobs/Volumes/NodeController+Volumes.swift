@@ -39,11 +39,11 @@ extension NodeController {
     }
 
     private func enforceQuota(of id: VolumeID, report: (VolumeCommand) -> Void) async {
-        var watch = QuotaWatch()
+        var watch = QuotaMonitor()
         var isLast = false
         while !isStopping, !isLast || volumeTasks.watched[id] == true {
             volumeTasks.watched[id] = false
-            try? await Task.sleep(for: QuotaWatch.period)
+            try? await Task.sleep(for: QuotaMonitor.period)
             isLast = writers(of: id).isEmpty && volumeTasks.watched[id] == false
             guard let folder = await newestState.folder(of: id),
                 let space = await onThread({ try? FileSystem.space(at: folder.path) }),
@@ -58,11 +58,11 @@ extension NodeController {
             let deleted = await deletedBytes(in: id)
             // The quota may have changed meanwhile.
             guard let volume = await newestState.volumes[id], volume.number == folder.volume.number else { continue }
-            let used = QuotaWatch.weight(of: use) + deleted
+            let used = QuotaMonitor.weight(of: use) + deleted
             if watch.isExceeded(by: used, of: volume, cost: steady() - began, now: steady()) {
                 await killWriters(of: id, as: .volumeFull(name: id.name, used: used, quota: volume.quota))
                 // Reset the watch, so that the next job can run on the full volume to delete files.
-                watch = QuotaWatch()
+                watch = QuotaMonitor()
             }
             let measurement = Volume.Measurement(used: used, node: node, time: now())
             var measured = volume

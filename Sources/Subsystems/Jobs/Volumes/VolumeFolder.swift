@@ -20,22 +20,22 @@ struct VolumeFolder: Sendable {
     ///
     /// The storage's folder is never created, because its absence means that the storage is not mounted.
     func create() throws {
-        guard FileSystem.status(storage.path, followingLinks: true)?.kind == .folder else { throw missing }
+        guard FileSystem.status(storage.path, followingLinks: true)?.kind == .folder else { throw missingError }
         try FileSystem.createFolder(storage.root, mode: 0o700)
         try requirePrivateRoot()
         try FileSystem.createFolder(path, mode: 0o700)
         // Any user of any image may write. The parent folders keep out the node's users.
         try FileSystem.setMode(path, 0o777)
         // The folder must be durable before the volume's record says that it exists.
-        for made in [storage.root, FileSystem.parent(of: path), path] { try FileSystem.synchronizeFolder(of: made) }
+        for created in [storage.root, FileSystem.parent(of: path), path] { try FileSystem.synchronizeFolder(of: created) }
     }
 
     /// Throws if the owner has an unrecorded folder from an earlier volume with the same name.
     ///
     /// This can happen after a backup was restored, and the job must not silently get an empty volume instead.
     func requireNoPredecessor(except known: Set<VolumeFolderName>) throws {
-        let own = storage.folders(of: volume.id.owner)
-        guard let old = own.first(where: { $0.id == volume.id && !known.contains($0) }) else { return }
+        let ownerFolders = storage.folders(of: volume.id.owner)
+        guard let old = ownerFolders.first(where: { $0.id == volume.id && !known.contains($0) }) else { return }
         throw ContainerError(
             .settingInvalid,
             "An earlier volume '\(volume.id.name)' has left files that the cluster has no record of.",
@@ -49,7 +49,7 @@ struct VolumeFolder: Sendable {
     /// A missing folder is not recreated, because the job would mistake the empty folder for its data.
     func open() throws -> HeldFile {
         try requirePrivateRoot()
-        guard FileSystem.exists(path) else { throw missing }
+        guard FileSystem.exists(path) else { throw missingError }
         return try HeldFile(path)
     }
 
@@ -60,7 +60,7 @@ struct VolumeFolder: Sendable {
     }
 
     private func requirePrivateRoot() throws {
-        guard let status = FileSystem.status(storage.root) else { throw missing }
+        guard let status = FileSystem.status(storage.root) else { throw missingError }
         if status.kind == .folder, status.user == geteuid(), status.mode & 0o077 == 0 { return }
         throw ContainerError(
             .pathRefused,
@@ -69,7 +69,7 @@ struct VolumeFolder: Sendable {
         )
     }
 
-    private var missing: ContainerError {
+    private var missingError: ContainerError {
         ContainerError(
             .settingInvalid,
             "Volume '\(volume.id.name)' is missing on this node.",

@@ -16,7 +16,7 @@ package actor HostFirewallPart: NetworkPart {
 
     private let firewall: any HostFirewall
     private let tunnelPort: Int
-    private var allowed: (rules: [HostRule], at: ContinuousClock.Instant)?
+    private var lastApplied: (rules: [HostRule], at: ContinuousClock.Instant)?
 
     package init(_ firewall: any HostFirewall, tunnelPort: Int) {
         self.firewall = firewall
@@ -37,13 +37,13 @@ package actor HostFirewallPart: NetworkPart {
                 HostRule("INPUT", "-d \(plan.settings.gateway)/32 -p \($0) -m \($0) --dport \(port)", isIPv4Only: true)
             }
         }
-        if let allowed, allowed.rules == rules, allowed.at.duration(to: .now) < Self.checkInterval { return }
+        if let lastApplied, lastApplied.rules == rules, lastApplied.at.duration(to: .now) < Self.checkInterval { return }
         try await firewall.allow(rules)
-        allowed = (rules, .now)
+        lastApplied = (rules, .now)
     }
 
     package func remove() async {
-        allowed = nil
+        lastApplied = nil
         await bestEffort("remove the iptables rules") { try await firewall.allow([]) }
     }
 }

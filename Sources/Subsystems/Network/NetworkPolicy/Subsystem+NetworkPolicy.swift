@@ -37,11 +37,14 @@ struct VPNClientExpiryController: LeaderController {
     }
 }
 
+/// Handles requests for firewall rules and VPN clients.
+///
+/// In the API and the stored state, a VPN client is called a guest, and a gateway's VPN endpoint an entrance.
 private struct NetworkPolicyEndpoint: Sendable {
     let replica: Replica
     let now: @Sendable () -> Timestamp
 
-    private static let gone = RPCFailure(.conflict, "it was added, but has already been removed; add it again")
+    private static let alreadyRemoved = RPCFailure(.conflict, "it was added, but has already been removed; add it again")
 
     func addRule(_ request: WireSiteRule, _ call: RPCCall) async throws -> WireSiteRule {
         func read<Value: LosslessStringConvertible>(_ text: String, _ forms: String) throws -> Value {
@@ -72,7 +75,7 @@ private struct NetworkPolicyEndpoint: Sendable {
         )
         try await propose(.addSiteRule(rule, by: user(call), time: now()))
         guard let added = await replica.state.networkPolicy.rules.first(where: { $0.sentence == rule.sentence }) else {
-            throw Self.gone
+            throw Self.alreadyRemoved
         }
         return wire(added)
     }
@@ -93,6 +96,7 @@ private struct NetworkPolicyEndpoint: Sendable {
     }
 
     func addGuest(_ request: WireGuest, _ call: RPCCall) async throws -> WireGuestAddReply {
+        // The limit is in the year 2198, well before a timestamp overflows.
         guard (0..<7.2e9).contains(request.untilUnixSeconds) else {
             throw RPCFailure(.invalid, "that date is too far away; use --until never")
         }
@@ -114,7 +118,7 @@ private struct NetworkPolicyEndpoint: Sendable {
         state = await replica.state
         guard let guest = state.networkPolicy.guests.first(where: { $0.name == request.name }),
             let plan = state.networkPlan(of: guest.entrance.node)
-        else { throw Self.gone }
+        else { throw Self.alreadyRemoved }
         let entrance = guest.entrance
         return .with {
             $0.guest = wire(guest, in: state)

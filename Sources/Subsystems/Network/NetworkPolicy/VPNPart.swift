@@ -6,6 +6,8 @@ import TLS
 package import Tunnels
 
 /// Serves a gateway's VPN clients on a WireGuard interface, which exists only while the gateway has clients.
+///
+/// In the stored state, a VPN client is called a guest, and a gateway's VPN endpoint an entrance.
 package actor VPNPart: NetworkPart {
     static let prefix = "gwg"
 

@@ -35,11 +35,11 @@ extension Paths {
 
     func problems() -> [String] {
         guard let core else { return [] }
-        let lost = sites.sorted { $0.key < $1.key }.compactMap { site, known -> String? in
+        let lost = sites.sorted { $0.key < $1.key }.compactMap { site, firstSeen -> String? in
             let route = core.route(to: site)
-            guard route.path.isEmpty, ProbeLoop.now - (route.since ?? known) > Gateway.grace else { return nil }
+            guard route.path.isEmpty, ProbeLoop.now - (route.since ?? firstSeen) > Gateway.grace else { return nil }
             return
-                "Packets have no route from \(core.node) to site \(site) since \(date(route.since ?? known)). \(route.why)"
+                "Packets have no route from \(core.node) to site \(site) since \(date(route.since ?? firstSeen)). \(route.why)"
         }
         return lost + core.problems(now: ProbeLoop.now) { "\(date($0))" }
     }
@@ -68,9 +68,9 @@ extension Paths {
     ) async throws -> (replies: [Reply], silent: [String]) {
         let node = context.own.node
         let peers = peers
-        let asked = try await gateways(name).map(\.node)
+        let queriedNodes = try await gateways(name).map(\.node)
         let replies = await withTaskGroup(of: (NodeID, Reply?).self) { group in
-            for other in asked where other != node {
+            for other in queriedNodes where other != node {
                 group.addTask(name: "paths.ask") {
                     let request = WirePathsRequest.with { $0.from = other.rawValue }
                     return (other, try? await peers.call(method, request, on: other, timeout: Self.peerTimeout))
@@ -80,21 +80,21 @@ extension Paths {
             for await (other, reply) in group { replies[other] = reply }
             return replies
         }
-        return (asked.compactMap { replies[$0] }, asked.filter { replies[$0] == nil }.map(\.rawValue))
+        return (queriedNodes.compactMap { replies[$0] }, queriedNodes.filter { replies[$0] == nil }.map(\.rawValue))
     }
 
     func routes(from name: String) async throws -> WireSiteRoutesReply {
         var reply = WireSiteRoutesReply()
         if let core {
             let isActive = (try? context.kernel.floatingAddresses(on: NetworkNames.site))?.isEmpty == false
-            for (site, known) in sites.sorted(by: { $0.key < $1.key }) {
+            for (site, firstSeen) in sites.sorted(by: { $0.key < $1.key }) {
                 let route = core.route(to: site)
                 var row = WirePacketRoute()
                 row.from = core.node.rawValue
                 row.site = site.rawValue
                 row.path = route.path.map(\.rawValue)
                 row.roundTripSeconds = route.roundTrip.inSeconds
-                row.sinceUnixSeconds = date(route.since ?? known).seconds
+                row.sinceUnixSeconds = date(route.since ?? firstSeen).seconds
                 row.changeCount = UInt32(clamping: route.changeCount)
                 row.why = route.why
                 row.isActive = isActive
@@ -140,13 +140,13 @@ extension Paths {
             return .with { $0.packetWhy = "No gateway for \(request.from) has tunnels; `godwit status` says more." }
         }
         if first.from == context.own.node.rawValue, let loop = running?.loop { return await trace(to: site, loop) }
-        let further = WireSiteTraceRequest.with {
+        let forwardedRequest = WireSiteTraceRequest.with {
             $0.from = first.from
             $0.to = request.to
         }
         return try await peers.call(
             .packetTrace,
-            further,
+            forwardedRequest,
             on: NodeID(rawValue: first.from),
             timeout: Self.peerTimeout * 2
         )

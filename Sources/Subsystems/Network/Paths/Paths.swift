@@ -19,8 +19,8 @@ struct PathConfiguration: Sendable {
 
 /// Maintains the WireGuard tunnels and routes between the gateways of different sites.
 package actor Paths: NetworkPart, Service {
-    /// The state that this actor shares with the thread of ``TunnelKeeper``.
-    private struct KeeperState {
+    /// The state that this actor shares with the thread of ``TunnelReconciler``.
+    private struct ReconcilerState {
         var plan: NetworkPlan?
         var isStopping = false
         var problem: String?
@@ -32,7 +32,7 @@ package actor Paths: NetworkPart, Service {
     /// The agent's relay, or nil on an in-memory network, which needs no tunnels.
     private let relay: Relay?
     private let filter = Nftables()
-    private let keeperState = Mutex(KeeperState())
+    private let reconcilerState = Mutex(ReconcilerState())
     private var isGateway: Bool?
     private(set) var running: (loop: ProbeLoop, wake: ThreadEvent, ended: AsyncStream<Never>)?
     /// When each other site first appeared in the plan.
@@ -51,15 +51,15 @@ package actor Paths: NetworkPart, Service {
     }
 
     package func follow(_ plan: NetworkPlan, _ state: ClusterState) async throws {
-        guard let relay, !keeperState.withLock(\.isStopping) else { return }
-        let others = Set(plan.members.map(\.site)).subtracting([plan.own.site])
+        guard let relay, !reconcilerState.withLock(\.isStopping) else { return }
+        let otherSites = Set(plan.members.map(\.site)).subtracting([plan.own.site])
         // Before the first plan, tunnels of the previous agent may still exist.
         let mayHaveTunnels = plan.own.isGateway ? running != nil || isGateway == nil : isGateway != false
-        if mayHaveTunnels, !plan.own.isGateway || others.isEmpty { await remove() }
+        if mayHaveTunnels, !plan.own.isGateway || otherSites.isEmpty { await remove() }
         isGateway = plan.own.isGateway
         guard plan.own.isGateway else { return }
-        sites = Dictionary(uniqueKeysWithValues: others.map { ($0, sites[$0] ?? ProbeLoop.now) })
-        guard !others.isEmpty else {
+        sites = Dictionary(uniqueKeysWithValues: otherSites.map { ($0, sites[$0] ?? ProbeLoop.now) })
+        guard !otherSites.isEmpty else {
             context.fitness.set(true)
             // VPN clients use the same port.
             return try await filter.replace(SteeringTable.rules(port: configuration.port))
@@ -75,8 +75,8 @@ package actor Paths: NetworkPart, Service {
             try await filter.replace(SteeringTable.rules(port: configuration.port))
             try loop.state.withLock { try $0.steering.fill() }
         }
-        if keeperState.withLock({ exchange(&$0.plan, with: plan) }) != plan { running?.wake.signal() }
-        if let problem = keeperState.withLock(\.problem) { throw NetworkProblem(problem) }
+        if reconcilerState.withLock({ exchange(&$0.plan, with: plan) }) != plan { running?.wake.signal() }
+        if let problem = reconcilerState.withLock(\.problem) { throw NetworkProblem(problem) }
     }
 
     private func start(_ relay: Relay) throws -> ProbeLoop {
@@ -88,7 +88,7 @@ package actor Paths: NetworkPart, Service {
         try SystemThread.start(name: "godwit-probes") { loop.run() }
         defer { if running == nil { loop.state.withLock { $0.isEnded = true } } }
         try SystemThread.start(name: "godwit-tunnels") {
-            self.keep(loop, relay, wake)
+            self.runReconciler(loop, relay, wake)
             end.finish()
         }
         relay.watchAttachments { wake.signal() }
@@ -96,13 +96,13 @@ package actor Paths: NetworkPart, Service {
         return loop
     }
 
-    private nonisolated func keep(_ loop: ProbeLoop, _ relay: Relay, _ wake: ThreadEvent) {
+    private nonisolated func runReconciler(_ loop: ProbeLoop, _ relay: Relay, _ wake: ThreadEvent) {
         let wireGuard = SystemWireGuard(context.kernel)
-        var keeper = TunnelKeeper(context, loop: loop, wireGuard: wireGuard, keyPeriod: configuration.keyPeriod)
+        var reconciler = TunnelReconciler(context, loop: loop, wireGuard: wireGuard, keyPeriod: configuration.keyPeriod)
         while !loop.state.withLock({ $0.isEnded }) {
-            if case (let plan?, let isStopping) = keeperState.withLock({ ($0.plan, $0.isStopping) }) {
-                let problem = keeper.reconcile(plan, relay.attachments, isStopping: isStopping)
-                keeperState.withLock { $0.problem = problem }
+            if case (let plan?, let isStopping) = reconcilerState.withLock({ ($0.plan, $0.isStopping) }) {
+                let problem = reconciler.reconcile(plan, relay.attachments, isStopping: isStopping)
+                reconcilerState.withLock { $0.problem = problem }
             }
             _ = wake.wait(within: .milliseconds(200))
         }
@@ -113,7 +113,7 @@ package actor Paths: NetworkPart, Service {
         loop.state.withLock { $0.isEnded = true }
         wake.signal()
         for await _ in ended {}
-        keeperState.withLock {
+        reconcilerState.withLock {
             $0.plan = nil
             $0.problem = nil
         }
@@ -124,7 +124,7 @@ package actor Paths: NetworkPart, Service {
     /// The kernel keeps forwarding packets for gateways that have no other path.
     package func run() async {
         try? await gracefulShutdown()
-        keeperState.withLock { $0.isStopping = true }
+        reconcilerState.withLock { $0.isStopping = true }
         running?.wake.signal()
         if running != nil { try? await Task.sleep(for: .milliseconds(300)) }
         await stop()

@@ -63,30 +63,30 @@ final class ProbeLoop: Sendable {
     /// Runs until `State.isEnded` is set.
     func run() {
         PollingThread.raisePriority()
-        var tickAt = Self.now
-        var restedAt = Self.now
-        var debt = Duration.zero
+        var nextTick = Self.now
+        var idleSince = Self.now
+        var busyTime = Duration.zero
         while let tunnels = state.withLock({ $0.isEnded ? nil : $0.tunnels }) {
             let descriptors = [port.descriptor, echoes.descriptor] + tunnels.values.map(\.handshakes.descriptor)
-            let ready = PollingThread.wait(for: descriptors, within: tickAt - Self.now)
+            let ready = PollingThread.wait(for: descriptors, within: nextTick - Self.now)
             let start = Self.now
             state.withLock { state in
                 guard !state.isEnded else { return }
                 // Read the clock first, so that no link times out while its probes wait in the socket.
                 let now = Self.now
                 read(ready, &state)
-                if now >= tickAt {
-                    tickAt = max(tickAt + Gateway.period, now)
+                if now >= nextTick {
+                    nextTick = max(nextTick + Gateway.period, now)
                     state.core.tick(now: now)
                 }
                 carryOut(&state)
             }
             // The thread has real-time priority, so it limits itself to half a core under a flood of datagrams.
-            debt = max(.zero, debt - (start - restedAt)) + (Self.now - start)
-            if debt > .milliseconds(5) {
-                MonotonicClock.sleepThread(for: min(exchange(&debt, with: .zero), Gateway.period))
+            busyTime = max(.zero, busyTime - (start - idleSince)) + (Self.now - start)
+            if busyTime > .milliseconds(5) {
+                MonotonicClock.sleepThread(for: min(exchange(&busyTime, with: .zero), Gateway.period))
             }
-            restedAt = Self.now
+            idleSince = Self.now
         }
     }
 

@@ -23,7 +23,7 @@ struct OpenTunnel: Sendable {
 /// interfaces, and the routes select one. Tunnels to different sites share interfaces.
 struct TunnelSet {
     /// The desired state from which the tunnels are derived.
-    struct Wanted: Equatable {
+    struct DesiredState: Equatable {
         var keys: [SiteID: [NodeID: [[UInt8]]]] = [:]
         var prefixes: [SiteID: [IPPrefix]] = [:]
         var mtu: Int
@@ -45,7 +45,7 @@ struct TunnelSet {
     private var secrets: [[UInt8]: [UInt8]] = [:]
     private var devices: [Device] = []
     private var deviceCount = 0
-    private var made: Wanted?
+    private var applied: DesiredState?
     /// The public keys, the newest last.
     private(set) var keys: [[UInt8]] = []
     private(set) var tunnels: [TunnelID: OpenTunnel] = [:]
@@ -59,19 +59,19 @@ struct TunnelSet {
     var listeners: Set<UInt16> { Set(devices.map(\.port)) }
 
     /// False if an interface is missing, for example because its wireguard-go has died.
-    var isWhole: Bool { devices.allSatisfy { (try? kernel.link($0.name)?.isUp) == true } }
+    var hasAllInterfaces: Bool { devices.allSatisfy { (try? kernel.link($0.name)?.isUp) == true } }
 
     mutating func addKey() throws {
         let secret = try SecureRandom.bytes(SealingKey.byteCount)
         let key = try SealingKey(secret: secret).publicKey
         keys.append(key)
         secrets[key] = secret
-        made = nil
+        applied = nil
     }
 
     mutating func dropOldKey() {
         secrets[keys.removeFirst()] = nil
-        made = nil
+        applied = nil
     }
 
     /// Removes all keys and interfaces, also those of an earlier run.
@@ -81,16 +81,16 @@ struct TunnelSet {
         secrets = [:]
         devices = []
         tunnels = [:]
-        made = nil
+        applied = nil
         for name in Set(names) where name.hasPrefix(WireGuardNames.tunnelPrefix) { try wireGuard.stop(name) }
     }
 
-    mutating func make(_ wanted: Wanted) throws {
-        guard wanted != made else { return }
+    mutating func make(_ desired: DesiredState) throws {
+        guard desired != applied else { return }
         var pairs: [TunnelID: (own: [UInt8], other: [UInt8], site: SiteID)] = [:]
         for own in keys {
-            if !devices.contains(where: { $0.key == own }) { try addDevice(own, wanted) }
-            for (site, gateways) in wanted.keys {
+            if !devices.contains(where: { $0.key == own }) { try addDevice(own, desired) }
+            for (site, gateways) in desired.keys {
                 for (peer, others) in gateways {
                     for other in others {
                         pairs[TunnelID(near: .init(node, own), far: .init(peer, other))] = (own, other, site)
@@ -100,12 +100,12 @@ struct TunnelSet {
         }
         tunnels = tunnels.filter { pairs[$0.key]?.site == $0.value.site }
         for (id, pair) in pairs {
-            if tunnels[id] == nil { try open(id, from: pair.own, to: pair.other, at: pair.site, wanted) }
-            tunnels[id]?.mtu = wanted.mtu
+            if tunnels[id] == nil { try open(id, from: pair.own, to: pair.other, at: pair.site, desired) }
+            tunnels[id]?.mtu = desired.mtu
         }
         for device in devices {
             let peers = tunnels.values.filter { $0.device == device.name }.map { tunnel in
-                let allowed = wanted.prefixes[tunnel.site, default: []] + [IPPrefix(Self.address(of: tunnel.key))]
+                let allowed = desired.prefixes[tunnel.site, default: []] + [IPPrefix(Self.address(of: tunnel.key))]
                 return WireGuardPeer(key: tunnel.key, allowed: allowed, endpoint: .loopback(tunnel.handshakes.number))
             }
             guard keys.contains(device.key), !peers.isEmpty || devices.count(where: { $0.key == device.key }) == 1
@@ -114,11 +114,11 @@ struct TunnelSet {
                 devices.removeAll { $0.name == device.name }
                 continue
             }
-            try kernel.claimLink(device.name, mtu: wanted.mtu)
-            try kernel.setAddresses([wanted.address, Self.address(of: device.key)], on: device.name)
+            try kernel.claimLink(device.name, mtu: desired.mtu)
+            try kernel.setAddresses([desired.address, Self.address(of: device.key)], on: device.name)
             try wireGuard.setPeers(peers, on: device.name)
         }
-        made = wanted
+        applied = desired
     }
 
     private mutating func open(
@@ -126,11 +126,11 @@ struct TunnelSet {
         from own: [UInt8],
         to other: [UInt8],
         at site: SiteID,
-        _ wanted: Wanted
+        _ desired: DesiredState
     ) throws {
         // A gateway that advertises another one's key must not replace that peer on the interface.
-        let taken = Set(tunnels.filter { $0.value.site == site || $0.key.far.key == id.far.key }.map(\.value.device))
-        let device = try devices.first { $0.key == own && !taken.contains($0.name) } ?? addDevice(own, wanted)
+        let usedDevices = Set(tunnels.filter { $0.value.site == site || $0.key.far.key == id.far.key }.map(\.value.device))
+        let device = try devices.first { $0.key == own && !usedDevices.contains($0.name) } ?? addDevice(own, desired)
         tunnels[id] = OpenTunnel(
             device: device.name,
             site: site,
@@ -139,16 +139,16 @@ struct TunnelSet {
             handshakes: try UDPPort(.loopback(0)),
             near: Self.address(of: own),
             far: EchoPort.Target(Self.address(of: other), link: device.index),
-            mtu: wanted.mtu
+            mtu: desired.mtu
         )
     }
 
     @discardableResult
-    private mutating func addDevice(_ key: [UInt8], _ wanted: Wanted) throws -> Device {
+    private mutating func addDevice(_ key: [UInt8], _ desired: DesiredState) throws -> Device {
         deviceCount += 1
         let name =
             WireGuardNames.tunnelPrefix + String(TunnelID.End(node, key).key >> 24 + UInt64(deviceCount), radix: 16)
-        let port = try wireGuard.start(name, secret: secrets[key] ?? [], port: 0, mtu: wanted.mtu)
+        let port = try wireGuard.start(name, secret: secrets[key] ?? [], port: 0, mtu: desired.mtu)
         // Echoes need a route to fe80::/64, which comes with a link-local address. The kernel's WireGuard creates none
         // unless the mode is 3, IN6_ADDR_GEN_MODE_RANDOM.
         try kernel.set("ipv6/conf/\(name)/addr_gen_mode", to: "3")

@@ -5,21 +5,22 @@ import Tunnels
 ///
 /// The file is written before anything else is created and deleted last, so it also shows that cleanup is needed.
 struct Forwarding {
-    private static let switches = ["ipv4/ip_forward", "ipv6/conf/all/forwarding"]
+    private static let forwardingSysctls = ["ipv4/ip_forward", "ipv6/conf/all/forwarding"]
 
     let kernel: any KernelNetwork
     let path: String
 
-    var isNoted: Bool { FileSystem.exists(path) }
-    var familiesThatWereOff: [String] { noted.filter(Self.switches.contains).map { String($0.prefix(4)) } }
+    var hasSaved: Bool { FileSystem.exists(path) }
+    var familiesThatWereOff: [String] { changedSysctls.filter(Self.forwardingSysctls.contains).map { String($0.prefix(4)) } }
 
     /// The sysctls that Godwit has changed.
-    private var noted: [String] { ((try? FileSystem.readText(path)) ?? "").split(separator: "\n").map(String.init) }
+    private var changedSysctls: [String] { ((try? FileSystem.readText(path)) ?? "").split(separator: "\n").map(String.init) }
 
-    func note() throws {
-        guard !isNoted else { return }
-        var keys = Self.switches.filter { kernel.setting($0) == "0" }
-        if keys.contains(Self.switches[1]) {
+    /// Records which sysctls ``enable()`` will change, unless that is recorded already.
+    func saveOriginal() throws {
+        guard !hasSaved else { return }
+        var keys = Self.forwardingSysctls.filter { kernel.setting($0) == "0" }
+        if keys.contains(Self.forwardingSysctls[1]) {
             // With `accept_ra` at 1, a forwarding machine ignores router advertisements and loses its default route.
             let names = try kernel.links().filter { !$0.isOurs }.map(\.name) + ["default"]
             keys = names.map { "ipv6/conf/\($0)/accept_ra" }.filter { kernel.setting($0) == "1" } + keys
@@ -28,19 +29,19 @@ struct Forwarding {
         try FileSystem.replace(path, with: keys.map { $0 + "\n" }.joined())
     }
 
-    func switchOn() throws {
-        for key in noted where !Self.switches.contains(key) && kernel.setting(key) == "1" {
+    func enable() throws {
+        for key in changedSysctls where !Self.forwardingSysctls.contains(key) && kernel.setting(key) == "1" {
             try kernel.set(key, to: "2")
         }
-        for key in Self.switches { try kernel.set(key, to: "1") }
+        for key in Self.forwardingSysctls { try kernel.set(key, to: "1") }
     }
 
     func restore() throws {
-        for key in noted.reversed() {
-            let (ours, before) = Self.switches.contains(key) ? ("1", "0") : ("2", "1")
-            if kernel.setting(key) == ours { try kernel.set(key, to: before) }
+        for key in changedSysctls.reversed() {
+            let (changedValue, originalValue) = Self.forwardingSysctls.contains(key) ? ("1", "0") : ("2", "1")
+            if kernel.setting(key) == changedValue { try kernel.set(key, to: originalValue) }
         }
     }
 
-    func forget() throws { try FileSystem.removeAll(path) }
+    func deleteSaved() throws { try FileSystem.removeAll(path) }
 }

@@ -14,11 +14,11 @@ extension NetworkPlan {
     package func route(_ prefix: IPPrefix, via member: NetworkMember) -> KernelRoute { route(prefix, member.address) }
 
     private func route(_ prefix: IPPrefix, _ via: IPv4Address?) -> KernelRoute {
-        func fitted(_ address: IPv4Address) -> IPAddress {
+        func inSameFamily(_ address: IPv4Address) -> IPAddress {
             prefix.address.isIPv6 ? settings.ipv6(address) : IPAddress(address)
         }
         let device = via == nil ? NetworkNames.bridge : NetworkNames.site
-        return KernelRoute(prefix, via: via.map(fitted), device: device, source: fitted(own.address))
+        return KernelRoute(prefix, via: via.map(inSameFamily), device: device, source: inSameFamily(own.address))
     }
 
     var siteRoutes: [KernelRoute] {
@@ -34,11 +34,11 @@ extension NetworkPlan {
         // Silently drop packets for containers that have left the site. The tunnels learn of a migration a moment
         // later, and peers must not get "unreachable" meanwhile.
         let routed = Set(routes.map(\.prefix))
-        let left = containers.map(\.address).filter(site.subnet.contains).flatMap { settings.both($0) }
-        routes += left.filter { !routed.contains($0) }.map { KernelRoute($0, device: nil) }
+        let subnetContainers = containers.map(\.address).filter(site.subnet.contains).flatMap { settings.both($0) }
+        routes += subnetContainers.filter { !routed.contains($0) }.map { KernelRoute($0, device: nil) }
         // Packets without a tunnel must not leave unencrypted through the machine's default route.
-        let elsewhere = sites.filter { $0.site != own.site }.flatMap(\.lans)
-        return routes + (containerNetworks + elsewhere).map { KernelRoute($0, device: nil) }
+        let remoteLANs = sites.filter { $0.site != own.site }.flatMap(\.lans)
+        return routes + (containerNetworks + remoteLANs).map { KernelRoute($0, device: nil) }
     }
 
     /// The policy routing rules.
@@ -79,7 +79,7 @@ extension NetworkPlan {
     /// A wider route through a router, or a route to another site's LAN, does not count: that is how packets reach the
     /// gateways.
     func collisions(with routes: [KernelRoute]) -> [(prefix: IPPrefix, sentence: String)] {
-        let ours = sites.map { $0.claims[0] } + settings.claims
+        let clusterClaims = sites.map { $0.claims[0] } + settings.claims
         let lans = sites.filter { $0.site != own.site }.flatMap { $0.claims.dropFirst() }
         let gateways = (site(own.site)?.gatewayAddresses ?? []) + gateways(of: own.site).map(\.underlay)
         return routes.compactMap { route in
@@ -88,8 +88,8 @@ extension NetworkPlan {
             }
             let claim =
                 route.via == nil
-                ? (ours + lans).first { $0.prefix.overlaps(route.prefix) }
-                : ours.first { $0.prefix.contains(route.prefix) }
+                ? (clusterClaims + lans).first { $0.prefix.overlaps(route.prefix) }
+                : clusterClaims.first { $0.prefix.contains(route.prefix) }
             guard let claim else { return nil }
             return (
                 route.prefix,

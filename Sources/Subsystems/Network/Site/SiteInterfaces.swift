@@ -15,7 +15,7 @@ struct SiteInterfaces {
     init(_ kernel: any KernelNetwork) { self.kernel = kernel }
 
     /// Throws if the plan's addresses or interface names are already in use on this machine.
-    func requireVacant(for plan: NetworkPlan) throws {
+    func requireNoConflicts(for plan: NetworkPlan) throws {
         // One of these addresses may be that of the machine's router.
         let taken = [plan.settings.gateway, plan.own.address].flatMap { plan.settings.both($0) }
         for (prefix, sentence) in plan.collisions(with: try kernel.machineRoutes()) {

@@ -150,13 +150,13 @@ extension ContainerRuntime {
             isFenced: request.isFenced,
             keepsMoreLogs: request.keepsMoreLogs
         )
-        try await waitUntilTaken(start.file, in: folder)
+        try await waitUntilConsumed(start.file, in: folder)
         // Limits are set after the start, because Apptainer itself needs more than a small job is allowed.
         try tree.setLimits(weight: request.cpuAllocation, cpu: request.cpuLimit, memory: request.memoryLimit)
         return running
     }
 
-    private func waitUntilTaken(_ file: String, in folder: ContainerFolder) async throws {
+    private func waitUntilConsumed(_ file: String, in folder: ContainerFolder) async throws {
         let end = ContinuousClock.now + configuration.startTimeout
         while true {
             let exit = folder.readExit()
@@ -164,12 +164,12 @@ extension ContainerRuntime {
             guard exit == nil, ContinuousClock.now < end else {
                 let log = (try? FileSystem.readText(folder.logs + "/0000000001.log")) ?? ""
                 // The message follows the timestamp, the stream name and the partial-line flag.
-                let said = lastErrorLine(of: log).split(separator: " ", maxSplits: 3).last ?? ""
+                let message = lastErrorLine(of: log).split(separator: " ", maxSplits: 3).last ?? ""
                 throw ContainerError(
                     exit == nil ? .timedOut : .runtimeFailed,
                     exit == nil
                         ? "Apptainer did not start the container within \(configuration.startTimeout.text)."
-                        : "Apptainer could not start the container: \(said)",
+                        : "Apptainer could not start the container: \(message)",
                     remedy: "Check the job's mounts, and `godwitd doctor` on this node."
                 )
             }

@@ -12,7 +12,7 @@ struct ApptainerRoot {
     private static let copyLimit = ByteCount.mebibytes(1)
     private static let mountLimit = 1000
     /// Apptainer mounts these itself.
-    private static let provided = ["/proc", "/sys", "/dev"]
+    private static let apptainerMounts = ["/proc", "/sys", "/dev"]
 
     /// The mounts and entries that make up the root file system; stored in the container's folder.
     struct Layout: Codable {
@@ -65,7 +65,7 @@ struct ApptainerRoot {
     private mutating func make(_ specification: RuntimeSpecification, _ outputs: [String]) throws {
         let process = specification.process
         let home = process.env.first { $0.hasPrefix("HOME=/") }.map { String($0.dropFirst(5)) } ?? "/"
-        for path in Self.provided + ["/etc", "/run", "/tmp", "/var/tmp", home, process.cwd] { try makeFolder(path) }
+        for path in Self.apptainerMounts + ["/etc", "/run", "/tmp", "/var/tmp", home, process.cwd] { try makeFolder(path) }
         for output in outputs {
             // Create only folders that the image has, because the job may expect to create the rest itself.
             var names = resolved(
@@ -76,23 +76,23 @@ struct ApptainerRoot {
             while !names.isEmpty, FileSystem.status(image + Self.path(names))?.kind != .folder { names.removeLast() }
             try makeFolder(Self.path(names))
         }
-        let given = specification.nodeMounts(beside: folder).filter { $0.target != "/sys" }
+        let jobMounts = specification.nodeMounts(beside: folder).filter { $0.target != "/sys" }
         let devices = (specification.linux.devices ?? []).map {
             Bind(source: $0.path, target: $0.path, isReadOnly: false)
         }
-        var binds = given.map { Bind(source: $0.source, target: resolved($0.target), isReadOnly: $0.isReadOnly) }
+        var binds = jobMounts.map { Bind(source: $0.source, target: resolved($0.target), isReadOnly: $0.isReadOnly) }
         // Apptainer fails if all of /etc is mounted, as it is for jobs that use the node's own software.
-        let hasNodeSettings = binds.contains { $0.source == "/etc" && $0.target == "/etc" }
-        binds.removeAll { hasNodeSettings && $0.target == "/etc" }
+        let mountsHostEtc = binds.contains { $0.source == "/etc" && $0.target == "/etc" }
+        binds.removeAll { mountsHostEtc && $0.target == "/etc" }
         for bind in binds { try makeMountPoint(for: bind) }
         for name in ["hosts", "resolv.conf", "hostname"] {
             let path = resolved("/etc") + "/" + name
             guard FileSystem.status(folder.upper + path) == nil else { continue }
             try FileSystem.writePlain(try FileSystem.read(folder.network(name)), to: folder.upper + path)
-            note(path)
+            recordEntry(path)
         }
-        let skipped = Set(binds.map(\.target) + Self.provided)
-        if hasNodeSettings { try fill("/etc", from: "", skipping: skipped) }
+        let skipped = Set(binds.map(\.target) + Self.apptainerMounts)
+        if mountsHostEtc { try fill("/etc", from: "", skipping: skipped) }
         try fill("", from: image, skipping: skipped)
         layout.mounts += binds + devices
     }
@@ -132,7 +132,7 @@ struct ApptainerRoot {
             layout.borrowed.append(Entry(path: bind.target))
         } else {
             _ = try FileSystem.create(folder.upper + bind.target, mode: 0o644)
-            note(bind.target)
+            recordEntry(bind.target)
         }
     }
 
@@ -148,7 +148,7 @@ struct ApptainerRoot {
             switch status.kind {
             case .symbolicLink:
                 try FileSystem.link(folder.upper + entry, to: FileSystem.linkTarget(image + entry) ?? "")
-                note(entry)
+                recordEntry(entry)
             case .file where status.size <= Self.copyLimit: try copy(entry, from: image, status)
             case .folder where (try? FileSystem.list(image + entry))?.isEmpty != false: try makeFolder(entry)
             case .file, .folder:
@@ -169,10 +169,10 @@ struct ApptainerRoot {
         let (seconds, rest) = status.modified.rawValue.quotientAndRemainder(dividingBy: 1_000_000_000)
         let time = timespec(tv_sec: Int(seconds), tv_nsec: Int(rest))
         _ = unsafe futimens(copy.rawValue, [time, time])
-        note(path)
+        recordEntry(path)
     }
 
-    private mutating func note(_ path: String) {
+    private mutating func recordEntry(_ path: String) {
         layout.borrowed.append(Entry(path: path, modified: FileSystem.status(folder.upper + path)?.modified.rawValue))
     }
 

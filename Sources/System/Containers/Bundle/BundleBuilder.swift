@@ -27,10 +27,10 @@ struct BundleBuilder {
     func specification(for request: StartRequest) throws -> RuntimeSpecification {
         let image = request.image
         // These are the rules of Kubernetes for `command` and `args`.
-        let isGiven = !request.command.isEmpty || !request.arguments.isEmpty
+        let overridesCommand = !request.command.isEmpty || !request.arguments.isEmpty
         var arguments =
             (request.command.isEmpty ? image.entryPoint : request.command)
-            + (isGiven ? request.arguments : image.command)
+            + (overridesCommand ? request.arguments : image.command)
         guard !arguments.isEmpty else {
             throw ContainerError(
                 .programInvalid,
@@ -60,8 +60,8 @@ struct BundleBuilder {
         let granted = unixUser == nil ? request.setup.capabilities : []
         let bounding = granted.map { "CAP_" + $0 }
         let capabilities = user.uid == 0 ? bounding : []
-        let nodeMounts = image.key.isOfNode ? NodeRootImage.mounts : []
-        let hidden = privatePaths.filter { path in nodeMounts.contains { path.hasPrefix($0.destination + "/") } }
+        let nodeMounts = image.key.isNodeRoot ? NodeRootImage.mounts : []
+        let maskedPrivatePaths = privatePaths.filter { path in nodeMounts.contains { path.hasPrefix($0.destination + "/") } }
         let binds = try (request.mounts + request.suppliedMounts.map(\.mount)).map(bind)
         let mounts = try nodeMounts + standardMounts(request) + Self.nested(binds + devices.mounts)
         // The job's Unix user cannot traverse the parents of a supplied mount, so reach it through its descriptor.
@@ -141,9 +141,9 @@ struct BundleBuilder {
                     + (networkPath.map { [.init(type: "network", path: $0)] } ?? []),
                 cgroupsPath: cgroupPath,
                 resources: resources(request, devices: devices, processLimit: processLimit),
-                devices: devices.nodes.isEmpty ? nil : devices.nodesToMake,
+                devices: devices.nodes.isEmpty ? nil : devices.nodesToCreate,
                 seccomp: SeccompProfile.standard.opened(for: granted),
-                maskedPaths: (Self.maskedFiles + MaskedFolders.all).sorted() + hidden,
+                maskedPaths: (Self.maskedFiles + MaskedFolders.all).sorted() + maskedPrivatePaths,
                 readonlyPaths: Self.readonlyPaths
             )
         )
@@ -159,8 +159,8 @@ struct BundleBuilder {
             specification.addNetworkNamespace()
         }
         if let portable { specification.makePortable(as: portable.hostUser, criu: portable.criu, in: folder) }
-        if portable != nil || !privileges.isRoot { specification.fitUserNamespace(hasAllIDs: hasAllIDs) }
-        if !privileges.isRoot { specification.fitRootlessAgent() }
+        if portable != nil || !privileges.isRoot { specification.adaptToUserNamespace(hasAllIDs: hasAllIDs) }
+        if !privileges.isRoot { specification.adaptToRootlessAgent() }
         return specification
     }
 
@@ -179,7 +179,7 @@ struct BundleBuilder {
         guard let unixUser else { return try body(image.rootFolder) }
         // Initialize this static now, because the Unix user may not be able to read the agent's executable.
         _ = ContainerFiles.own
-        if image.key.isOfFolder { return try unixUser.withRights { try body(image.rootFolder) } }
+        if image.key.isHostFolder { return try unixUser.withRights { try body(image.rootFolder) } }
         // The Unix user cannot traverse the parents of an unpacked image, so reach it through a descriptor.
         let root = try HeldFile(image.rootFolder)
         return try withExtendedLifetime(root) { try unixUser.withRights { try body(root.path) } }

@@ -10,7 +10,7 @@ struct ContainerFiles {
     /// The bind mounts, outermost first.
     let mounts: [(target: [Substring], source: String)]
     /// The mount points that are not bind mounts, such as `/proc`.
-    private let others: [[Substring]]
+    private let runtimeMounts: [[Substring]]
     /// The user that the container runs as.
     let user: RuntimeSpecification.Process.User
 
@@ -18,15 +18,15 @@ struct ContainerFiles {
         self.root = root
         self.user = user
         self.mounts = mounts.filter { $0.type == "bind" }.map { ($0.destination.split(separator: "/"), $0.source) }
-        others = mounts.filter { $0.type != "bind" }.map { $0.destination.split(separator: "/") }
+        runtimeMounts = mounts.filter { $0.type != "bind" }.map { $0.destination.split(separator: "/") }
     }
 
     /// Translates a container path to a host path, following links as the container would; nil for a loop of links.
     func hostPath(of path: String) -> String? {
-        var left = Array(path.split(separator: "/").reversed())
+        var remaining = Array(path.split(separator: "/").reversed())
         var place: [Substring] = []
         var links = 0
-        while let name = left.popLast() {
+        while let name = remaining.popLast() {
             if name == "." { continue }
             if name == ".." {
                 _ = place.popLast()
@@ -41,7 +41,7 @@ struct ContainerFiles {
             links += 1
             if links > Self.symbolicLinkLimit { return nil }
             if target.hasPrefix("/") { place = [] }
-            left += target.split(separator: "/").reversed()
+            remaining += target.split(separator: "/").reversed()
         }
         return nodePath(place)
     }
@@ -63,7 +63,7 @@ struct ContainerFiles {
     /// The interpreter of an executable script, if it is missing from the container; otherwise nil.
     func missingInterpreter(of path: String) -> String? {
         guard let head = head(of: path), head.starts(with: "#!".utf8), let interpreter = Self.interpreter(head),
-            interpreter.hasPrefix("/"), !isElsewhere(interpreter), let place = hostPath(of: interpreter)
+            interpreter.hasPrefix("/"), !isOnRuntimeMount(interpreter), let place = hostPath(of: interpreter)
         else { return nil }
         // Only a missing file counts: on a network file system, the job's user may read what root cannot.
         do throws(SystemError) { _ = try FileSystem.readHead(place, count: 1) } catch {
@@ -73,9 +73,9 @@ struct ContainerFiles {
     }
 
     /// Whether a path is on a file system that is mounted only when the container starts.
-    private func isElsewhere(_ path: String) -> Bool {
+    private func isOnRuntimeMount(_ path: String) -> Bool {
         let parts = path.split(separator: "/")
-        return others.contains { parts.starts(with: $0) }
+        return runtimeMounts.contains { parts.starts(with: $0) }
     }
 
     private static func interpreter(_ head: [UInt8]) -> String? {

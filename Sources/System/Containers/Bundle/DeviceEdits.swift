@@ -13,7 +13,7 @@ struct DeviceEdits {
     var groups: Set<UInt32> = []
 
     /// The device nodes that must be created, because they are not bind-mounted.
-    var nodesToMake: [RuntimeSpecification.Device] {
+    var nodesToCreate: [RuntimeSpecification.Device] {
         nodes.filter { node in !mounts.contains { $0.destination == node.path } }
     }
 

@@ -15,7 +15,7 @@ enum InitProcess {
     /// An option that names a stop signal, and the real-time signal that makes the init send it to every process.
     private static let stopAll: (option: String, signal: Int32) = ("--stop-all=", 42)
     /// Programs that are init systems themselves; some refuse to run except as PID 1.
-    private static let ownInits: Set = [
+    private static let knownInits: Set = [
         "catatonit", "docker-init", "dumb-init", "init", "my_init", "openrc-init", "runit", "runit-init", "runsvdir",
         "s6-svscan", "systemd", "tini", "tini-static",
     ]
@@ -30,15 +30,15 @@ enum InitProcess {
         directory: String,
         in files: ContainerFiles
     ) throws(ContainerError) -> [String] {
-        guard let program = arguments.first, !ownInits.contains(FileSystem.name(of: program)) else { return arguments }
-        func place(_ path: String) -> String { path.hasPrefix("/") ? path : "\(directory)/\(path)" }
+        guard let program = arguments.first, !knownInits.contains(FileSystem.name(of: program)) else { return arguments }
+        func absolute(_ path: String) -> String { path.hasPrefix("/") ? path : "\(directory)/\(path)" }
         let candidates =
             program.contains("/")
             ? [program] : searchPath.split(separator: ":").map { "\($0)/\(program)" }
         // Like runc, take the first match that the user may execute, even if it is not a valid program.
-        guard let found = candidates.first(where: { files.isExecutable(place($0)) }) else { return arguments }
-        if let interpreter = files.missingInterpreter(of: place(found)) { throw isMissing(interpreter, of: found) }
-        return files.isProgram(place(found)) ? [path, found] + arguments : arguments
+        guard let found = candidates.first(where: { files.isExecutable(absolute($0)) }) else { return arguments }
+        if let interpreter = files.missingInterpreter(of: absolute(found)) { throw missingInterpreterError(interpreter, of: found) }
+        return files.isProgram(absolute(found)) ? [path, found] + arguments : arguments
     }
 
     /// Adds the option that sends the stop signal to all processes; does nothing without an init.
@@ -85,7 +85,7 @@ enum InitProcess {
         return arguments.first == path && first?.hasPrefix(stopAll.option) == true ? stopAll.signal : nil
     }
 
-    private static func isMissing(_ interpreter: String, of script: String) -> ContainerError {
+    private static func missingInterpreterError(_ interpreter: String, of script: String) -> ContainerError {
         guard interpreter.hasSuffix("\r") else {
             return ContainerError(
                 .programInvalid,

@@ -10,7 +10,7 @@ extension RuntimeSpecification {
     var isShifted: Bool { linux.uidMappings?.first.map { $0.hostID != 0 } ?? false }
 
     /// Removes the settings that the kernel rejects in a user namespace that owns neither the network nor the cgroups.
-    mutating func fitUserNamespace(hasAllIDs: Bool) {
+    mutating func adaptToUserNamespace(hasAllIDs: Bool) {
         linux.namespaces.removeAll { $0.type == "cgroup" }
         linux.maskedPaths.append("/sys/fs/cgroup")
         mounts.removeAll { $0.type == "cgroup" }
@@ -29,7 +29,7 @@ extension RuntimeSpecification {
     }
 
     /// Adapts the mounts to a rootless agent's user namespace.
-    mutating func fitRootlessAgent() {
+    mutating func adaptToRootlessAgent() {
         // The kernel rejects a non-recursive bind mount there, because it would reveal files that submounts hide.
         for index in mounts.indices { mounts[index].options.replace(["bind"], with: ["rbind"]) }
     }

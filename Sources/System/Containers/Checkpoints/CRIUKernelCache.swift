@@ -12,18 +12,18 @@ package enum CRIUKernelCache {
     /// The largest accepted cache; it is normally about 1 KiB.
     private static let byteLimit = 64 << 10
 
-    private static var isKeptByCRIU: Bool { (try? FileSystem.space(at: folder).isMemory) ?? true }
+    private static var isCachedByCRIU: Bool { (try? FileSystem.space(at: folder).isMemory) ?? true }
 
     /// Runs CRIU's probe in a mount namespace in which `/run` is a tmpfs, and saves the result.
     ///
     /// Does nothing if CRIU caches the result itself. A stale file is replaced or removed.
     ///
-    /// - Parameter candidates: names or paths of CRIU; the first that is there is taken.
-    /// - Returns: why it could not be kept, so that CRIU asks in each run; nil when it is kept.
+    /// - Parameter candidates: names or paths of CRIU; the first that exists is used.
+    /// - Returns: why the result could not be cached, or nil on success.
     package static func renew(_ candidates: [String]) async -> String? {
-        if isKeptByCRIU { return nil }
+        if isCachedByCRIU { return nil }
         do {
-            try FileSystem.writeAtomically(try await answers(candidates), to: path, mode: 0o600)
+            try FileSystem.writeAtomically(try await runProbe(candidates), to: path, mode: 0o600)
             return nil
         } catch {
             bestEffort("remove CRIU's stale kernel cache") { try FileSystem.removeAll(path) }
@@ -31,7 +31,7 @@ package enum CRIUKernelCache {
         }
     }
 
-    private static func answers(_ candidates: [String]) async throws -> [UInt8] {
+    private static func runProbe(_ candidates: [String]) async throws -> [UInt8] {
         let criu = try candidates.lazy.compactMap(Tool.find).first ?? Tool("criu").path
         let script = #"mount -t tmpfs -o size=1m,mode=0700 godwit /run && "$1" check >/dev/null 2>&1; exec cat "$2""#
         let result = try await Tool("unshare", package: "util-linux").run(

@@ -17,10 +17,10 @@ enum CRIULog {
             // limits.
             guard line.contains("Error ("), !line.contains("RLIMIT_NOFILE") else { continue }
             // Cut the line at a function call's file name, which may identify a patient and can contain any character.
-            let hidden = [FunctionCall.inputFolder, FunctionCall.outputFolder].compactMap {
+            let cutPositions = [FunctionCall.inputFolder, FunctionCall.outputFolder].compactMap {
                 line.firstRange(of: $0.dropFirst() + "/")?.upperBound
             }
-            let line = hidden.min().map { line[..<$0] + "..." } ?? line
+            let line = cutPositions.min().map { line[..<$0] + "..." } ?? line
             found.append(line.hasSuffix("Address already in use") ? "\(line) (\(port))" : String(line))
             if found.count == limit { break }
         }
@@ -87,8 +87,8 @@ enum CRIULog {
 
     /// Returns the text of a line such as `(00.012) 7: Error (criu/x.c:12): text`.
     private static func withoutPrefix(_ line: String) -> String {
-        guard let mark = line.firstRange(of: "): ") else { return line }
-        return String(line[mark.upperBound...])
+        guard let pattern = line.firstRange(of: "): ") else { return line }
+        return String(line[pattern.upperBound...])
     }
 }
 
@@ -103,7 +103,7 @@ extension CRIULog {
 
     struct Cause {
         /// The substrings that a log line must contain, in this order.
-        var marks: [String]
+        var patterns: [String]
         /// The message template; here and in `remedy`, `%N` is the text between marks N and N + 1.
         var reason: String
         var remedy: String
@@ -112,8 +112,8 @@ extension CRIULog {
         func meaning(of error: String) -> Meaning? {
             var rest = error
             var parts: [String] = []
-            for mark in marks {
-                guard let found = rest.firstRange(of: mark) else { return nil }
+            for pattern in patterns {
+                guard let found = rest.firstRange(of: pattern) else { return nil }
                 parts.append(String(rest[..<found.lowerBound]))
                 rest = String(rest[found.upperBound...])
             }
@@ -133,55 +133,55 @@ extension CRIULog {
 
     private static let dumpCauses: [Cause] = [
         Cause(
-            marks: ["send_fds failed"],
+            patterns: ["send_fds failed"],
             reason: "the program has a descriptor open that CRIU cannot dump, such as io_uring.",
             remedy:
                 "Disable io_uring in the program; Godwit's containers normally block it, so that programs fall "
                 + "back to other calls."
         ),
         Cause(
-            marks: ["Connected TCP socket"],
+            patterns: ["Connected TCP socket"],
             reason: "the program has an established TCP connection.",
             remedy: "Allow it with `checkpoint.tcpEstablished: true`, or close connections before a checkpoint."
         ),
         Cause(
-            marks: ["unix: Dangling connection"],
+            patterns: ["unix: Dangling connection"],
             reason: "the program is connected to a Unix socket of a process outside the container.",
             remedy: "Do not mount sockets of the node into a job that is to be checkpointed."
         ),
         Cause(
-            marks: ["Can't dump ghost file ", " of ", " size"],
+            patterns: ["Can't dump ghost file ", " of ", " size"],
             reason: "the program holds %1 open, a deleted file that is larger than the limit.",
             remedy: "Change the program so that it does not delete large files while they are open."
         ),
         Cause(
-            marks: ["Can't create link remap for ", ". Use"],
+            patterns: ["Can't create link remap for ", ". Use"],
             reason: "the program holds %1 open, whose name was deleted while another name remains.",
             remedy: "Close such files before a checkpoint."
         ),
         Cause(
-            marks: ["fsnotify: ", "Can't dump that handle"],
+            patterns: ["fsnotify: ", "Can't dump that handle"],
             reason: "the program watches a file or folder for changes (inotify) that is not there any more, "
                 + "or is not among the first 200,000 files of the container.",
             remedy: "Let the program end such watches before a checkpoint."
         ),
         Cause(
-            marks: ["Can't lookup mount"],
+            patterns: ["Can't lookup mount"],
             reason: "the program holds a POSIX message queue open, or a file that lies outside the container.",
             remedy: "Let it close them before a checkpoint."
         ),
         Cause(
-            marks: ["Can't dump file", "of that type"],
+            patterns: ["Can't dump file", "of that type"],
             reason: "the program has a device open that CRIU cannot checkpoint.",
             remedy: "A GPU must be released first; other devices cannot be checkpointed."
         ),
         Cause(
-            marks: ["Can't get rlimit"],
+            patterns: ["Can't get rlimit"],
             reason: "the program does not run as root, and this node lacks the capability CAP_SYS_RESOURCE.",
             remedy: "Give the agent that capability, or let the job run as root."
         ),
         Cause(
-            marks: ["found while seizing"],
+            patterns: ["found while seizing"],
             reason: "a process of the container cannot be stopped; a debugger may be attached to it.",
             remedy: "Detach it (gdb, strace) and try again."
         ),
@@ -189,51 +189,51 @@ extension CRIULog {
 
     private static let restoreCauses: [Cause] = [
         Cause(
-            marks: ["Can't open file ", " on restore: No such file"],
+            patterns: ["Can't open file ", " on restore: No such file"],
             reason: "the file /%1, which the program had open, is missing.",
             remedy: "Put it back in the mounted folder.",
             isOutside: true
         ),
         Cause(
-            marks: ["Can't open file ", " on restore"],
+            patterns: ["Can't open file ", " on restore"],
             reason: "the file /%1, which the program had open, cannot be opened.",
             remedy: "Look at the mounted folder and its permissions.",
             isOutside: true
         ),
         Cause(
-            marks: ["): File ", " has bad size ", " (expect ", ")"],
+            patterns: ["): File ", " has bad size ", " (expect ", ")"],
             reason: "the file /%1, which the program had open, has %2 bytes and had %3 at the checkpoint.",
             remedy: "Put it back as it was. If it has only grown, save what is new in it; then "
                 + "`truncate --size=%3` on the node's file is enough.",
             isOutside: true
         ),
         Cause(
-            marks: ["): File ", " has bad build-ID"],
+            patterns: ["): File ", " has bad build-ID"],
             reason: "the program or library /%1 has changed since the checkpoint.",
             remedy: "Put back the original build.",
             isOutside: true
         ),
         Cause(
-            marks: ["): File ", " has bad mode"],
+            patterns: ["): File ", " has bad mode"],
             reason: "the file /%1, which the program had open, has different permissions than at the checkpoint.",
             remedy: "Restore its original permissions.",
             isOutside: true
         ),
         Cause(
-            marks: ["Address already in use (", ")"],
+            patterns: ["Address already in use (", ")"],
             reason: "the %1, which the program uses, is taken on this node.",
             remedy:
                 "Stop the process that uses it. The kernel holds the ports of a killed container for a minute.",
             isOutside: true
         ),
         Cause(
-            marks: ["Cannot assign requested address"],
+            patterns: ["Cannot assign requested address"],
             reason: "an address that the program uses does not exist on this node.",
             remedy: "Give the node that address, or restore the job where the address is.",
             isOutside: true
         ),
         Cause(
-            marks: ["killed by signal 9"],
+            patterns: ["killed by signal 9"],
             reason: "its processes were killed before they ran, as happens when memory runs out.",
             remedy: "Free memory on this node, or give the job more.",
             isOutside: true

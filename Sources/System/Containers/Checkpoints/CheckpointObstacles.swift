@@ -116,10 +116,10 @@ struct ObstacleSearch {
         for file in ["tcp", "tcp6"] {
             guard let text = try? FileSystem.readText("/proc/\(first)/net/\(file)", limit: 64 << 20) else { continue }
             for line in text.split(separator: "\n").dropFirst() {
-                let words = line.split(separator: " ")
-                guard words.count > 9, let inode = UInt64(words[9]), let process = sockets[inode],
-                    let state = UInt64(words[3], radix: 16),
-                    let socket = TCPSocket(local: .init(hex: words[1]), remote: .init(hex: words[2]), state: state)
+                let fields = line.split(separator: " ")
+                guard fields.count > 9, let inode = UInt64(fields[9]), let process = sockets[inode],
+                    let state = UInt64(fields[3], radix: 16),
+                    let socket = TCPSocket(local: .init(hex: fields[1]), remote: .init(hex: fields[2]), state: state)
                 else { continue }
                 found.append((socket, process))
             }

@@ -37,7 +37,7 @@ package struct CheckpointOptions: Sendable {
     }
 
     /// Whether CRIU itself kills the container, which is required to preserve TCP connections on the node's network.
-    var endsInCRIU: Bool { tcpEstablished && afterwards == .kill }
+    var isKilledByCRIU: Bool { tcpEstablished && afterwards == .kill }
 }
 
 /// The location, size and timing of a finished dump.

@@ -43,7 +43,7 @@ extension ContainerRuntime {
                 remedy: "Submit the job with `checkpoint.portable: true`."
             )
         }
-        guard specification.attendedProgram == nil else {
+        guard specification.interactiveProgram == nil else {
             throw ContainerError(
                 .checkpointObstructed,
                 "The job's program is attached to a user's terminal or input.",
@@ -106,7 +106,7 @@ extension ContainerRuntime {
     /// Thaws a container that a checkpoint left frozen, and restores its CPU quota; does nothing for other containers.
     package func thaw(_ id: ContainerID) async throws {
         let folder = try existingFolder(of: id)
-        guard let mark = try? FileSystem.readLine(folder.freezeMark) else { return }
+        guard let marker = try? FileSystem.readLine(folder.freezeMarker) else { return }
         let group = try group(of: id)
         for pid in (try? group.processes()) ?? [] { TCPRepair.end(in: pid) }
         // A separate task runs even if the caller is cancelled; the container would otherwise stay disconnected.
@@ -114,20 +114,20 @@ extension ContainerRuntime {
             try await Task(name: "thaw.rules") { try await removeLazyDumpRules(of: id) }.value
         }
         do {
-            if let quota = Double(mark) { try group.setCPULimit(VCPUCount(quota)) }
+            if let quota = Double(marker) { try group.setCPULimit(VCPUCount(quota)) }
             if group is Cgroup, isPortable(id) { try group.signalAll(SIGCONT) }
             try unfreeze(id)
         } catch let error as SystemError {
             if !error.isAbsent { throw ContainerError(error, while: "thawing \(id)") }
         }
-        bestEffort("remove the freeze marker", of: id) { try FileSystem.removeAll(folder.freezeMark) }
+        bestEffort("remove the freeze marker", of: id) { try FileSystem.removeAll(folder.freezeMarker) }
     }
 
     /// Returns CRIU's options for ``MaskedFolders``; empty if the process has exited, which the dump then reports.
     private func maskOptions(of pid: Int32) async throws -> String {
         guard let text = try? FileSystem.read("/proc/\(pid)/mountinfo", limit: 64 << 20) else { return "" }
         let mounts = try MountEntry.parse(text.span)
-        return MaskedFolders.dumpOptions(mounts: mounts, leavesOut: await leavesOutMasks())
+        return MaskedFolders.dumpOptions(mounts: mounts, leavesOut: await omitsMasks())
     }
 
     private func dump(
@@ -158,27 +158,27 @@ extension ContainerRuntime {
             let quota = try group.cpuQuota()
             // Write the marker before the freeze, so that a restarted agent can thaw the container and restore its
             // quota.
-            let mark = "\(quota.map { "\($0.rawValue)" } ?? "none")\n\(options.folder)\n"
-            try FileSystem.writePlain(Array(mark.utf8), to: folder.freezeMark)
+            let marker = "\(quota.map { "\($0.rawValue)" } ?? "none")\n\(options.folder)\n"
+            try FileSystem.writePlain(Array(marker.utf8), to: folder.freezeMarker)
             try await lockNetwork(of: id)
             // With the bridge locked, CRIU need not kill the container: no reset reaches a peer. See `cutNetwork(of:)`.
-            let endsInCRIU = options.endsInCRIU && !isNetworkLocked(of: id) && !isPortable
+            let isKilledByCRIU = options.isKilledByCRIU && !isNetworkLocked(of: id) && !isPortable
             // Remapped links are checked after the dump, which is too late if CRIU has killed the container.
-            let remapOption = endsInCRIU ? "" : "link-remap\n"
+            let remapOption = isKilledByCRIU ? "" : "link-remap\n"
             let container = try folder.readSpecification()
-            let locks = needsCRIULock(id, container)
+            let criuLocksNetwork = needsCRIULock(id, container)
             let dumpOptions =
-                criuOptions(locksNetwork: locks) + options.lazyOptions + watchedOptions + cgroupOption
+                criuOptions(locksNetwork: criuLocksNetwork) + options.lazyOptions + watchedOptions + cgroupOption
                 + maskOptions + remapOption
             try withErrorContext("writing CRIU's options") { () throws(SystemError) in
                 try FileSystem.writePlain(Array(dumpOptions.utf8), to: folder.criuOptions)
             }
             let dumper = Dumper {
                 if isPortable { return try await self.dumpPortable(id, folder, options) }
-                try await self.dumpProcesses(id, folder, options, endsInCRIU: endsInCRIU)
+                try await self.dumpProcesses(id, folder, options, isKilledByCRIU: isKilledByCRIU)
             }
             // Start CRIU early, unless connections need further steps between the freeze and the dump.
-            if !endsInCRIU, !isPortable, !isNetworkLocked(of: id) { await dumper.begin(heldAt: folder.criuOptions) }
+            if !isKilledByCRIU, !isPortable, !isNetworkLocked(of: id) { await dumper.begin(heldAt: folder.criuOptions) }
             let takenAt = WallClock.now()
             let start = MonotonicClock.nanoseconds()
             do {
@@ -198,12 +198,12 @@ extension ContainerRuntime {
             async let cut: Void = cutNetwork(of: id)
             // Nothing in the container runs and CRIU writes only folders of its own, so the layer is final now.
             async let layer = capture(folder.upper, to: "\(options.folder)/layer.tar", isPortable: isPortable)
-            if endsInCRIU { _ = try await layer }
+            if isKilledByCRIU { _ = try await layer }
             let dumping: Duration
             do {
                 dumping = try await dumper.finish()
-                try await settleConnections(after: options, container, wasLocked: locks)
-                try requireKeptNames("\(options.folder)/images", of: id)
+                try await verifyDumpedConnections(after: options, container, wasLocked: criuLocksNetwork)
+                try requireNoRemappedLinks("\(options.folder)/images", of: id)
             } catch {
                 _ = try? await layer
                 _ = try? await cut
@@ -246,7 +246,7 @@ extension ContainerRuntime {
         }
     }
 
-    /// Runs `runc checkpoint`, which leaves the container alive unless `endsInCRIU` is set.
+    /// Runs `runc checkpoint`, which leaves the container alive unless `isKilledByCRIU` is set.
     ///
     /// To preserve connections, CRIU must kill the container after the layer has been archived. Only CRIU can close a
     /// socket without notifying its peer, and block packets until the restore.
@@ -254,14 +254,14 @@ extension ContainerRuntime {
         _ id: ContainerID,
         _ folder: ContainerFolder,
         _ options: CheckpointOptions,
-        endsInCRIU: Bool
+        isKilledByCRIU: Bool
     ) async throws {
         var arguments = runcArguments(log: "\(options.folder)/work/runc.log")
         arguments += [
             "checkpoint", "--image-path", "\(options.folder)/images", "--work-path", "\(options.folder)/work",
         ]
         arguments.append("--file-locks")
-        if !endsInCRIU, options.frozenMemory == nil { arguments.append("--leave-running") }
+        if !isKilledByCRIU, options.frozenMemory == nil { arguments.append("--leave-running") }
         // Always pass this flag. The agent itself rejects disallowed connections before and after the dump.
         arguments.append("--tcp-established")
         if let slot = options.frozenMemory {
@@ -285,7 +285,7 @@ extension ContainerRuntime {
     ///
     /// Links in `/dev` are allowed, because CRIU itself saves `/dev/shm`, which holds named semaphores and shared
     /// memory.
-    private func requireKeptNames(_ images: String, of id: ContainerID) throws {
+    private func requireNoRemappedLinks(_ images: String, of id: ContainerID) throws {
         guard let bytes = try? FileSystem.read("\(images)/files.img", limit: 256 << 20),
             let name = (try? OpenFiles(bytes))?.temporaryNames.first(where: { !$0.hasPrefix("/dev/") })
         else { return }

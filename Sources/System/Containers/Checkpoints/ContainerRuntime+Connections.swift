@@ -6,9 +6,6 @@ internal import LinuxSystem
 // end after the other, so packets must be blocked meanwhile. In a container's own network namespace CRIU does that
 // itself. On the node's network it adds firewall rules only for the dump, and expects them to still exist at the
 // restore.
-//
-// CRIU dumps and restores one end after the other, so no packet may pass meanwhile. It locks a container's own network
-// itself. On the node's network it locks only for the dump, and expects those rules to be still there at the restore.
 extension ContainerRuntime {
     /// The connected sockets of a running container.
     func tcpSockets(of id: ContainerID) -> [TCPSocket] {
@@ -32,7 +29,7 @@ extension ContainerRuntime {
     /// restored.
     ///
     /// The program may have opened such a connection after the check that precedes the dump.
-    func settleConnections(
+    func verifyDumpedConnections(
         after options: CheckpointOptions,
         _ specification: RuntimeSpecification,
         wasLocked: Bool

@@ -22,9 +22,9 @@ extension ContainerRuntime {
     package func mayHaveRun(_ id: ContainerID) -> Bool { resumedBeforeFailure.withLock { $0.contains(id) } }
 
     /// Notes that a container has run, in case the rest of its restore fails.
-    package func noteRun(of id: ContainerID) { resumedBeforeFailure.withLock { _ = $0.insert(id) } }
+    package func markAsRun(of id: ContainerID) { resumedBeforeFailure.withLock { _ = $0.insert(id) } }
 
-    func forgetRun(of id: ContainerID) { resumedBeforeFailure.withLock { _ = $0.remove(id) } }
+    func clearRunMark(of id: ContainerID) { resumedBeforeFailure.withLock { _ = $0.remove(id) } }
 
     /// The CPU time that the restore consumed in the container's cgroup, which is not charged to the job.
     package func restoreTime(of id: ContainerID) -> Duration {
@@ -50,18 +50,18 @@ extension ContainerRuntime {
         _ cgroup: Cgroup
     ) async throws -> RunningContainer {
         let images = "\(request.folder)/images"
-        var verb = ["restore", "--detach", "--image-path", images, "--work-path", folder.criuWork, "--file-locks"]
-        verb.append("--tcp-established")
+        var arguments = ["restore", "--detach", "--image-path", images, "--work-path", folder.criuWork, "--file-locks"]
+        arguments.append("--tcp-established")
         let running: RunningContainer
         if let pages = request.pages {
-            verb.append("--lazy-pages")
-            running = try await launchLazily(request, pages, verb, folder, cgroup)
+            arguments.append("--lazy-pages")
+            running = try await launchLazily(request, pages, arguments, folder, cgroup)
         } else {
             running = try await launch(
                 request.id,
                 folder,
                 cgroup,
-                verb,
+                arguments,
                 operation: .restore,
                 isFenced: request.isFenced,
                 keepsMoreLogs: request.keepsMoreLogs
@@ -79,33 +79,33 @@ extension ContainerRuntime {
     private func launchLazily(
         _ request: RestoreRequest,
         _ pages: any PageSource,
-        _ verb: [String],
+        _ arguments: [String],
         _ folder: ContainerFolder,
         _ cgroup: Cgroup
     ) async throws -> RunningContainer {
-        guard let criu = criu?.tool.path else { throw lazyImpossible(pages) }
+        guard let criu = criu?.tool.path else { throw missingCRIUError(pages) }
         let server = PostCopyServer(pages, idleLimit: configuration.pageTimeout)
-        let theirs = try withErrorContext("preparing to fetch the container's memory") { () throws(SystemError) in
-            try OwnedDescriptor.streamPair().take { (ours, theirs) throws(SystemError) in
-                try server.begin(on: ours) {
+        let daemonEnd = try withErrorContext("preparing to fetch the container's memory") { () throws(SystemError) in
+            try OwnedDescriptor.streamPair().take { (agentEnd, daemonEnd) throws(SystemError) in
+                try server.begin(on: agentEnd) {
                     folder.readExit() == nil && folder.readProcess()?.identity.isAlive == true
                 }
-                try FileSystem.writePlain(Array("arriving\n".utf8), to: folder.pagesMark)
-                return theirs
+                try FileSystem.writePlain(Array("arriving\n".utf8), to: folder.postCopyMarker)
+                return daemonEnd
             }
         }
         let command = [
             criu, "lazy-pages", "--images-dir", "\(request.folder)/images", "--work-dir", folder.criuWork,
             "--page-server", "--ps-socket", "4", "--status-fd", "5", "-v1", "--log-file", "lazy-pages.log",
         ]
-        let fetch = PageFetch(lines: command.map { "pages-command \($0)" }, socket: theirs.rawValue)
+        let fetch = PageFetch(lines: command.map { "pages-command \($0)" }, socket: daemonEnd.rawValue)
         postCopyServers.withLock { $0[request.id] = server }
         do {
             return try await launch(
                 request.id,
                 folder,
                 cgroup,
-                verb,
+                arguments,
                 operation: .restore,
                 isFenced: request.isFenced,
                 keepsMoreLogs: request.keepsMoreLogs,
@@ -117,7 +117,7 @@ extension ContainerRuntime {
         }
     }
 
-    private func lazyImpossible(_ pages: any PageSource) -> ContainerError {
+    private func missingCRIUError(_ pages: any PageSource) -> ContainerError {
         pages.close()
         return ContainerError(.toolMissing, "This node has no CRIU.", remedy: "\(BundledPrograms.remedy()).")
     }
@@ -125,15 +125,15 @@ extension ContainerRuntime {
     /// Kills a container whose post-copy restore was cut off by the previous agent's exit.
     ///
     /// Normally its shim has killed it already. Returns nil if all memory had arrived.
-    func endWithoutMemory(
+    func killIfPostCopyInterrupted(
         _ id: ContainerID,
         _ folder: ContainerFolder,
         _ process: ProcessIdentity
     ) async throws -> ContainerExit? {
-        guard FileSystem.exists(folder.pagesMark) else { return nil }
+        guard FileSystem.exists(folder.postCopyMarker) else { return nil }
         let end = MonotonicClock.nanoseconds() + Duration.seconds(5).nanoseconds
         while process.isAlive, folder.readExit() == nil, MonotonicClock.nanoseconds() < end {
-            if !FileSystem.exists(folder.pagesMark) { return nil }
+            if !FileSystem.exists(folder.postCopyMarker) { return nil }
             try await Task.sleep(for: .milliseconds(10))
         }
         try await cgroup(of: id).kill()

@@ -36,7 +36,7 @@ extension ContainerRuntime {
         let size = request.setup.sharedMemory ?? request.memoryLimit ?? half
         try Mounts.tmpfs(on: folder.sharedMemory, size: size, mode: 0o1777)
         if let checkpoint = request.checkpoint {
-            try FileSystem.writePlain([], to: folder.restoreMark)
+            try FileSystem.writePlain([], to: folder.restoreMarker)
             let shared = "\(checkpoint)/images/\(Self.sharedMemoryName)"
             for (archive, target) in [("\(checkpoint)/layer.tar", folder.upper), (shared, folder.sharedMemory)]
             where FileSystem.status(archive)?.kind == .file {
@@ -136,9 +136,9 @@ extension ContainerRuntime {
                 try FileSystem.writePlain(Array("\(spent.nanoseconds)\n".utf8), to: folder.restoreTime)
             }
         }
-        try FileSystem.writePlain(Array("none\n".utf8), to: folder.freezeMark)
-        try FileSystem.removeAll(folder.restoreMark)
-        noteRun(of: id)
+        try FileSystem.writePlain(Array("none\n".utf8), to: folder.freezeMarker)
+        try FileSystem.removeAll(folder.restoreMarker)
+        markAsRun(of: id)
         try await thaw(id)
     }
 
@@ -185,8 +185,8 @@ extension ContainerRuntime {
             + ["--file-locks", "--images-dir", "/proc/self/fd/3", "--log-file", "criu.log", "-v2"]
         // A job that runs here as a mapped Unix user has no capabilities, but may have had the default ones at the
         // dump.
-        let usual = LinuxCapability.standard.map { "CAP_" + $0 }
-        let all = Set(Self.criuCapabilities + usual + process.capabilities.bounding).sorted()
+        let defaultCapabilities = LinuxCapability.standard.map { "CAP_" + $0 }
+        let all = Set(Self.criuCapabilities + defaultCapabilities + process.capabilities.bounding).sorted()
         process.capabilities = .init(bounding: all, effective: all, permitted: all, inheritable: [], ambient: [])
         process.env = ["PATH=/proc/none"]
         process.cwd = "/"

@@ -29,20 +29,20 @@ extension ContainerRuntime {
         let devices = try DeviceEdits(request.devices, folders: configuration.cdiFolders)
         if !request.devices.isEmpty { try RestoredDevices(devices, replacing: dumped, in: &adapted) }
         let specification = adapted
-        try specification.process.requireRights(allowing: configuration.allowedCapabilities)
+        try specification.process.requireAllowedPrivileges(allowing: configuration.allowedCapabilities)
         try BundleBuilder.requireMountSources(specification, in: folder)
         // Select the mounts to check against the path rules. Device mounts are exempt, because the node chose them.
-        let named = request.mounts.map(\.source)
+        let jobSources = request.mounts.map(\.source)
         let supplied = request.suppliedMounts.map(\.mount.target)
-        let ofDevices: [String] = devices.mounts.map(\.source) + devices.nodes.map(\.path) + ["/dev/null"]
+        let deviceSources: [String] = devices.mounts.map(\.source) + devices.nodes.map(\.path) + ["/dev/null"]
         let mounts = specification.nodeMounts(beside: folder).filter {
-            if ofDevices.contains($0.source), !named.contains($0.source) { return false }
+            if deviceSources.contains($0.source), !jobSources.contains($0.source) { return false }
             if supplied.contains($0.target) { return false }
             // Check a mount that the agent supplied at the dump but no longer supplies, so that it is rejected.
             if $0.source.hasPrefix(configuration.stateFolder + "/") { return true }
-            return request.securityContext == nil || named.contains($0.source)
+            return request.securityContext == nil || jobSources.contains($0.source)
                 // The user may have lost access to a folder since the job started.
-                || request.image.key.isOfNode && !NodeRootImage.mounts.map(\.source).contains($0.source)
+                || request.image.key.isNodeRoot && !NodeRootImage.mounts.map(\.source).contains($0.source)
         }
         let paths = try HeldPaths(
             image: request.image,
@@ -115,11 +115,11 @@ extension ContainerRuntime {
                     )
                     : try await lockingConnections(in: "\(request.folder)/images", specification, during: run)
             } catch {
-                if CRIULog.mayHaveResumed("\(folder.criuWork)/restore.log") { noteRun(of: request.id) }
+                if CRIULog.mayHaveResumed("\(folder.criuWork)/restore.log") { markAsRun(of: request.id) }
                 throw error
             }
             // The container has run, even if a later step fails.
-            noteRun(of: request.id)
+            markAsRun(of: request.id)
             try requireCgroup(of: running, in: cgroup)
             if record.devices != nil { try placeDeviceFiles(in: folder) }
             if request.holdsFrames, !request.staysLocked {
@@ -129,7 +129,7 @@ extension ContainerRuntime {
             try cgroup.setLimits(weight: request.cpuAllocation, cpu: request.cpuLimit, memory: request.memoryLimit)
             setKillOrder(request.killOrder, of: request.id)
             watchDisk(of: request.id, request.isolation)
-            forgetRun(of: request.id)
+            clearRunMark(of: request.id)
             return running
         }
     }
@@ -185,9 +185,9 @@ extension ContainerRuntime {
     // MARK: Error messages
 
     /// Builds the error for a failed launch from the logs of runc and CRIU.
-    func failure(of operation: Operation, _ folder: ContainerFolder, shimSaid: String) -> ContainerError {
+    func failure(of operation: Operation, _ folder: ContainerFolder, shimMessage: String) -> ContainerError {
         let log = (try? FileSystem.readText(folder.runtimeLog, limit: 1 << 20)) ?? ""
-        let message = folder.withNamedSources(RuntimeLog.lastError(in: log) ?? shimSaid)
+        let message = folder.withNamedSources(RuntimeLog.lastError(in: log) ?? shimMessage)
         switch operation {
         case .start(let request): return RuntimeLog.explain(message, request)
         case .restore:

@@ -27,6 +27,7 @@ enum CoreImage {
         var position = range.lowerBound
         while let key = varint(bytes, &position, before: range.upperBound) {
             var start = position
+            // A key's low three bits are the wire type: 0 is a varint, and 2 is length-delimited.
             guard key & 7 == 0 || key & 7 == 2, let value = varint(bytes, &position, before: range.upperBound) else {
                 break
             }

@@ -29,7 +29,7 @@ extension CheckpointOptions {
 /// The source side of a post-copy migration: CRIU serves the pages of a frozen container whose other state it has
 /// dumped.
 ///
-/// CRIU holds the container until ``complete()`` or ``abort()``. If the agent dies first, the ``DumpGuard`` aborts the
+/// CRIU holds the container until ``complete()`` or ``abort()``. If the agent dies first, the ``DumpWatchdog`` aborts the
 /// dump, and the next agent finds the container frozen and intact. A restored copy then gets no more pages and is
 /// killed.
 ///
@@ -42,10 +42,10 @@ package final class FrozenMemory: PageSource {
     package let byteCount: ByteCount
     private let socket: Mutex<Int32?>
     private let process: Int32
-    private let dumpGuard: DumpGuard
+    private let watchdog: DumpWatchdog
     private let cgroup: Cgroup
     /// Finds the dump's processes that outlive runc.
-    private let remains: InterruptedDump?
+    private let leftoverProcesses: InterruptedDump?
     private let watcher: ProcessWatcher
     private let timeout: Duration
 
@@ -53,8 +53,8 @@ package final class FrozenMemory: PageSource {
         socket: Int32,
         process: Int32,
         of cgroup: Cgroup,
-        remains: InterruptedDump?,
-        guardedBy dumpGuard: DumpGuard,
+        leftoverProcesses: InterruptedDump?,
+        guardedBy watchdog: DumpWatchdog,
         byteCount: ByteCount,
         watcher: ProcessWatcher,
         timeout: Duration
@@ -63,9 +63,9 @@ package final class FrozenMemory: PageSource {
         self.process = process
         self.watcher = watcher
         self.timeout = timeout
-        self.dumpGuard = dumpGuard
+        self.watchdog = watchdog
         self.cgroup = cgroup
-        self.remains = remains
+        self.leftoverProcesses = leftoverProcesses
         self.socket = Mutex(socket)
     }
 
@@ -117,7 +117,7 @@ package final class FrozenMemory: PageSource {
     package func complete() async throws {
         guard let socket = takeSocket() else { return }
         // Dismiss the guard first, so that its abort message cannot follow the close message.
-        await dumpGuard.dismiss()
+        await watchdog.dismiss()
         let answer = await onThread { [timeout] () -> [UInt8]? in
             defer { Glibc.close(socket) }
             let message = PageServerMessage(.forceClose).encoded()
@@ -126,29 +126,29 @@ package final class FrozenMemory: PageSource {
         }
         // CRIU waits for the processes to die, which frozen ones cannot do on cgroup v1.
         await bestEffort("kill a migrated container", of: cgroup.name) { try await cgroup.kill() }
-        await endOfDump()
+        await waitForDumpExit()
         guard answer == [0, 0, 0, 0] else { throw Self.criuUnreachable }
     }
 
     /// Aborts the dump, and leaves the container frozen and intact.
     package func abort() async {
         guard let socket = takeSocket() else { return }
-        await dumpGuard.dismiss()
+        await watchdog.dismiss()
         await onThread {
             // Closing the socket alone would make CRIU kill the container, as after a complete transfer.
             bestEffort("abort a lazy dump") {
-                try StreamSocket.write(DumpGuard.invalidMessage, to: socket, within: .seconds(5))
+                try StreamSocket.write(DumpWatchdog.invalidMessage, to: socket, within: .seconds(5))
             }
             Glibc.close(socket)
         }
         // CRIU refreezes the cgroup just before it exits, so a thaw must wait for that.
-        await endOfDump()
+        await waitForDumpExit()
     }
 
     /// Returns when runc and CRIU have ended; runc ends after CRIU unless it is killed.
-    private func endOfDump() async {
+    private func waitForDumpExit() async {
         if case .exited? = try? await watcher.exit(of: process) { return }
-        try? await remains?.end(by: MonotonicClock.nanoseconds() + Duration.seconds(5).nanoseconds)
+        try? await leftoverProcesses?.end(by: MonotonicClock.nanoseconds() + Duration.seconds(5).nanoseconds)
     }
 
     private func takeSocket() -> Int32? {
@@ -210,14 +210,14 @@ extension ContainerRuntime {
         let program = command[0]
         let environment = criuEnvironment + jobUserVariables(of: id)
         let watcher = watcher
-        let spawned: (pid: Int32, status: Int32, socket: Int32, guard: DumpGuard) = try withErrorContext(
+        let spawned: (pid: Int32, status: Int32, socket: Int32, guard: DumpWatchdog) = try withErrorContext(
             "starting runc"
         ) {
             () throws(SystemError) in
             let null = try OwnedDescriptor(opening: "/dev/null", O_RDWR)
             return try OwnedDescriptor.pipe().take { (reading, writing) throws(SystemError) in
-                let socket = try OwnedDescriptor.streamPair().take { (ours, theirs) throws(SystemError) in
-                    let dumpGuard = try DumpGuard(of: ours.rawValue, watcher: watcher)
+                let socket = try OwnedDescriptor.streamPair().take { (agentEnd, criuEnd) throws(SystemError) in
+                    let watchdog = try DumpWatchdog(of: agentEnd.rawValue, watcher: watcher)
                     let pid = try ProcessRunner.spawn(
                         ProgramCommand(
                             program,
@@ -225,9 +225,9 @@ extension ContainerRuntime {
                             environment: environment,
                             startsSession: true
                         ),
-                        inherited: [null.rawValue, writing.rawValue, theirs.rawValue]
+                        inherited: [null.rawValue, writing.rawValue, criuEnd.rawValue]
                     )
-                    return (pid, ours.release(), dumpGuard)
+                    return (pid, agentEnd.release(), watchdog)
                 }
                 return (socket.0, reading.release(), socket.1, socket.2)
             }
@@ -255,7 +255,7 @@ extension ContainerRuntime {
                 socket: spawned.socket,
                 process: spawned.pid,
                 of: cgroup,
-                remains: InterruptedDump(try self.folder(of: id), runc: runc),
+                leftoverProcesses: InterruptedDump(try self.folder(of: id), runc: runc),
                 guardedBy: spawned.guard,
                 byteCount: Self.remainingBytes(in: "\(folder)/images"),
                 watcher: watcher,

@@ -14,8 +14,8 @@ struct InterruptedDump: Sendable {
 
     /// Reads the dump's folder from the container's freeze marker; nil if no dump was in progress.
     init?(_ container: ContainerFolder, runc: Tool) {
-        guard let mark = try? FileSystem.readText(container.freezeMark, limit: 1 << 16) else { return nil }
-        let lines = mark.split(separator: "\n", omittingEmptySubsequences: false)
+        guard let marker = try? FileSystem.readText(container.freezeMarker, limit: 1 << 16) else { return nil }
+        let lines = marker.split(separator: "\n", omittingEmptySubsequences: false)
         guard lines.count > 1, lines[1].hasPrefix("/") else { return nil }
         let folder = String(lines[1])
         // /proc lists open files by their real path.
@@ -34,10 +34,10 @@ struct InterruptedDump: Sendable {
             if processes().isEmpty { return }
             try await Task.sleep(for: backoff.next())
         }
-        let last = MonotonicClock.nanoseconds() + Duration.seconds(2).nanoseconds
-        while case let left = processes(), !left.isEmpty, MonotonicClock.nanoseconds() < last {
+        let killDeadline = MonotonicClock.nanoseconds() + Duration.seconds(2).nanoseconds
+        while case let survivors = processes(), !survivors.isEmpty, MonotonicClock.nanoseconds() < killDeadline {
             // ESRCH means that the process has just exited.
-            for process in left { if let pidfd = try? Pidfd(of: process) { try? pidfd.signal(SIGKILL) } }
+            for process in survivors { if let pidfd = try? Pidfd(of: process) { try? pidfd.signal(SIGKILL) } }
             try await Task.sleep(for: .milliseconds(20))
         }
     }
@@ -45,7 +45,7 @@ struct InterruptedDump: Sendable {
     private func processes() -> [ProcessIdentity] {
         ((try? FileSystem.list("/proc")) ?? []).compactMap { name in
             guard let pid = Int32(name), pid != ProcessControl.id,
-                let program = try? FileSystem.readLine("/proc/\(name)/comm"), dumps(program),
+                let program = try? FileSystem.readLine("/proc/\(name)/comm"), isDumpProgram(program),
                 namesFolder(pid) || holdsFile(pid)
             else { return nil }
             return ProcessIdentity(of: pid)
@@ -53,13 +53,13 @@ struct InterruptedDump: Sendable {
     }
 
     /// Whether a process name can belong to a dump; the bundled CRIU has the name of its dynamic loader.
-    private func dumps(_ program: String) -> Bool {
+    private func isDumpProgram(_ program: String) -> Bool {
         programs.contains(program) || program == "ld.so" || program.hasPrefix("ld-linux")
     }
 
     private func namesFolder(_ pid: Int32) -> Bool {
-        guard let words = try? FileSystem.read("/proc/\(pid)/cmdline") else { return false }
-        return words.split(separator: 0).contains { isWithin(String(decoding: $0, as: UTF8.self)) }
+        guard let commandLine = try? FileSystem.read("/proc/\(pid)/cmdline") else { return false }
+        return commandLine.split(separator: 0).contains { isWithin(String(decoding: $0, as: UTF8.self)) }
     }
 
     private func holdsFile(_ pid: Int32) -> Bool {

@@ -26,22 +26,22 @@ struct RestoredDevices: Codable, Equatable {
     /// Replaces the dumped container's devices with the new ones in `adapted`.
     @discardableResult
     init(_ edits: DeviceEdits, replacing dumped: RuntimeSpecification, in adapted: inout RuntimeSpecification) throws {
-        let old: [String] = (dumped.linux.devices ?? []).map(\.path)
+        let oldPaths: [String] = (dumped.linux.devices ?? []).map(\.path)
         let mounted: [String] =
-            dumped.mounts.filter(\.isDevice).map(\.destination) + (dumped.hasUserNamespace ? old : [])
-        let wanted: [String] = edits.nodes.map(\.path)
+            dumped.mounts.filter(\.isDevice).map(\.destination) + (dumped.hasUserNamespace ? oldPaths : [])
+        let newPaths: [String] = edits.nodes.map(\.path)
         var unmounted: [RuntimeSpecification.Device] = edits.nodes.filter { !mounted.contains($0.path) }
         adapted.mounts.removeAll(where: \.isDevice)
-        for place in mounted {
-            var device: String = wanted.contains(place) ? place : "/dev/null"
-            if device != place, dumped.hasUserNamespace, !unmounted.isEmpty {
+        for mountPoint in mounted {
+            var device: String = newPaths.contains(mountPoint) ? mountPoint : "/dev/null"
+            if device != mountPoint, dumped.hasUserNamespace, !unmounted.isEmpty {
                 device = unmounted.removeFirst().path
-                links[device] = place
+                links[device] = mountPoint
             }
             let source: String = edits.mounts.first { $0.destination == device }?.source ?? device
             // Reuse the dumped mount's options, because in a user namespace CRIU could not clear any extra flag.
-            let options: [String] = dumped.mounts.first { $0.destination == place }?.options ?? ["bind"]
-            adapted.mounts.append(.init(destination: place, type: "bind", source: source, options: options))
+            let options: [String] = dumped.mounts.first { $0.destination == mountPoint }?.options ?? ["bind"]
+            adapted.mounts.append(.init(destination: mountPoint, type: "bind", source: source, options: options))
         }
         if dumped.hasUserNamespace, let extra = unmounted.first {
             throw ContainerError(
@@ -51,7 +51,7 @@ struct RestoredDevices: Codable, Equatable {
             )
         }
         let earlierLinks: [String] = Self(of: dumped)?.links.keys.sorted() ?? []
-        stale = (old + earlierLinks).filter { !mounted.contains($0) && !wanted.contains($0) }
+        stale = (oldPaths + earlierLinks).filter { !mounted.contains($0) && !newPaths.contains($0) }
         adapted.linux.devices = unmounted
         adapted.linux.resources.devices = edits.rules
         // Drop NVIDIA's hooks: they name the original devices, and the files that they wrote are in the checkpoint.
@@ -82,16 +82,16 @@ struct RestoredDevices: Codable, Equatable {
         let names: [String] = path.split(separator: "/").map(String.init)
         guard names.count > 1, names[0] == "dev", !names.contains(".."), let file = names.last else { return }
         var folders = [dev]
-        var top = stat()
-        var here = stat()
+        var devStatus = stat()
+        var folderStatus = stat()
         defer { for folder in folders.dropLast() { close(folder) } }
-        _ = unsafe fstat(dev, &top)
+        _ = unsafe fstat(dev, &devStatus)
         for name in names.dropFirst().dropLast() {
             let isNew = unsafe mkdirat(folders[0], name, 0o755) == 0
             let next = unsafe openat(folders[0], name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
             guard next >= 0 else { throw SystemError.last("open the folder of the container's", path) }
             folders.insert(next, at: 0)
-            guard unsafe fstat(next, &here) == 0, here.st_dev == top.st_dev else { return }
+            guard unsafe fstat(next, &folderStatus) == 0, folderStatus.st_dev == devStatus.st_dev else { return }
             if isNew { fchmod(next, 0o755) }
         }
         _ = unsafe unlinkat(folders[0], file, 0)
@@ -120,9 +120,9 @@ extension ContainerRuntime {
 
     /// Creates the device files for a restored container's current GPUs, unless that has already been done.
     func placeDeviceFiles(in folder: ContainerFolder) throws {
-        let mark = folder.path + "/devices-placed"
+        let marker = folder.path + "/devices-placed"
         let specification = try folder.readSpecification()
-        guard !FileSystem.exists(mark), let devices = RestoredDevices(of: specification),
+        guard !FileSystem.exists(marker), let devices = RestoredDevices(of: specification),
             let process = folder.readProcess()?.identity
         else { return }
         let path = "/proc/\(process.pid)/root/dev"
@@ -138,7 +138,7 @@ extension ContainerRuntime {
             try FileSystem.withRights(user: root, group: root, groups: []) {
                 try devices.apply(making: specification.linux.devices ?? [], in: dev.rawValue)
             }
-            try FileSystem.writePlain([], to: mark)
+            try FileSystem.writePlain([], to: marker)
         } catch  where !process.isAlive {}
     }
 }

@@ -11,28 +11,28 @@ enum StreamSocket {
     /// Reads exactly `count` bytes; returns nil if the peer has closed, and throws on a timeout.
     static func read(_ count: Int, from descriptor: Int32, within limit: Duration) throws -> [UInt8]? {
         var bytes = [UInt8](repeating: 0, count: count)
-        var done = 0
-        while done < count {
+        var offset = 0
+        while offset < count {
             guard try wait(for: descriptor, POLLIN, within: limit) else { return nil }
-            let found = unsafe bytes.withUnsafeMutableBytes { buffer in
-                unsafe Glibc.read(descriptor, buffer.baseAddress.map { unsafe $0 + done }, count - done)
+            let bytesRead = unsafe bytes.withUnsafeMutableBytes { buffer in
+                unsafe Glibc.read(descriptor, buffer.baseAddress.map { unsafe $0 + offset }, count - offset)
             }
-            if found < 0, errno == EINTR || errno == EAGAIN { continue }
-            if found <= 0 { return nil }
-            done += found
+            if bytesRead < 0, errno == EINTR || errno == EAGAIN { continue }
+            if bytesRead <= 0 { return nil }
+            offset += bytesRead
         }
         return bytes
     }
 
     /// Writes all bytes; returns false if the peer has closed, and throws on a timeout.
     static func write(_ bytes: [UInt8], to socket: Int32, within limit: Duration) throws -> Bool {
-        var done = 0
-        while done < bytes.count {
+        var offset = 0
+        while offset < bytes.count {
             let count = unsafe bytes.withUnsafeBytes { buffer in
-                unsafe send(socket, buffer.baseAddress.map { unsafe $0 + done }, buffer.count - done, sendFlags)
+                unsafe send(socket, buffer.baseAddress.map { unsafe $0 + offset }, buffer.count - offset, sendFlags)
             }
             if count >= 0 {
-                done += count
+                offset += count
             } else if errno == EAGAIN {
                 guard try wait(for: socket, POLLOUT, within: limit) else { return false }
             } else if errno != EINTR {
@@ -43,10 +43,10 @@ enum StreamSocket {
     }
 
     private static func wait(for descriptor: Int32, _ events: Int32, within limit: Duration) throws -> Bool {
-        let end = MonotonicClock.nanoseconds() + limit.nanoseconds
+        let deadline = MonotonicClock.nanoseconds() + limit.nanoseconds
         while true {
-            let left = (end - MonotonicClock.nanoseconds()) / 1_000_000
-            guard left > 0 else {
+            let millisecondsLeft = (deadline - MonotonicClock.nanoseconds()) / 1_000_000
+            guard millisecondsLeft > 0 else {
                 throw ContainerError(
                     .timedOut,
                     "No more of the container's memory arrived within \(limit.text).",
@@ -54,7 +54,7 @@ enum StreamSocket {
                 )
             }
             var query = pollfd(fd: descriptor, events: Int16(events), revents: 0)
-            let ready = unsafe poll(&query, 1, Int32(clamping: left))
+            let ready = unsafe poll(&query, 1, Int32(clamping: millisecondsLeft))
             if ready > 0 { return true }
             if ready < 0, errno != EINTR { return false }
         }

@@ -15,15 +15,15 @@ struct WatchedFiles {
 
     /// CRIU's options that name the paths; empty when nothing is watched.
     func options() -> String {
-        var wanted = inodes()
+        var watchedInodes = inodes()
         var paths: [String] = []
-        var rest = limit
-        for tree in [upper, root] where !wanted.isEmpty { paths += find(&wanted, like: tree, &rest) }
-        return Set(paths.map(Self.plain)).subtracting(["/"]).sorted().map { "irmap-scan-path \($0)\n" }.joined()
+        var remainingVisits = limit
+        for tree in [upper, root] where !watchedInodes.isEmpty { paths += find(&watchedInodes, like: tree, &remainingVisits) }
+        return Set(paths.map(Self.unquotedAncestor)).subtracting(["/"]).sorted().map { "irmap-scan-path \($0)\n" }.joined()
     }
 
     /// The path itself, or its nearest ancestor that needs no quoting in CRIU's configuration file.
-    private static func plain(_ path: String) -> String {
+    private static func unquotedAncestor(_ path: String) -> String {
         var path = path
         while path.contains(where: { $0.isWhitespace || "#\"'\\".contains($0) }) { path = FileSystem.parent(of: path) }
         return path
@@ -53,16 +53,16 @@ struct WatchedFiles {
     }
 
     /// Walks `tree`, and returns the paths whose inode in the root file system is wanted.
-    private func find(_ wanted: inout Set<UInt64>, like tree: String, _ rest: inout Int) -> [String] {
+    private func find(_ watchedInodes: inout Set<UInt64>, like tree: String, _ remainingVisits: inout Int) -> [String] {
         var found: [String] = []
         var folders = [""]
-        while rest > 0, !wanted.isEmpty, let folder = folders.popLast() {
-            if folder.isEmpty, let inode = FileSystem.status(root)?.inode { wanted.remove(inode) }
-            for name in (try? FileSystem.list(tree + folder)) ?? [] where rest > 0 {
-                rest -= 1
+        while remainingVisits > 0, !watchedInodes.isEmpty, let folder = folders.popLast() {
+            if folder.isEmpty, let inode = FileSystem.status(root)?.inode { watchedInodes.remove(inode) }
+            for name in (try? FileSystem.list(tree + folder)) ?? [] where remainingVisits > 0 {
+                remainingVisits -= 1
                 let path = "\(folder)/\(name)"
                 guard let status = FileSystem.status(root + path) else { continue }
-                if wanted.remove(status.inode) != nil { found.append(path) }
+                if watchedInodes.remove(status.inode) != nil { found.append(path) }
                 if status.kind == .folder { folders.append(path) }
             }
         }

@@ -16,7 +16,7 @@ struct FolderDelivery {
     var overwritten = 0
 
     /// Copies a file or folder to the path that `names` give below `root`.
-    mutating func deliver(_ source: String, to root: String, below names: [String], asWhole: Bool) throws {
+    mutating func deliver(_ source: String, to root: String, below names: [String], replacesFolder: Bool) throws {
         var folders = [root]
         for name in names.dropLast() {
             folders.append(folders[folders.count - 1] + "/" + name)
@@ -25,7 +25,7 @@ struct FolderDelivery {
         let target = ([root] + names).joined(separator: "/")
         if let file = FileSystem.status(source), file.kind == .file {
             if !names.isEmpty { try copy(source, .file, mode: file.mode, to: target) }
-        } else if asWhole, !names.isEmpty, try unixUser.withRights({ FileSystem.status(target)?.kind }) != .file {
+        } else if replacesFolder, !names.isEmpty, try unixUser.withRights({ FileSystem.status(target)?.kind }) != .file {
             try replace(target, with: source)
         } else {
             if !names.isEmpty { try copy(source, .folder, mode: 0o755, to: target) }
@@ -55,28 +55,28 @@ struct FolderDelivery {
 
     /// Fills a hidden folder, then swaps it with the target.
     private func replace(_ target: String, with source: String) throws {
-        let draft = draftPath(of: source, beside: target)
-        func removeDraft() throws { try unixUser.withRights { try FileSystem.removeAll(draft) } }
-        try removeDraft()
+        let temporary = temporaryPath(of: source, beside: target)
+        func removeTemporary() throws { try unixUser.withRights { try FileSystem.removeAll(temporary) } }
+        try removeTemporary()
         do {
             // Keep the old folder's mode, which its owner may have restricted.
             let earlier = try unixUser.withRights { FileSystem.status(target) }
-            try makeFolder(draft, mode: earlier.flatMap { $0.kind == .folder ? $0.mode | 0o700 : nil } ?? 0o755)
+            try makeFolder(temporary, mode: earlier.flatMap { $0.kind == .folder ? $0.mode | 0o700 : nil } ?? 0o755)
             // Keep its group too. This fails harmlessly if the user is not a member of that group.
-            if let earlier { try unixUser.withRights { _ = unsafe lchown(draft, .max, earlier.group) } }
+            if let earlier { try unixUser.withRights { _ = unsafe lchown(temporary, .max, earlier.group) } }
             var hidden = FolderDelivery(unixUser: unixUser, modified: modified)
-            try hidden.merge(source, into: draft)
+            try hidden.merge(source, into: temporary)
             try permit?.requireBlocking()
-            try unixUser.withRights { try FileSystem.swap(draft, with: target) }
+            try unixUser.withRights { try FileSystem.swap(temporary, with: target) }
         } catch {
-            bestEffort("remove a partial output folder") { try removeDraft() }
+            bestEffort("remove a partial output folder") { try removeTemporary() }
             throw error
         }
-        try removeDraft()
+        try removeTemporary()
     }
 
     /// A temporary path that is stable across restarts of the agent, so that leftovers can be removed.
-    private func draftPath(of source: String, beside path: String) -> String {
+    private func temporaryPath(of source: String, beside path: String) -> String {
         FileSystem.parent(of: path) + "/.godwit-\(stableHash(source + (permit?.name ?? "")))"
     }
 
@@ -94,8 +94,8 @@ struct FolderDelivery {
             if existing?.kind == .symbolicLink { try unixUser.withRights { _ = unsafe unlink(path) } }
             return try makeFolder(path, mode: mode & 0o755 | 0o700)
         }
-        let draft = draftPath(of: source, beside: path)
-        try unixUser.withRights { _ = unsafe unlink(draft) }
+        let temporary = temporaryPath(of: source, beside: path)
+        try unixUser.withRights { _ = unsafe unlink(temporary) }
         if let existing, existing.kind == .file, existing.modified == modified,
             existing.size == FileSystem.status(source)?.size
         {
@@ -103,28 +103,28 @@ struct FolderDelivery {
         }
         do {
             if kind == .file {
-                try write(source, to: draft, mode: mode, named: path)
+                try write(source, to: temporary, mode: mode, named: path)
             } else {
                 let target = FileSystem.linkTarget(source) ?? ""
-                try unixUser.withRights { try FileSystem.link(draft, to: target) }
+                try unixUser.withRights { try FileSystem.link(temporary, to: target) }
             }
             try permit?.requireBlocking()
             let existed = try unixUser.withRights {
                 let existed = FileSystem.status(path) != nil
-                guard unsafe rename(draft, path) == 0 else { throw SystemError.last("replace", path) }
+                guard unsafe rename(temporary, path) == 0 else { throw SystemError.last("replace", path) }
                 return existed
             }
             if existed { overwritten += 1 }
         } catch {
-            try unixUser.withRights { _ = unsafe unlink(draft) }
+            try unixUser.withRights { _ = unsafe unlink(temporary) }
             throw error
         }
     }
 
-    private func write(_ source: String, to draft: String, mode: UInt32, named path: String) throws {
+    private func write(_ source: String, to temporary: String, mode: UInt32, named path: String) throws {
         let file = try OwnedDescriptor(opening: source, O_RDONLY | O_NOFOLLOW)
         try unixUser.withRights {
-            let copy = try FileSystem.create(draft, mode: mode & 0o755 | 0o600)
+            let copy = try FileSystem.create(temporary, mode: mode & 0o755 | 0o600)
             try file.copy(to: copy, path: path)
             if let (seconds, rest) = modified?.rawValue.quotientAndRemainder(dividingBy: 1_000_000_000) {
                 let time = timespec(tv_sec: Int(seconds), tv_nsec: Int(rest))

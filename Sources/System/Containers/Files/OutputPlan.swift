@@ -37,13 +37,13 @@ package struct OutputPlan: Sendable, Codable, Equatable {
     /// Plans for `output.paths`; `resolve` follows the container's links, and returns nil for a path that is not in
     /// `layer`.
     package init(paths: [String], layer: String, resolve: (String) throws -> String?) throws {
-        var plain = [Item]()
+        var literalItems = [Item]()
         var matched = [Item]()
         for path in paths {
             let names = path.split(separator: "/").map(String.init)
             // Try the literal path first, because a file's name may contain a wildcard character.
             if let source = try resolve(path), !source.isEmpty {
-                plain.append(Item(source: source, name: names.last ?? ""))
+                literalItems.append(Item(source: source, name: names.last ?? ""))
                 continue
             }
             let fixed = names.prefix { !JobOutput.isPattern($0) }
@@ -56,7 +56,7 @@ package struct OutputPlan: Sendable, Codable, Equatable {
             if found.isEmpty { missing.append(path) }
             matched += found
         }
-        name(plain + matched)
+        name(literalItems + matched)
     }
 
     /// Plans for `stageOut`, where one file may go to several destinations, and a link that matches is followed.
@@ -92,25 +92,25 @@ package struct OutputPlan: Sendable, Codable, Equatable {
         guard FileSystem.status(root)?.kind == .folder else { return [] }
         // Each folder is read once, with the set of pattern components that its entries may match.
         var found = [String]()
-        var open = [(folder: "", positions: Set([0]))]
+        var pendingFolders = [(folder: "", positions: Set([0]))]
         var visits = 0
         var unreadable: String?
-        while case (let folder, var positions)? = open.popLast() {
+        while case (let folder, var positions)? = pendingFolders.popLast() {
             for position in pattern.indices.dropLast() where pattern[position] == "**" && positions.contains(position) {
                 positions.insert(position + 1)
             }
             let names = try FileSystem.list("\(root)/\(folder)")
             for name in names {
-                let passed = positions.filter { unsafe fnmatch(pattern[$0], name, FNM_PERIOD) == 0 }
-                guard !passed.isEmpty else { continue }
+                let matchedPositions = positions.filter { unsafe fnmatch(pattern[$0], name, FNM_PERIOD) == 0 }
+                guard !matchedPositions.isEmpty else { continue }
                 let kind = FileSystem.status("\(root)/\(folder)\(name)")?.kind
                 if kind == nil {
                     unreadable = folder + name
-                } else if passed.contains(pattern.count - 1) {
+                } else if matchedPositions.contains(pattern.count - 1) {
                     // Skip whiteouts, the devices with which overlayfs marks deleted files.
                     if kind != .other { found.append(folder + name) }
                 } else if kind == .folder {
-                    open.append(("\(folder)\(name)/", Set(passed.map { pattern[$0] == "**" ? $0 : $0 + 1 })))
+                    pendingFolders.append(("\(folder)\(name)/", Set(matchedPositions.map { pattern[$0] == "**" ? $0 : $0 + 1 })))
                 }
             }
             visits += names.count
@@ -132,19 +132,19 @@ package struct OutputPlan: Sendable, Codable, Equatable {
         var seen = Set<String>()
         var folders = Set<String>()
         var renamed = [Item]()
-        var taken: Set = [JobOutput.streamNames.output, JobOutput.streamNames.errors]
+        var usedNames: Set = [JobOutput.streamNames.output, JobOutput.streamNames.errors]
         for var item in wanted where seen.insert(item.source).inserted {
             if Self.ancestors(of: item.source).contains(where: sources.contains) { continue }
             let first = Self.ancestors(of: item.name).first ?? item.name
             let rest = String(decoding: item.name.utf8.dropFirst(first.utf8.count), as: UTF8.self)
             var number = 1
             while folders.contains(item.name)
-                || (Self.ancestors(of: item.name) + [item.name]).contains(where: taken.contains)
+                || (Self.ancestors(of: item.name) + [item.name]).contains(where: usedNames.contains)
             {
                 number += 1
                 item.name = "\(first).\(number)\(rest)"
             }
-            taken.insert(item.name)
+            usedNames.insert(item.name)
             folders.formUnion(Self.ancestors(of: item.name))
             items.append(item)
             if number > 1 { renamed.append(item) }

@@ -8,7 +8,7 @@ internal import LinuxSystem
 package struct RecordedStreams: Sendable, Equatable {
     private static let streams = [JobOutput.streamNames.output, JobOutput.streamNames.errors]
     /// The name of a marker file that exists while the recording has no gap.
-    private static let mark = "complete"
+    private static let completeMarker = "complete"
 
     /// The common prefix of the files' paths.
     let prefix: String
@@ -19,7 +19,7 @@ package struct RecordedStreams: Sendable, Equatable {
     package var exists: Bool { Self.streams.allSatisfy { FileSystem.status(prefix + $0)?.kind == .file } }
 
     /// Whether the files hold all that the job has printed.
-    package var isComplete: Bool { FileSystem.exists(prefix + Self.mark) }
+    package var isComplete: Bool { FileSystem.exists(prefix + Self.completeMarker) }
 
     /// The total size of both streams.
     package var size: ByteCount { Self.streams.reduce(.zero) { $0 + size(of: $1) } }
@@ -32,8 +32,8 @@ package struct RecordedStreams: Sendable, Equatable {
     }
 
     private func setComplete(_ isComplete: Bool) throws {
-        guard isComplete else { return try FileSystem.removeAll(prefix + Self.mark) }
-        try FileSystem.writePlain([], to: prefix + Self.mark)
+        guard isComplete else { return try FileSystem.removeAll(prefix + Self.completeMarker) }
+        try FileSystem.writePlain([], to: prefix + Self.completeMarker)
     }
 
     /// Creates `copy` if necessary and appends the bytes that it lacks, blocking the calling thread.
@@ -67,7 +67,7 @@ package struct RecordedStreams: Sendable, Equatable {
 
     /// Deletes the files, if there are any.
     package func remove() throws {
-        for name in [Self.mark] + Self.streams { try FileSystem.removeAll(prefix + name) }
+        for name in [Self.completeMarker] + Self.streams { try FileSystem.removeAll(prefix + name) }
     }
 }
 

@@ -41,7 +41,7 @@ package struct UserFiles: Sendable {
     ///
     /// The parent of `path` must exist, so that a node without the shared file system fails instead of writing locally.
     /// With `hidesNames`, errors name nothing below `path`. With `modified`, the copies get that modification time, and
-    /// a retry skips those that have it. With `asWhole`, the destination folder is replaced instead of merged.
+    /// a retry skips those that have it. With `replacesFolder`, the destination folder is replaced instead of merged.
     ///
     /// - Returns: how many single files were overwritten.
     @discardableResult
@@ -51,7 +51,7 @@ package struct UserFiles: Sendable {
         below names: [String] = [],
         hidesNames: Bool = false,
         modified: Timestamp? = nil,
-        asWhole: Bool = false,
+        replacesFolder: Bool = false,
         under securityContext: SecurityContext?
     ) async throws -> Int {
         let pathGuard = pathGuard(securityContext)
@@ -73,7 +73,7 @@ package struct UserFiles: Sendable {
                 defer { withExtendedLifetime(target) {} }
                 held = target.path
                 try unixUser.withRights { try target.require(W_OK | X_OK) }
-                if let source { try delivery.deliver(source, to: held, below: names, asWhole: asWhole) }
+                if let source { try delivery.deliver(source, to: held, below: names, replacesFolder: replacesFolder) }
                 return delivery.overwritten
             } catch let error as SystemError {
                 let place = hidesNames ? "a file in \(path)" : error.path.replacing(held, with: path)

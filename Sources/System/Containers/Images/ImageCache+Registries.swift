@@ -7,11 +7,11 @@ internal import Synchronization
 extension ImageCache {
     /// Pulls an image, unless the cached copy is current or the pull policy accepts it.
     func pull(_ reference: String, _ access: ImageAccess) async throws -> PreparedImage {
-        let known = cached(reference, access)
+        let cachedEntry = cached(reference, access)
         let named = Self.digest(in: reference)
         // An image that is named by digest never changes.
-        if let known, access.pull == .missing || access.pull == .newer && named != nil { return known.image }
-        let fallback = access.pull == .always ? nil : known?.image
+        if let cachedEntry, access.pull == .missing || access.pull == .newer && named != nil { return cachedEntry.image }
+        let fallback = access.pull == .always ? nil : cachedEntry?.image
         return try await inTemporaryFolder { temporary in
             try FileSystem.createFolder(temporary, mode: 0o700)
             let (options, logins) = try await login(to: reference, access, in: temporary)
@@ -20,7 +20,7 @@ extension ImageCache {
             do {
                 // Read the digest before the download, so that the next job pulls again if the tag moves meanwhile.
                 var digest = named
-                if reference.hasPrefix("docker://"), named == nil || known != nil {
+                if reference.hasPrefix("docker://"), named == nil || cachedEntry != nil {
                     let answer = await access.probe?(source, logins)
                     if answer == .unavailable, let fallback { return fallback }
                     if case .digest(let current) = answer {
@@ -28,7 +28,7 @@ extension ImageCache {
                     } else {
                         digest = try await manifestDigest(of: source, named: reference, in: temporary, options, access)
                     }
-                    if let known, known.digest == digest { return known.image }
+                    if let cachedEntry, cachedEntry.digest == digest { return cachedEntry.image }
                 }
                 let policy = try access.rule?.skopeoOptions(in: temporary) ?? []
                 // An OCI layout cannot hold the signatures that skopeo has checked.
@@ -38,9 +38,9 @@ extension ImageCache {
                     OCILayout(folder: temporary, name: reference),
                     reference: nil
                 )
-                let note = note(of: reference, access)
+                let entry = referenceEntry(of: reference, access)
                 bestEffort("record a pulled image") {
-                    try FileSystem.writeAtomically("\(note.head)\(image.key)\n\(digest ?? "")", to: note.path)
+                    try FileSystem.writeAtomically("\(entry.header)\(image.key)\n\(digest ?? "")", to: entry.path)
                 }
                 return recordingDigest(digest, of: image)
             } catch let error as ContainerError {
@@ -83,16 +83,16 @@ extension ImageCache {
     ///
     /// The digest is stored per reference, because two tags can give the same image under different digests.
     private func cached(_ reference: String, _ access: ImageAccess) -> (image: PreparedImage, digest: String?)? {
-        let note = note(of: reference, access)
-        guard let text = try? FileSystem.readText(note.path), text.hasPrefix(note.head) else { return nil }
-        let lines = text.dropFirst(note.head.count).split(separator: "\n").map(String.init)
+        let entry = referenceEntry(of: reference, access)
+        guard let text = try? FileSystem.readText(entry.path), text.hasPrefix(entry.header) else { return nil }
+        let lines = text.dropFirst(entry.header.count).split(separator: "\n").map(String.init)
         return lines.first.flatMap { stored(ImageKey(rawValue: $0)) }.map { ($0, lines.dropFirst().first) }
     }
 
     /// The path and header of a reference's cache entry; the header guards against a forced hash collision.
-    private func note(of reference: String, _ access: ImageAccess) -> (path: String, head: String) {
-        let head = "\(access.cacheScope)\n\(reference)\n"
-        return ("\(folder)/registry-\(fingerprint(head))", head)
+    private func referenceEntry(of reference: String, _ access: ImageAccess) -> (path: String, header: String) {
+        let header = "\(access.cacheScope)\n\(reference)\n"
+        return ("\(folder)/registry-\(fingerprint(header))", header)
     }
 
     /// Whether the registry was unreachable or overloaded, as opposed to rejecting the request.

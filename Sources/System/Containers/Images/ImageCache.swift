@@ -40,13 +40,12 @@ package actor ImageCache {
     ///
     /// - Parameters:
     ///   - source: where the image comes from.
-    ///   - pinned: the required image; nil takes what the source holds now. For restores: a tag that has moved
-    ///     meanwhile must not give a checkpoint other files than those that it was dumped on.
-    ///   - securityContext: the paths that may be read, and with whose rights; nil means all but Godwit's own.
+    ///   - pinned: the required image; nil accepts the source's current one. A restore needs the image of its
+    ///     checkpoint, even if the tag has moved since.
+    ///   - securityContext: the paths that may be read, and as which Unix user; nil allows all but Godwit's own.
     ///   - access: the job's credentials and further sources.
     /// - Returns: the image, unpacked.
-    /// - Throws: ``ContainerError`` with what is wrong with the image and what to do; `imageMissing` too when neither
-    ///   the node nor the source has the pinned image any more.
+    /// - Throws: ``ContainerError``. Its code is `imageMissing` if neither the node nor the source has the pinned image.
     package func prepare(
         _ source: JobSpecification.ImageSource,
         pinned: PinnedImage? = nil,
@@ -141,7 +140,7 @@ package actor ImageCache {
     ///   - limit: the target size of the cache.
     ///   - keeping: images of containers and checkpoints that exist.
     ///   - sparing: the minimum idle time; a job may not yet have recorded an image that it has just prepared.
-    /// - Returns: what was removed.
+    /// - Returns: the keys of the evicted images.
     /// - Throws: ``ContainerError`` when a folder cannot be removed.
     @discardableResult
     package func collectGarbage(

@@ -39,7 +39,7 @@ struct ImageUnpacker: Sendable {
             if let image = await cache.stored(key) { return image }
             let file = try await archive.open()
             defer { withExtendedLifetime(file) {} }
-            if SIFFile.isOne(file) { return try await unpackSIF(file, named: path, as: key) }
+            if SIFFile.isSIF(file) { return try await unpackSIF(file, named: path, as: key) }
             return try await cache.store(key) { root, _ in
                 try await unpackTar(file, named: path, into: root)
                 try requireRootFileSystem(root, name: path)
@@ -47,7 +47,7 @@ struct ImageUnpacker: Sendable {
             }
         case .ociFolder(let path, let reference):
             let (file, status) = try existing(path, "OCI image layout", by: pathGuard)
-            if status.kind == .file, SIFFile.isOne(file) {
+            if status.kind == .file, SIFFile.isSIF(file) {
                 return try await make(.rootArchive(path: path), by: pathGuard, access)
             }
             guard status.kind == .folder else { throw wrongKind(path, "a folder; for a tar use `image.ociArchive`") }
@@ -62,14 +62,14 @@ struct ImageUnpacker: Sendable {
             }
         case .ociArchive(let path, let reference):
             let archive = try archive(path, "OCI image tar", by: pathGuard, access)
-            let note = "\(cache.folder)/archive-\(fingerprint(archive.identity + "#" + (reference ?? "")))\(owner)"
-            if let known = try? FileSystem.readLine(note), let image = await cache.stored(ImageKey(rawValue: known)) {
+            let keyFile = "\(cache.folder)/archive-\(fingerprint(archive.identity + "#" + (reference ?? "")))\(owner)"
+            if let known = try? FileSystem.readLine(keyFile), let image = await cache.stored(ImageKey(rawValue: known)) {
                 return image
             }
             let file = try await archive.open()
             defer { withExtendedLifetime(file) {} }
             let image = try await cache.inTemporaryFolder { temporary in
-                if SIFFile.isOne(file) { return try await make(.rootArchive(path: path), by: pathGuard, access) }
+                if SIFFile.isSIF(file) { return try await make(.rootArchive(path: path), by: pathGuard, access) }
                 try await unpackTar(file, named: path, into: temporary)
                 if reference == nil, OCILayout.isRootFileSystem(temporary) {
                     let key = ImageKey(rawValue: "tar-\(fingerprint(archive.identity))\(owner)")
@@ -86,7 +86,7 @@ struct ImageUnpacker: Sendable {
                 return try await unpack(layout, reference: nil, owner: owner)
             }
             try withErrorContext("recording the image of \(path)") { () throws(SystemError) in
-                try FileSystem.writeAtomically(image.key.rawValue, to: note)
+                try FileSystem.writeAtomically(image.key.rawValue, to: keyFile)
             }
             return image
         case .registry(let reference):

@@ -1,6 +1,8 @@
 internal import LinuxSystem
 
 /// Resolves the user of a container with the image's own /etc/passwd and /etc/group.
+///
+/// A passwd line is `name:password:uid:gid:comment:home:shell`, and a group line is `name:password:gid:members`.
 struct ImageUsers {
     private let rootFolder: String
     private let imageName: String

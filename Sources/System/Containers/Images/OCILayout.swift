@@ -125,7 +125,7 @@ struct OCILayout {
         if manifests.count == 1, let only = manifests.first { return only }
         if let latest = try found("latest") { return latest }
         // Without tags, several manifests are one image for several platforms.
-        if tags.isEmpty, let mine = manifests.first(where: isForThisNode) { return mine }
+        if tags.isEmpty, let nativeManifest = manifests.first(where: isForThisNode) { return nativeManifest }
         throw ContainerError(
             .imageMissing,
             manifests.isEmpty
@@ -142,7 +142,7 @@ struct OCILayout {
     private func resolve(_ descriptor: OCIImage.Descriptor, depth: Int) throws -> Image {
         let path = try blob(descriptor.digest)
         if let index = try? decode(OCIImage.Index.self, at: path, descriptor.digest), depth < 3 {
-            guard let mine = index.manifests.first(where: isForThisNode) else {
+            guard let nativeManifest = index.manifests.first(where: isForThisNode) else {
                 let offered = index.manifests.compactMap { $0.platform?.architecture }.sorted().joined(separator: ", ")
                 throw ContainerError(
                     .imageInvalid,
@@ -150,7 +150,7 @@ struct OCILayout {
                     remedy: "Build or copy the image for linux/\(Machine.architecture)."
                 )
             }
-            return try resolve(mine, depth: depth + 1)
+            return try resolve(nativeManifest, depth: depth + 1)
         }
         let manifest = try decode(OCIImage.Manifest.self, at: path, descriptor.digest)
         let configuration = try decode(

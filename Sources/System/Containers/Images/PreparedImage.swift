@@ -10,10 +10,10 @@ package struct ImageKey: Identifier {
     package init(rawValue: String) { self.rawValue = rawValue }
 
     /// Whether the image is a folder of the node, used as it is.
-    var isOfFolder: Bool { rawValue.hasPrefix("folder-") }
+    var isHostFolder: Bool { rawValue.hasPrefix("folder-") }
 
     /// Whether the image is the node's own software.
-    var isOfNode: Bool { rawValue.hasPrefix("node-") }
+    var isNodeRoot: Bool { rawValue.hasPrefix("node-") }
 
     /// The key without the `@NODE` suffix of a copy.
     package var origin: ImageKey { ImageKey(rawValue: String(rawValue.prefix { $0 != "@" })) }
@@ -39,9 +39,9 @@ package struct PinnedImage: Sendable, Hashable {
 
     /// Parses ``text``, whose second line is optional; nil if there is no key.
     package init?(text: String) {
-        let words = text.split(whereSeparator: \.isWhitespace).map(String.init)
-        guard let key = words.first else { return nil }
-        self.init(ImageKey(rawValue: key), registryDigest: words.dropFirst().first)
+        let fields = text.split(whereSeparator: \.isWhitespace).map(String.init)
+        guard let key = fields.first else { return nil }
+        self.init(ImageKey(rawValue: key), registryDigest: fields.dropFirst().first)
     }
 
     /// The stored form: the key and the registry's digest, one per line.

@@ -23,7 +23,7 @@ struct SIFFile {
     var ociConfiguration: [UInt8]?
 
     /// Whether a file is a SIF or SquashFS image, judged by its content.
-    static func isOne(_ file: HeldFile) -> Bool {
+    static func isSIF(_ file: HeldFile) -> Bool {
         let head = (try? FileSystem.readHead(file.path, count: 41)) ?? []
         return head.dropFirst(32).elementsEqual("SIF_MAGIC".utf8) || squashFSOffset(in: head) != nil
     }
@@ -95,15 +95,15 @@ enum SIFLauncher {
     /// The script's path in the unpacked image.
     static let path = "/.godwit-sif"
     /// The environment variable that lists the job's own variables, which override the image's.
-    private static let list = "GODWIT_JOB_VARIABLES"
+    private static let listVariable = "GODWIT_JOB_VARIABLES"
 
     static func script(for shell: String) -> String {
         #"""
         #!\#(shell)
-        for godwit_name in $\#(list); do eval "godwit_kept_$godwit_name=\$$godwit_name"; done
+        for godwit_name in $\#(listVariable); do eval "godwit_kept_$godwit_name=\$$godwit_name"; done
         godwit_source() { [ ! -f "$1" ] || . "$1"; }
         for godwit_file in /.singularity.d/env/*.sh; do godwit_source "$godwit_file"; done
-        for godwit_name in $\#(list); do eval "export $godwit_name=\"\$godwit_kept_$godwit_name\""; done
+        for godwit_name in $\#(listVariable); do eval "export $godwit_name=\"\$godwit_kept_$godwit_name\""; done
         exec "$@"
 
         """#
@@ -116,12 +116,12 @@ enum SIFLauncher {
         let plain = names.filter { name in
             name.first?.isNumber == false && name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") }
         }
-        return "\(list)=\(plain.joined(separator: " "))"
+        return "\(listVariable)=\(plain.joined(separator: " "))"
     }
 
     /// The prefix for a `job exec` command in a container with this environment.
     static func prefix(in environment: [String]) -> [String] {
-        environment.contains { $0.hasPrefix(list + "=") } ? [path] : []
+        environment.contains { $0.hasPrefix(listVariable + "=") } ? [path] : []
     }
 }
 

@@ -13,7 +13,7 @@ package struct DiskExcess: Sendable, Equatable, Codable {
     package var fileCount: Int64?
 }
 
-// Enforces the disk limits of isolated containers, as ``DiskWatch`` decides.
+// Enforces the disk limits of isolated containers, as ``DiskMonitor`` decides.
 extension ContainerRuntime {
     /// Measures a container's disk use: its writable layer, its logs, and deleted files that it keeps open.
     ///
@@ -58,7 +58,7 @@ extension ContainerRuntime {
             guard !disk.isRunning else { return }
             disk.isRunning = true
             Task.detached(name: "container.disk") { [weak self] in
-                repeat { try? await Task.sleep(for: DiskWatch.period) } while await self?.checkDisk() == true
+                repeat { try? await Task.sleep(for: DiskMonitor.period) } while await self?.checkDisk() == true
             }
         }
     }
@@ -106,7 +106,7 @@ extension ContainerRuntime {
         let numbers = [excess.used.rawValue, excess.limit?.rawValue, excess.fileCount]
         let note = numbers.map { $0.map(String.init) ?? "none" }.joined(separator: " ")
         // Store the reason as a symbolic link, which needs no free block.
-        bestEffort("record a disk excess", of: id) { try FileSystem.link(folder(of: id).diskMark, to: note) }
+        bestEffort("record a disk excess", of: id) { try FileSystem.link(folder(of: id).diskExcessMarker, to: note) }
         await bestEffort("enforce a disk limit", of: id) { try await kill(id) }
     }
 }
@@ -114,7 +114,7 @@ extension ContainerRuntime {
 extension ContainerFolder {
     /// Why the container was killed for its use of the disk; nil when it was not.
     func readDiskExcess() -> DiskExcess? {
-        guard let numbers = FileSystem.linkTarget(diskMark)?.split(separator: " ").map({ Int64($0) }),
+        guard let numbers = FileSystem.linkTarget(diskExcessMarker)?.split(separator: " ").map({ Int64($0) }),
             numbers.count == 3, let used = numbers[0]
         else { return nil }
         return DiskExcess(used: .bytes(used), limit: numbers[1].map { .bytes($0) }, fileCount: numbers[2])

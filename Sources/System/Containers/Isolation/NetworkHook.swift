@@ -55,9 +55,9 @@ final class NetworkHook: Sendable {
         do { result = .success(try await launch()) } catch { result = .failure(error) }
         // Wakes the reader if the hook never ran.
         bestEffort("wake the network hook's reader") { try question.write([UInt8(ascii: "\n")]) }
-        let wasAsked = try await serving.value
+        let didHookRun = try await serving.value
         let running = try result.get()
-        guard wasAsked else {
+        guard didHookRun else {
             throw ContainerError(
                 .toolMissing,
                 "This node's runc did not run the hook.",

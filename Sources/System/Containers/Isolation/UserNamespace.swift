@@ -93,6 +93,6 @@ extension RuntimeSpecification {
         linux.gidMappings = [shift] + kept.map { IDMapping(containerID: count + $0, hostID: $0, size: 1) }
         if !kept.isEmpty { process.user.additionalGids = (user.additionalGids ?? []) + kept.map { count + $0 } }
         linux.namespaces.append(.init(type: "user"))
-        if sharesNetwork { fitUserNamespace(hasAllIDs: true) } else { addNetworkNamespace() }
+        if sharesNetwork { adaptToUserNamespace(hasAllIDs: true) } else { addNetworkNamespace() }
     }
 }

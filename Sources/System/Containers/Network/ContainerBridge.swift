@@ -38,21 +38,21 @@ package struct ContainerBridge: Sendable, Equatable {
             let remedy = "Create it (`ip link add \(name) type bridge`), or correct network.bridge."
             return absent("no interface \(name)", remedy)
         }
-        let words = result.outputText.split { $0 == " " || $0 == "\\" }
-        guard let kind = words.firstIndex(of: "bridge"), words[kind...].contains("stp_state") else {
+        let fields = result.outputText.split { $0 == " " || $0 == "\\" }
+        guard let kind = fields.firstIndex(of: "bridge"), fields[kind...].contains("stp_state") else {
             return absent(
                 "\(name) is not a bridge",
                 "Name a bridge as network.bridge; `ip link show type bridge` lists them."
             )
         }
-        guard let state = words.firstIndex(of: "stp_state"), words[words.index(after: state)] == "0" else {
+        guard let state = fields.firstIndex(of: "stp_state"), fields[fields.index(after: state)] == "0" else {
             return absent(
                 "\(name) runs the spanning tree protocol, with which a container is cut off for half a minute",
                 "Switch it off (`ip link set \(name) type bridge stp_state 0`), or use another bridge."
             )
         }
         guard
-            words.contains(where: {
+            fields.contains(where: {
                 $0.hasPrefix("<") && $0.dropFirst().dropLast().split(separator: ",").contains("UP")
             })
         else { return absent("\(name) is down", "Bring it up: ip link set \(name) up") }

@@ -195,8 +195,8 @@ extension ContainerRuntime {
         for file in ["tcp", "tcp6"] {
             let text = (try? FileSystem.readText("/proc/thread-self/net/\(file)", limit: 16 << 20)) ?? ""
             for line in text.split(separator: "\n").dropFirst() {
-                let words = line.split(separator: " ")
-                if words.count > 3, ["04", "09", "0B"].contains(words[3]) { return true }
+                let fields = line.split(separator: " ")
+                if fields.count > 3, ["04", "09", "0B"].contains(fields[3]) { return true }
             }
         }
         return false

@@ -14,8 +14,8 @@ enum NameFiles {
             line.prefix { $0 != "#" }.split(whereSeparator: \.isWhitespace).dropFirst().map { $0.lowercased() }
         }
         let missing = ["localhost", hostname].filter { !known.contains($0.lowercased()) }
-        let isWhole = node.isEmpty || node.last?.isNewline == true
-        return node + (isWhole ? "" : "\n") + missing.map { "127.0.0.1\t\($0)\n" }.joined()
+        let endsWithNewline = node.isEmpty || node.last?.isNewline == true
+        return node + (endsWithNewline ? "" : "\n") + missing.map { "127.0.0.1\t\($0)\n" }.joined()
     }
 
     /// `/etc/hosts` of a container with its own address; the node's file would name interfaces that it lacks.
@@ -55,7 +55,7 @@ enum NameFiles {
     /// Prepends a domain to the file's search list; resolvers use only the last such list.
     static func resolver(_ file: String, searchingFirst domain: String) -> String {
         let lines = file.split(whereSeparator: \.isNewline).map { $0.split(whereSeparator: \.isWhitespace) }
-        func isList(_ words: [Substring]) -> Bool { words.first == "search" || words.first == "domain" }
+        func isList(_ fields: [Substring]) -> Bool { fields.first == "search" || fields.first == "domain" }
         let list = ["search", domain[...]] + (lines.last(where: isList)?.dropFirst() ?? [])
         return (lines.filter { !isList($0) } + [list]).map { $0.joined(separator: " ") + "\n" }.joined()
     }
@@ -93,8 +93,8 @@ enum NameFiles {
     }
 
     private static func server(_ line: Substring) -> Substring? {
-        let words = line.split(whereSeparator: \.isWhitespace)
-        return words.count > 1 && words[0] == "nameserver" ? words[1] : nil
+        let fields = line.split(whereSeparator: \.isWhitespace)
+        return fields.count > 1 && fields[0] == "nameserver" ? fields[1] : nil
     }
 
     private static func isLoopbackServer(_ line: Substring) -> Bool {

@@ -127,7 +127,7 @@ extension SystemContainerHost: GPUCheckpointHost {
         raisedPlan.memoryLimit = plan.memoryLimit.map { $0 + suspension.hostMemory }
         try await body(raisedPlan)
         do { try await resume(suspension, of: plan.key, with: helper) } catch {
-            runtime.noteRun(of: id(plan.key))
+            runtime.markAsRun(of: id(plan.key))
             let reason = "its GPU state could not be restored: \(error)"
             if error is GPUsUnavailable { throw RestoreProblem.unavailable(reason: reason) }
             // The fault may be the device's, so the checkpoint does not count as damaged.

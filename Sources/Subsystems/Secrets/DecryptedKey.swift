@@ -4,7 +4,7 @@ import FoundationEssentials
 import TLS
 
 /// A decrypted checkpoint key, which only voters have, and the keys that are derived from it.
-struct OpenKey: Sendable {
+struct DecryptedKey: Sendable {
     let number: UInt64
     let secret: SecretBytes
 

@@ -5,8 +5,8 @@ import Testing
 @testable import Records
 
 /// Refusals and reads cannot flood the audit log, or hide each other.
-struct RequestNotesTests {
-    private var notes = RequestNotes()
+struct AuditRateLimiterTests {
+    private var notes = AuditRateLimiter()
 
     private mutating func add(_ what: String, _ kind: RequestNote.Kind = .requestRefused, by user: String = "eve") {
         notes.add(RequestNote(kind, user: UserID(rawValue: user), address: "", what: what, time: .epoch))
@@ -17,16 +17,16 @@ struct RequestNotesTests {
         add("read", .dataRead)
         add("read", .dataRead)
         add("other", by: "bo")
-        #expect(notes.pending.dropFirst(RequestNotes.refusalLimit).map(\.what) == ["read", "other"])
+        #expect(notes.pending.dropFirst(AuditRateLimiter.refusalLimit).map(\.what) == ["read", "other"])
         notes.pending = []
         #expect(!notes.isIdle)
-        notes.closePeriods(at: .epoch + RequestNotes.period)
+        notes.closePeriods(at: .epoch + AuditRateLimiter.period)
         #expect(notes.pending.map { $0.what.suffix(5) } == [" 980."])
     }
 
     @Test mutating func theQueueIsBoundedWithoutALeader() {
-        for number in 0...RequestNotes.queueLimit { add("x", by: "u\(number)") }
-        #expect(notes.pending.count == RequestNotes.queueLimit)
+        for number in 0...AuditRateLimiter.queueLimit { add("x", by: "u\(number)") }
+        #expect(notes.pending.count == AuditRateLimiter.queueLimit)
     }
 
     @Test(arguments: ["\u{1b}", "€", "a\u{301}😀"])

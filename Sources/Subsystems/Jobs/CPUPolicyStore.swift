@@ -5,7 +5,7 @@ import Storage
 /// Saves the CPU policy's estimates in a file that, like containers, survives an agent restart but not a reboot.
 ///
 /// If the file is missing or has another release's format, the policy learns again, which takes minutes.
-package struct PolicyMemory: Sendable {
+package struct CPUPolicyStore: Sendable {
     /// The file's path, or nil to disable saving.
     package let path: String?
 

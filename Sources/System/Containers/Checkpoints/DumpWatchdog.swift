@@ -8,7 +8,7 @@ internal import Synchronization
 /// CRIU treats end of file on its page socket as success, and kills the dumped container. The watchdog therefore holds
 /// a copy of the agent's end. When the agent exits, it sends an invalid message, so that CRIU aborts and leaves the
 /// container frozen and intact.
-final class DumpGuard: Sendable {
+final class DumpWatchdog: Sendable {
     /// A page server message of valid length that CRIU rejects.
     static let invalidMessage = [UInt8](repeating: 0xFF, count: PageServerMessage.byteCount)
 

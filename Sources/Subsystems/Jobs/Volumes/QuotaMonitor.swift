@@ -6,7 +6,7 @@ import LinuxSystem
 ///
 /// Measuring walks the whole volume. Between periodic measurements it is therefore done only when the file system's
 /// free space has dropped by the remaining quota.
-struct QuotaWatch {
+struct QuotaMonitor {
     /// The time between two readings of the free space.
     static let period = Duration.milliseconds(200)
     /// The minimum average size that is charged for a file, so that the quota also limits inodes.
@@ -19,13 +19,13 @@ struct QuotaWatch {
     /// The usage that is tolerated because the volume was already over its quota when the jobs started.
     ///
     /// It is nil before the first measurement.
-    private var tolerated: ByteCount?
+    private var toleratedUsage: ByteCount?
     private var used = ByteCount.zero
     private var lastFree: DiskUse?
     /// The drop in free space since the last measurement.
     private var written = ByteCount.zero
     /// The earliest and latest time of the next measurement.
-    private var next: ClosedRange<ContinuousClock.Instant>?
+    private var nextMeasurement: ClosedRange<ContinuousClock.Instant>?
 
     /// The bytes that are charged for an amount of space and inodes.
     static func weight(of use: DiskUse) -> ByteCount { .bytes(max(0, use.bytes, use.files * bytesPerFile)) }
@@ -34,19 +34,19 @@ struct QuotaWatch {
     mutating func isDue(free: DiskUse, quota: ByteCount, now: ContinuousClock.Instant) -> Bool {
         if let lastFree { written = written + Self.weight(of: lastFree - free) }
         lastFree = free
-        guard let next, now < next.upperBound else { return true }
-        return now >= next.lowerBound && used + written > max(quota, tolerated ?? .zero)
+        guard let nextMeasurement, now < nextMeasurement.upperBound else { return true }
+        return now >= nextMeasurement.lowerBound && used + written > max(quota, toleratedUsage ?? .zero)
     }
 
     /// Records a measurement whose duration was `cost`, and returns whether the writers must be killed.
     mutating func isExceeded(by use: ByteCount, of volume: Volume, cost: Duration, now: ContinuousClock.Instant) -> Bool
     {
         // Deletions by others can hide these jobs' writes, so the volume is also measured periodically.
-        next = (now + cost)...(now + max(.seconds(30), cost * 20))
+        nextMeasurement = (now + cost)...(now + max(.seconds(30), cost * 20))
         used = use
         written = .zero
-        let before = tolerated ?? (volume.state == .full ? use + Self.allowance : .zero)
-        tolerated = use > volume.quota ? min(before, use + Self.allowance) : .zero
-        return use > max(volume.quota, before)
+        let previousTolerance = toleratedUsage ?? (volume.state == .full ? use + Self.allowance : .zero)
+        toleratedUsage = use > volume.quota ? min(previousTolerance, use + Self.allowance) : .zero
+        return use > max(volume.quota, previousTolerance)
     }
 }

@@ -12,7 +12,7 @@ import Tunnels
 ///
 /// A new key gets its own interfaces. The old key stays until echoes pass through all new tunnels or `overlapLimit`
 /// expires, so there are at most two keys and a rotation does not interrupt traffic.
-struct TunnelKeeper {
+struct TunnelReconciler {
     /// An old key is dropped after this time, even if a peer has not switched to the new one.
     private static let overlapLimit = Duration.seconds(60)
 
@@ -28,7 +28,7 @@ struct TunnelKeeper {
     /// A site with no working path keeps its last tunnel, which still carries packets while the agent there restarts.
     private var exits: [SiteID: TunnelID] = [:]
     private var routed: (routes: Set<KernelRoute>, at: Duration)?
-    private var keyMadeAt = Duration.zero
+    private var keyCreatedAt = Duration.zero
     private var failure: (text: String, at: Duration)?
 
     init(_ context: NetworkContext, loop: ProbeLoop, wireGuard: any WireGuard, keyPeriod: Duration) {
@@ -66,7 +66,7 @@ struct TunnelKeeper {
 
     /// Accepts the adverts of gateways whose site is the same in their certificate and in the state.
     private mutating func learn(_ attachments: [NodeID: Attachment], _ plan: NetworkPlan) {
-        var gone = Set(peerAdverts.keys)
+        var removedPeers = Set(peerAdverts.keys)
         for member in plan.members where member.isGateway {
             guard let attachment = attachments[member.node], attachment.site == member.site else { continue }
             if attachment != peerAdverts[member.node]?.attachment {
@@ -80,9 +80,9 @@ struct TunnelKeeper {
                     $0.core.applyAdvert(advert, of: member.node, site: member.site, now: ProbeLoop.now)
                 }
             }
-            gone.remove(member.node)
+            removedPeers.remove(member.node)
         }
-        for node in gone {
+        for node in removedPeers {
             peerAdverts[node] = nil
             loop.state.withLock {
                 $0.seal.learn(nil, of: node)
@@ -94,35 +94,35 @@ struct TunnelKeeper {
 
     private mutating func makeTunnels(_ plan: NetworkPlan) throws {
         let now = ProbeLoop.now
-        if set.keys.isEmpty || !set.isWhole { try set.clear() }
-        if set.keys.isEmpty || set.keys.count == 1 && now - keyMadeAt > keyPeriod {
+        if set.keys.isEmpty || !set.hasAllInterfaces { try set.clear() }
+        if set.keys.isEmpty || set.keys.count == 1 && now - keyCreatedAt > keyPeriod {
             try set.addKey()
-            keyMadeAt = now
+            keyCreatedAt = now
         } else if set.keys.count > 1,
-            now - keyMadeAt > Self.overlapLimit || loop.state.withLock({ $0.core.hasFinishedKeyRotation(now: now) })
+            now - keyCreatedAt > Self.overlapLimit || loop.state.withLock({ $0.core.hasFinishedKeyRotation(now: now) })
         {
             set.dropOldKey()
             context.logger.info("tunnel.key.replaced")
         }
-        var wanted = TunnelSet.Wanted(prefixes: prefixes, mtu: plan.settings.mtu, address: IPAddress(plan.own.address))
+        var desired = TunnelSet.DesiredState(prefixes: prefixes, mtu: plan.settings.mtu, address: IPAddress(plan.own.address))
         for (node, known) in peerAdverts where known.attachment.site != plan.own.site {
-            wanted.keys[known.attachment.site, default: [:]][node] = known.keys
+            desired.keys[known.attachment.site, default: [:]][node] = known.keys
         }
-        try set.make(wanted)
+        try set.make(desired)
     }
 
     private mutating func route(_ plan: NetworkPlan) throws {
-        let working = loop.state.withLock { $0.exits }
-        defer { context.fitness.set(!working.isEmpty) }
-        for (site, id) in working where exits.updateValue(id, forKey: site)?.far.node != id.far.node {
+        let workingExits = loop.state.withLock { $0.exits }
+        defer { context.fitness.set(!workingExits.isEmpty) }
+        for (site, id) in workingExits where exits.updateValue(id, forKey: site)?.far.node != id.far.node {
             context.logger.info("tunnel.chosen", metadata: ["site": "\(site)", "node": "\(id.far.node)"])
         }
-        let four = IPAddress(plan.own.address)
-        let six = plan.settings.ipv6(plan.own.address)
+        let ipv4Source = IPAddress(plan.own.address)
+        let ipv6Source = plan.settings.ipv6(plan.own.address)
         var routes: Set<KernelRoute> = []
         for (site, prefixes) in prefixes {
             guard let device = exits[site].flatMap({ set.tunnels[$0] })?.device else { continue }
-            routes.formUnion(prefixes.map { KernelRoute($0, device: device, source: $0.address.isIPv6 ? six : four) })
+            routes.formUnion(prefixes.map { KernelRoute($0, device: device, source: $0.address.isIPv6 ? ipv6Source : ipv4Source) })
         }
         if let routed, routed.routes == routes, ProbeLoop.now - routed.at < .seconds(5) { return }
         routed = nil

@@ -3,14 +3,14 @@ import Testing
 
 @testable import Containers
 
-struct DiskWatchTests {
+struct DiskMonitorTests {
     private let a = ContainerID(rawValue: "a-1")
     private let b = ContainerID(rawValue: "b-1")
     private let c = ContainerID(rawValue: "c-1")
     private let ada = UserID(rawValue: "ada")
     private let total = ByteCount.gibibytes(100)
     private let start = ContinuousClock.now
-    private var watch = DiskWatch()
+    private var watch = DiskMonitor()
 
     private mutating func isDue(free: Int64, after seconds: Int = 0) -> Bool {
         watch.isDue(free: .mebibytes(free), total: total, now: start + .seconds(seconds))

@@ -10,9 +10,9 @@ import Tunnels
 /// It has its own thread, so that a busy agent is not considered dead. A heartbeat is an Ethernet frame on the VXLAN,
 /// which no container can send. Its payload is the sender's rank and role. Workers send heartbeats only to check that a
 /// gateway answers.
-final class GatewayWatch: Sendable {
+final class GatewayFailover: Sendable {
     /// The EtherType that IEEE 802 reserves for local experiments.
-    private static let type: [UInt8] = [0x88, 0xB5]
+    private static let etherType: [UInt8] = [0x88, 0xB5]
     /// The lifetime of the floating addresses, after which the kernel removes those of a crashed agent.
     private static let lifetime = Duration.seconds(3)
 
@@ -36,7 +36,7 @@ final class GatewayWatch: Sendable {
         var floatingInterfaces: [FloatingInterface] = []
         var lacksInterface = false
         var election: GatewayElection
-        var heard: [NodeID: ContinuousClock.Instant] = [:]
+        var lastHeartbeats: [NodeID: ContinuousClock.Instant] = [:]
         var due = ContinuousClock.now
         var isStopping = false
         var hasEnded = false
@@ -51,7 +51,7 @@ final class GatewayWatch: Sendable {
     init(_ context: NetworkContext, _ plan: NetworkPlan, floatingInterfaces: [FloatingInterface]) throws {
         self.context = context
         address = plan.own.address
-        port = try context.kernel.frames(ofType: UInt16(Self.type[0]) << 8 | UInt16(Self.type[1]))
+        port = try context.kernel.frames(ofType: UInt16(Self.etherType[0]) << 8 | UInt16(Self.etherType[1]))
         let holds = try !context.kernel.floatingAddresses(on: NetworkNames.site).isEmpty
         state = Mutex(State(own: plan.own, election: GatewayElection(address, holds: holds, now: .now)))
         follow(plan, floatingInterfaces: floatingInterfaces)
@@ -74,18 +74,18 @@ final class GatewayWatch: Sendable {
             state.gateways = gateways
             state.floatingInterfaces = floatingInterfaces
             state.lacksInterface = floatingInterfaces.count <= plan.site(plan.own.site)?.gatewayAddresses.count ?? 0
-            let heard = gateways.filter(\.isLive).map { ($0.node, state.heard[$0.node] ?? .now) }
-            state.heard = Dictionary(uniqueKeysWithValues: heard)
+            let lastHeartbeats = gateways.filter(\.isLive).map { ($0.node, state.lastHeartbeats[$0.node] ?? .now) }
+            state.lastHeartbeats = Dictionary(uniqueKeysWithValues: lastHeartbeats)
             if isNew { carryOut(state.election.own.holds ? .hold : .release, &state) }
         }
     }
 
     var problems: [String] {
         state.withLock { state in
-            let silent = state.heard.filter { $0.value.duration(to: .now) > .seconds(10) }.keys.sorted()
+            let silentGateways = state.lastHeartbeats.filter { $0.value.duration(to: .now) > .seconds(10) }.keys.sorted()
             // A single dead gateway is reported by the other gateways, not by every worker.
-            let isReported = !silent.isEmpty && (state.own.isGateway || silent.count == state.heard.count)
-            let names = silent.map(\.rawValue).joined(separator: ", ")
+            let isReported = !silentGateways.isEmpty && (state.own.isGateway || silentGateways.count == state.lastHeartbeats.count)
+            let names = silentGateways.map(\.rawValue).joined(separator: ", ")
             let line = "It receives nothing from gateway \(names). Allow UDP port \(NetworkNames.port) within the site."
             return [state.failure, isReported ? line : nil].compactMap(\.self)
         }
@@ -111,7 +111,7 @@ final class GatewayWatch: Sendable {
         for frame in frames where frame.count >= Frame.byteCount {
             let sender = Array(frame[Frame.sender])
             if let gateway = state.gateways.first(where: { $0.hardwareAddress == sender }) {
-                state.heard[gateway.node]? = now
+                state.lastHeartbeats[gateway.node]? = now
                 state.election.receive(
                     .init(sender: gateway.address, rank: frame[Frame.rank], holds: frame[Frame.role] == Role.holder),
                     now: now
@@ -121,18 +121,18 @@ final class GatewayWatch: Sendable {
             }
         }
         guard now >= state.due else { return state.due }
-        let held = state.election.own.holds
+        let wasHolder = state.election.own.holds
         // The rank prefers a gateway that reaches other sites, then one with all LAN interfaces, then one not draining.
         let rank: UInt8 =
             (context.fitness.isFit ? 5 : 1) + (state.lacksInterface ? 0 : 2) + (state.own.isDraining ? 0 : 1)
         if state.own.isGateway, let effect = state.election.tick(rank: state.isStopping ? 0 : rank, now: now) {
             carryOut(effect, &state)
-            if held != (effect == .hold) {
-                context.logger.notice(held ? "network.address.released" : "network.address.taken")
+            if wasHolder != (effect == .hold) {
+                context.logger.notice(wasHolder ? "network.address.released" : "network.address.taken")
             }
         }
         for gateway in state.gateways { sendHeartbeat(to: gateway.hardwareAddress, state) }
-        let isUrgent = state.own.isGateway && !(state.gateways.isEmpty && held)
+        let isUrgent = state.own.isGateway && !(state.gateways.isEmpty && wasHolder)
         state.due = now + (isUrgent ? GatewayElection.period : .seconds(2))
         return state.due
     }
@@ -141,7 +141,7 @@ final class GatewayWatch: Sendable {
         let own = state.election.own
         let body: [UInt8] =
             state.own.isGateway ? [own.rank, own.holds ? Role.holder : Role.standby] : [0, Role.worker]
-        port.send(receiver + state.own.hardwareAddress + Self.type + body, through: NetworkNames.site)
+        port.send(receiver + state.own.hardwareAddress + Self.etherType + body, through: NetworkNames.site)
     }
 
     private func carryOut(_ effect: GatewayElection.Effect, _ state: inout State) {

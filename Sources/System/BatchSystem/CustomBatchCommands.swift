@@ -1,7 +1,7 @@
 import ClusterModel
 
 /// A batch system driven by user-supplied programs, with Slurm's command as the default for each.
-package struct ReplacedCommands: BatchCommands {
+package struct CustomBatchCommands: BatchCommands {
     /// The exit status that says "refused, nothing was done": EX_UNAVAILABLE of sysexits(3).
     private static let refusalStatus: Int32 = 69
     /// The exit status that says "nothing was done, try again": EX_TEMPFAIL.

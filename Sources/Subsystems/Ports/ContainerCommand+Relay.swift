@@ -17,13 +17,13 @@ extension TerminalSize {
 extension ContainerCommand {
     /// Relays the command's input and output, and then its exit code; the command is killed if the caller goes away.
     func carry(
-        _ further: AsyncThrowingMapSequence<RPCIncoming, WirePortConnectRequest>,
+        _ incoming: AsyncThrowingMapSequence<RPCIncoming, WirePortConnectRequest>,
         _ replies: Replies<WirePortConnectReply>
     ) async throws {
         defer { end() }
         try await withThrowingTaskGroup(of: Bool.self) { tasks in
             tasks.addTask(name: "command.input") {
-                for try await piece in further {
+                for try await piece in incoming {
                     if let size = TerminalSize(piece) { program.resize(to: size) }
                     if !piece.data.isEmpty { _ = await program.write(Array(piece.data)) }
                 }
@@ -38,8 +38,8 @@ extension ContainerCommand {
                 // The reads block until the command exits, so cancellation must kill it.
                 try await withTaskCancellationHandler {
                     try await replies.send(WirePortConnectReply())
-                    async let errors: Void = pass(program.errors, to: replies, as: \.errorData)
-                    try await pass(program.output, to: replies, as: \.data)
+                    async let errors: Void = relay(program.errors, to: replies, as: \.errorData)
+                    try await relay(program.output, to: replies, as: \.data)
                     try await errors
                     let status = await status()
                     var reply = WirePortConnectReply()
@@ -56,7 +56,7 @@ extension ContainerCommand {
         }
     }
 
-    private func pass(
+    private func relay(
         _ stream: BlockingStream?,
         to replies: Replies<WirePortConnectReply>,
         as field: any WritableKeyPath<WirePortConnectReply, Data> & Sendable

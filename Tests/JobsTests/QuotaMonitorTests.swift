@@ -6,7 +6,7 @@ import Testing
 @testable import Jobs
 
 /// A volume is measured only when it may be over its quota, and its writers are killed only when it grows.
-struct QuotaWatchTests {
+struct QuotaMonitorTests {
     private let start = ContinuousClock.now
 
     /// With a quota of 100 MiB.
@@ -32,7 +32,7 @@ struct QuotaWatchTests {
     )
     func onlyGrowthBeyondTheQuotaKills(uses: [Int64]) throws {
         let volume = try volume(holding: uses[0])
-        var watch = QuotaWatch()
+        var watch = QuotaMonitor()
         let kills: [Bool] = uses.dropFirst().map {
             watch.isExceeded(by: .bytes($0 << 20), of: volume, cost: .zero, now: start)
         }
@@ -47,7 +47,7 @@ struct QuotaWatchTests {
             (0, 0, 40, true),
         ]
         for one in cases {
-            var watch = QuotaWatch()
+            var watch = QuotaMonitor()
             _ = watch.isDue(free: free, quota: volume.quota, now: start)
             _ = watch.isExceeded(by: .mebibytes(90), of: volume, cost: .seconds(2), now: start)
             let left = free - DiskUse(bytes: one.mebibytes << 20, files: one.files)

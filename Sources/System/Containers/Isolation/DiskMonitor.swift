@@ -5,7 +5,7 @@ internal import LinuxSystem
 ///
 /// Measuring walks whole layers, so it is done only when free space has dropped by enough for a container to exceed its
 /// limit.
-struct DiskWatch: Sendable {
+struct DiskMonitor: Sendable {
     /// The interval between readings of the free space.
     static let period = Duration.milliseconds(200)
     /// The longest interval between measurements, because one container's deletions can hide another's writes.
@@ -31,7 +31,7 @@ struct DiskWatch: Sendable {
     private var lastFree: ByteCount?
     /// The sum of the drops in free space since the last measurement.
     private var written = ByteCount.zero
-    private var measured: ContinuousClock.Instant?
+    private var lastMeasurement: ContinuousClock.Instant?
 
     /// The containers that have not been killed.
     var containers: [ContainerID] { entries.filter { !$0.value.isKilled }.keys.sorted { $0.rawValue < $1.rawValue } }
@@ -39,7 +39,7 @@ struct DiskWatch: Sendable {
     /// Adds a container; one with a limit is measured immediately, because it may start with files.
     mutating func add(_ id: ContainerID, of owner: UserID, limit: ByteCount?) {
         entries[id] = Entry(owner: owner, limit: limit)
-        if limit != nil { measured = nil }
+        if limit != nil { lastMeasurement = nil }
     }
 
     mutating func remove(_ id: ContainerID) { entries[id] = nil }
@@ -52,9 +52,9 @@ struct DiskWatch: Sendable {
             !entry.isKilled && entry.limit.map { entry.used + written > $0 } == true
         }
         let isFilling = written > .zero && free < FileSystem.Space.reserve(of: total)
-        guard isNearLimit || isFilling || measured.map({ now - $0 >= Self.longestPause }) ?? true else { return false }
+        guard isNearLimit || isFilling || lastMeasurement.map({ now - $0 >= Self.longestPause }) ?? true else { return false }
         written = .zero
-        measured = now
+        lastMeasurement = now
         return true
     }
 
@@ -75,8 +75,8 @@ struct DiskWatch: Sendable {
             }
             entries[id] = entry
         }
-        let soonFree = entries.values.filter(\.isKilled).reduce(free) { $0 + $1.used }
-        guard hasGrown, soonFree < FileSystem.Space.reserve(of: total),
+        let freeAfterKills = entries.values.filter(\.isKilled).reduce(free) { $0 + $1.used }
+        guard hasGrown, freeAfterKills < FileSystem.Space.reserve(of: total),
             let victim = victim(where: { $0.limit == nil }) ?? victim(where: { _ in true })
         else { return found }
         entries[victim]?.isKilled = true

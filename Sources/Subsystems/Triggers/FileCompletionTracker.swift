@@ -3,7 +3,7 @@ import JobModel
 /// Decides which files of a folder are no longer being written.
 ///
 /// It is pure, and remembers only recent files from one listing to the next.
-struct SettlingFiles: Sendable {
+struct FileCompletionTracker: Sendable {
     /// A file as one listing saw it.
     struct File {
         /// The path as bytes, because Swift strings with different Unicode normalization compare as equal.
@@ -18,7 +18,7 @@ struct SettlingFiles: Sendable {
         var marked: Timestamp?
     }
 
-    private struct Sighting {
+    private struct Observation {
         var version: String
         /// When this version was first seen.
         var since: Timestamp
@@ -37,8 +37,8 @@ struct SettlingFiles: Sendable {
     ///
     /// A settle time above the default disables this, because it suggests writers that close and reopen files.
     private let trustsClose: Bool
-    private var earlier: [[UInt8]: Sighting] = [:]
-    private var present: [[UInt8]: Sighting] = [:]
+    private var previousListing: [[UInt8]: Observation] = [:]
+    private var currentListing: [[UInt8]: Observation] = [:]
 
     init(_ trigger: FunctionTrigger) {
         settleTime = trigger.settleTime
@@ -49,26 +49,26 @@ struct SettlingFiles: Sendable {
     ///
     /// `closed` is when a writer was seen to close it, or to move it in.
     mutating func delay(of file: File, closed: Timestamp?, now: Timestamp, isOpen: () -> Bool) -> Duration? {
-        let known = earlier[file.path]
+        let known = previousListing[file.path]
         let age = now - file.changed
-        var sighting =
+        var observation =
             known.flatMap { $0.version == file.version ? $0 : nil }
-            ?? Sighting(version: file.version, since: now, isFinished: false)
-        if age > Self.recent + settleTime, known == nil || sighting.isFinished { return nil }
-        defer { present[file.path] = sighting }
-        if sighting.isFinished { return nil }
+            ?? Observation(version: file.version, since: now, isFinished: false)
+        if age > Self.recent + settleTime, known == nil || observation.isFinished { return nil }
+        defer { currentListing[file.path] = observation }
+        if observation.isFinished { return nil }
         if isOpen() { return Self.openPause }
         // A file is often created empty, and then opened again.
-        let isAnnounced = trustsClose && !file.isEmpty && closed.map { $0 >= file.changed } == true
+        let wasClosed = trustsClose && !file.isEmpty && closed.map { $0 >= file.changed } == true
         let isMarked = !file.isShared && file.marked.map { $0 >= file.changed } == true
-        let unchanged = max(now - sighting.since, file.isShared ? age - Self.sharedMargin : age)
-        sighting.isFinished = isAnnounced || isMarked || unchanged >= settleTime
-        return sighting.isFinished ? nil : settleTime - unchanged
+        let unchangedTime = max(now - observation.since, file.isShared ? age - Self.sharedMargin : age)
+        observation.isFinished = wasClosed || isMarked || unchangedTime >= settleTime
+        return observation.isFinished ? nil : settleTime - unchangedTime
     }
 
     /// Forgets the files that were not in this listing.
     mutating func endListing() {
-        earlier = present
-        present = [:]
+        previousListing = currentListing
+        currentListing = [:]
     }
 }

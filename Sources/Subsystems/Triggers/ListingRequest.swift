@@ -3,7 +3,7 @@ import Functions
 import JobModel
 
 /// A request to list the source (a folder, bucket or DICOM server) of one function's trigger.
-struct ListingOrder: Sendable, Codable {
+struct ListingRequest: Sendable, Codable {
     var function: JobID
     var owner: UserID
     /// The Unix user to list as, or nil if the owner may use any path.

@@ -3,7 +3,7 @@ package import ClusterState
 package import Tunnels
 
 /// Publishes the names of all jobs and nodes to this node's DNS servers.
-package actor NamePart: NetworkPart {
+package actor DNSPart: NetworkPart {
     private let server: any NameServer
     private let isolatedServer: any NameServer
     private let domain: @Sendable (UserID) throws -> String

@@ -4,7 +4,7 @@ internal import LinuxSystem
 
 extension RuntimeSpecification.Process {
     /// Rejects capabilities and ulimits that this node does not allow, including those in another node's checkpoint.
-    func requireRights(allowing allowed: [String]) throws {
+    func requireAllowedPrivileges(allowing allowed: [String]) throws {
         let names = capabilities.bounding.map { String($0.trimmingPrefix("CAP_")) }
         for name in LinuxCapability.beyondDefaults(names) {
             guard allowed.contains(name), let number = LinuxCapability.all.firstIndex(of: name) else {
@@ -25,14 +25,14 @@ extension RuntimeSpecification.Process {
         }
         // runc and CRIU run as root, so the kernel would let them exceed the agent's hard limits.
         for name in Ulimit.Name.allCases {
-            guard let wanted = rlimits?.first(where: { $0.type == Rlimit.type(of: name) }) else { continue }
-            var own = rlimit()
-            _ = unsafe getrlimit(__rlimit_resource_t(name.number), &own)
-            guard wanted.hard > own.rlim_max else { continue }
+            guard let requested = rlimits?.first(where: { $0.type == Rlimit.type(of: name) }) else { continue }
+            var agentLimit = rlimit()
+            _ = unsafe getrlimit(__rlimit_resource_t(name.number), &agentLimit)
+            guard requested.hard > agentLimit.rlim_max else { continue }
             throw ContainerError(
                 .settingInvalid,
-                "The job's ulimit \(name) is \(Ulimit.text(Int64(clamping: wanted.hard))), and this node allows "
-                    + "\(own.rlim_max).",
+                "The job's ulimit \(name) is \(Ulimit.text(Int64(clamping: requested.hard))), and this node allows "
+                    + "\(agentLimit.rlim_max).",
                 remedy: "Ask for less, or ask an administrator to raise Limit\(name.rawValue.uppercased()) of the "
                     + "agent's service."
             )
