@@ -54,7 +54,7 @@ struct JobFilesTests {
             ("files", ["text": "a", "to": "/a", "unpack": true], "has no effect here"),
             ("secrets", ["../a"], "secret"), ("secrets", [["name": "a", "env": "A=B"]], "or contain ="),
             ("secrets", [["name": "a", "to": "/work/key"]], "stored unencrypted"),
-            ("output", ["to": "out", "paths": ["/a/x", "/b/x"]], "two would be stored"),
+            ("output", ["to": "out", "paths": ["/a/x", "/b/x"]], "two paths would be stored"),
             ("output", ["to": "out", "paths": ["/a", "/a/b"]], "leave it out"),
             ("output", ["to": "out", "paths": [["required": true]]], "name the path"),
             ("output", "https://example.org", "write a folder"), ("pull", "sometimes", "missing"),

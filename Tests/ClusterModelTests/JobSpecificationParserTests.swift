@@ -259,7 +259,7 @@ struct JobImageTests {
         expectProblem(minimal.with("image", ["rootFs": "/a"]).with("x", 1), at: "x", "unknown key", count: 3)
         expectProblem(minimal.with("image", "~/image"), at: "image", "does not know your home folder")
         expectProblem(minimal.with("image", ["rootfs": "~/i"]), at: "image.rootfs", "does not know your home folder")
-        expectProblem(minimal, at: "image", "no folder is known", folder: "")
+        expectProblem(minimal, at: "image", "folder is unknown", folder: "")
     }
 
     @Test func `A SIF image is a file however its path is written, and needs agents that can unpack it`() throws {

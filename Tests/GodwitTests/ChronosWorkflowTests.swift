@@ -35,7 +35,7 @@ struct ChronosWorkflowTests {
         }
     }
 
-    @Test(arguments: [([load], "'Fetch' is not among these jobs"), ([fetch, load, other], "another schedule")])
+    @Test(arguments: [([load], "'Fetch' is not among these jobs"), ([fetch, load, other], "different schedule")])
     func whatIsNotOneWorkflowIsRefused(jobs: [String], words: String) {
         let error = #expect(throws: DocumentProblems.self) { try Self.convert(jobs) }
         #expect(error?.description.contains(words) == true)

@@ -97,7 +97,7 @@ struct ForeignJobFilesTests {
             "{text: e, to: /d}",
             "to: /t}",
             "pull: missing",
-            "not encrypted as an external secret is"
+            "not encrypted (unlike an external secret)"
         ),
         Case(Files.compose("volumes: ['/a:/a', /a/b, /c]"), "/a/b is left out", "{folder: true, to: /c}"),
     ]

@@ -50,7 +50,7 @@ struct ForeignScheduleTests {
 
     static let remarks: [ForeignJobTests.Case] = [
         .init(nomad("0 3 * * 1-7"), "1-7 leaves Sunday out"), .init(nomad("30 0 3 * * * *"), "no seconds and no year"),
-        .init(nomad("0 3 * * * 2030"), "no seconds and no year"), .init(nomad("0 3 L * *"), "'l' is no day"),
+        .init(nomad("0 3 * * * 2030"), "no seconds and no year"), .init(nomad("0 3 L * *"), "'l' is not a valid day"),
         .init(kubernetes("30 2 * * *", "timeZone: Europe/Berlin,"), "skips or repeats runs once"),
         .init(chronos("R/2027-01-31T06:15:00Z/P1M", ""), "differs (schedule)"),
     ]

@@ -165,9 +165,9 @@ struct ForeignServiceTests {
     ]
 
     static let refused: [Case] = [
-        Case(ForeignJobTests.slurm("-c 1"), "a Slurm script runs to an end"),
-        Case(ForeignJobTests.kubernetes(), "a Job or CronJob runs to an end", "godwit job submit"),
-        Case(ForeignJobTests.nomad(), "a batch job runs to an end"),
+        Case(ForeignJobTests.slurm("-c 1"), "a Slurm script runs to completion"),
+        Case(ForeignJobTests.kubernetes(), "a Job or CronJob runs to completion", "godwit job submit"),
+        Case(ForeignJobTests.nomad(), "a batch job runs to completion"),
         Case("services:\n  a: {image: x, depends_on: [b]}\n  b: {image: x, depends_on: [a]}\n", "in a cycle (a, b)"),
         Case("services:\n  a-b: {image: x}\n  a_b: {image: x}\n", "two services would be named 'a-b'"),
     ]

@@ -146,6 +146,7 @@ package final class ControlClient: Sendable {
 }
 
 extension Duration {
+    /// The duration in nanoseconds, clamped to between zero and one day.
     fileprivate var nanosecondsClamped: Int64 {
         let (seconds, attoseconds) = components
         return seconds >= 86_400 ? 86_400_000_000_000 : max(0, seconds * 1_000_000_000 + attoseconds / 1_000_000_000)

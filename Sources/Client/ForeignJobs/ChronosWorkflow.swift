@@ -72,6 +72,7 @@ extension ForeignJob {
             node.flatMap { ChronosWorkflow.isJob($0) ? (position: position, node: $0) : nil }
         }
         let positions = Dictionary(jobs.map { ($0.node["name"]?.scalar, $0.position) }) { first, _ in first }
+        // Union-find: each group is represented by its first position.
         var unionFindParents = Array(documents.indices)
         func first(of position: Int) -> Int {
             var found = position

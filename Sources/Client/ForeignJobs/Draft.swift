@@ -34,6 +34,7 @@ final class Draft {
     var exposedValues: [(segment: TextSegment, line: Int, path: String)] = []
     /// Nil unless the file is a script.
     var scriptKeys: ScriptKeys?
+    /// The last number that was used for a `GODWIT_TEXT_` variable.
     var helperVariableCount = 0
     /// The workflow document, if the file is converted into several jobs.
     var workflow: DocumentNode?

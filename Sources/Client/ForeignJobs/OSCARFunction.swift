@@ -59,6 +59,7 @@ struct OSCARFunction {
     }
 
     private func readResources(of service: Field) {
+        // The defaults are 0.2 CPUs and 256 MiB.
         let cpus = service["cpu"]?.quantity ?? 0.2
         let memory = service["memory"]?.quantity ?? 0x1p28
         draft.set("resources.cpus", .cpus(cpus, at: service["cpu"]?.place ?? .nowhere))

@@ -372,6 +372,7 @@ struct SlurmScript {
         var known: [Character: String] = [
             "x": name, "u": draft.submitter.userName, "n": "0", "t": "0", "s": "batch", "%": "%",
         ]
+        // Slurm prints its NO_VAL constant as the task index of a job that is not an array.
         if !isArray { known["a"] = "4294967294" }
         let launchTimePatterns: [Character: String] = [
             "j": "SLURM_JOB_ID", "J": "SLURM_JOB_ID", "a": "SLURM_ARRAY_TASK_ID", "N": "HOSTNAME",

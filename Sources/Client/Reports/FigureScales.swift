@@ -151,6 +151,7 @@ struct HistoryLegend {
     init(steps: [HistoryStep], top: Double, style: Presentation, origin: Double) {
         self.top = top
         let times = steps.map { style.elapsed($0.time - origin) }
+        // Widths are estimated for a 12-pixel font, in a figure of 960 pixels less its margins.
         timeWidth = times.reduce(0) { max($0, Double($1.count)) } * 12 * 0.62 + 14
         let textWidth = Int((960 - 52 - timeWidth - 28) / (12 * 0.58))
         rows = zip(steps, times).enumerated().map { index, step in

@@ -31,19 +31,18 @@ package struct HealthSummary {
         }
     }
 
-    /// Summarizes the voters, as in `2 of 3 answer, none may fail`.
+    /// Summarizes the voters, as in `2 of 3 reachable, failure tolerance 0`.
     package static func voters(_ health: WireClusterHealth) -> String {
         let quorum = health.voterCount / 2 + 1
-        let answering =
-            "\(health.votersAnswering) of \(health.voterCount) \(health.votersAnswering == 1 ? "answers" : "answer")"
-        guard health.votersAnswering >= quorum else { return "\(answering), \(quorum) are needed" }
+        let reachableText = "\(health.votersAnswering) of \(health.voterCount) reachable"
+        guard health.votersAnswering >= quorum else { return "\(reachableText), \(quorum) are needed" }
         let failureTolerance = health.votersAnswering - quorum
         let learners =
             health.learnerCount == 0
-            ? "" : "; \(health.learnerCount) more \(health.learnerCount == 1 ? "learns" : "learn")"
+            ? "" : "; \(health.learnerCount) \(health.learnerCount == 1 ? "learner" : "learners")"
         // Failure tolerance is not worth mentioning for a single voter.
-        guard health.voterCount > 1 else { return answering + learners }
-        return "\(answering), \(failureTolerance == 0 ? "none" : "\(failureTolerance)") may fail\(learners)"
+        guard health.voterCount > 1 else { return reachableText + learners }
+        return "\(reachableText), failure tolerance \(failureTolerance)\(learners)"
     }
 
     /// Summarizes the nodes, as in `5: 3 alive, 1 draining, 1 lost`.

@@ -34,6 +34,7 @@ package struct Presentation: Sendable {
 
     /// A length of time: `9.0 s`, `3 min 20 s`.
     package func length(_ seconds: Double) -> String {
+        // About 9e9 seconds fit into 64-bit nanoseconds.
         guard seconds.isFinite, abs(seconds) < 9e9 else { return unknown }
         return Duration.nanoseconds(Int64((seconds * 1e6).rounded()) * 1000).text
     }

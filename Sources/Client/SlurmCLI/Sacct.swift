@@ -85,6 +85,7 @@ package struct Sacct {
             throw SlurmError("--units takes K, M, G, T or P")
         }
         return { mebibytes in
+            // 102,400 converts MiB to hundredths of a KiB.
             let hundredths = Int((Double(mebibytes) * 102_400 / Double(1 << (10 * power))).rounded())
             let fraction = hundredths % 100 == 0 ? "" : "." + String(100 + hundredths % 100).dropFirst()
             return "\(hundredths / 100)\(fraction)\(unit)"

@@ -169,6 +169,7 @@ extension SlurmJob {
 
     /// The path of an output file with the numbers filled in.
     func path(_ pattern: String) -> String {
+        // Without a task index, Slurm prints its NO_VAL constant.
         let index = array.flatMap { $0.isGroup ? nil : $0.text } ?? "4294967294"
         return pattern.replacing("$GODWIT_JOB_NUMBER", with: rawID).replacing("$GODWIT_TASK_INDEX", with: index)
             .replacing("$GODWIT_ARRAY_NUMBER", with: "\(array?.number ?? number)")

@@ -101,6 +101,7 @@ extension Problem {
     private func count(_ key: String) -> Int { reason.numbers[key].flatMap { Int(exactly: $0) } ?? 0 }
 
     private func durationText(_ key: String) -> String {
+        // About 9e9 seconds fit into 64-bit nanoseconds.
         guard let seconds = reason.numbers[key], abs(seconds) < 9e9 else { return "an unknown time" }
         return Duration.seconds(seconds).text
     }

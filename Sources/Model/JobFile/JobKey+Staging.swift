@@ -77,6 +77,7 @@ extension JobSpecificationParser {
             return .storageFolder(place)
         }
         guard text.hasPrefix("file:///") else { return source(node, path) }
+        // Drop `file://`.
         let plain = DocumentNode(content: .scalar(text: String(text.dropFirst(7)), isQuoted: true), place: node.place)
         return nodePath(plain, path).map { .node(path: $0) }
     }

@@ -29,6 +29,7 @@ enum RegistryReference {
         let parts = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false)
         if parts.count > 1, !isDigest(parts[1]) { return false }
         var folders = parts[0].split(separator: "/", omittingEmptySubsequences: false)
+        // A name has at most 255 bytes, and a tag 128.
         guard parts[0].utf8.count <= 255 + 128, let last = folders.popLast() else { return false }
         let name = last.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
         if name.count > 1, !isTag(name[1]) { return false }

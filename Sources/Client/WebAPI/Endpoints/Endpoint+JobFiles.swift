@@ -101,6 +101,7 @@ final class JobFileUpload {
         guard folder.hasPrefix("/"), let parts = UploadedFiles.parts(of: folder) else {
             throw APIError(.badRequest, "the parameter folder must be an absolute path without '..'")
         }
+        // UTC offsets range over 18 hours in each direction.
         guard (-1080...1080).contains(options.utcOffsetMinutes) else {
             throw APIError(.badRequest, "the parameter utcOffsetMinutes must be between -1080 and 1080")
         }
@@ -115,6 +116,7 @@ final class JobFileUpload {
         source.name = conversion.file ?? "the job file"
         source.content = Data(content)
         source.workingDirectory = "/" + parts.joined(separator: "/")
+        // 65534 is the Unix user and group `nobody`.
         var submitter = SubmitterContext(
             user: options.unixUser.isEmpty ? "65534:65534" : options.unixUser,
             userName: agent.user ?? "",

@@ -170,6 +170,7 @@ extension Endpoint {
     ///
     /// The request body is an optional passphrase.
     private static func backUp(_ request: WireClusterBackupRequest, _ call: APICall) async throws -> Response {
+        // The passphrase ends at the first LF or CR.
         let passphrase = Array(try await call.wholeBody(limit: 4 << 10).prefix { $0 != 10 && $0 != 13 })
         let backup = try await WireClusterBackup(fetchingFrom: call.agent, withRecords: request.withRecords)
         let bytes = try backup.file(passphrase: passphrase.isEmpty ? nil : passphrase)

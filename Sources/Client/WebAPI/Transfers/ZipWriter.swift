@@ -43,6 +43,7 @@ struct ZipWriter {
         let name = parts.joined(separator: "/") + (kind == .folder ? "/" : "")
         current = Entry(name: name, mode: kind.rawValue | mode & 0o777, offset: offset)
         var header = ByteBuffer()
+        // The local file header; the checksum and sizes follow the data, in a data descriptor.
         header.put(4, 0x0403_4B50)
         header.putFormat()
         header.put(4, 0, 0, 0)
@@ -68,14 +69,17 @@ struct ZipWriter {
         let size = UInt64(directory.readableBytes)
         bytes.writeBuffer(&directory)
         if entryCount >= 0xFFFF || offset >= 0xFFFF_FFFF {
+            // The ZIP64 end of central directory record: 44 more bytes, format version 4.5.
             bytes.put(4, 0x0606_4B50)
             bytes.put(8, 44)
             bytes.put(2, 45, 45)
             bytes.put(8, 0, entryCount, entryCount, size, offset)
+            // The locator of that record.
             bytes.put(4, 0x0706_4B50, 0)
             bytes.put(8, offset + size)
             bytes.put(4, 1)
         }
+        // The end of central directory record.
         bytes.put(4, 0x0605_4B50, 0)
         bytes.put(2, entryCount, entryCount)
         bytes.put(4, size, offset)
@@ -91,6 +95,7 @@ struct ZipWriter {
         descriptor.put(entry.size >= 0xFFFF_FFFF ? 8 : 4, entry.size, entry.size)
         offset += UInt64(descriptor.readableBytes)
         let zip64Values = [entry.size, entry.size, entry.offset].filter { $0 >= 0xFFFF_FFFF }
+        // The central directory header.
         directory.put(4, 0x0201_4B50)
         // Declare Unix as the creating system, so that unzip tools apply the file mode.
         directory.put(2, 3 << 8 | 45)

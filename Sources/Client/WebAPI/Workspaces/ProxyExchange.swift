@@ -27,6 +27,7 @@ struct ProxyExchange: Sendable {
         while bytes.count < ProxyRules.headLimitBytes, let chunk = try await connection.nextReply() {
             let start = max(0, bytes.count - 3)
             bytes += chunk.data
+            // The head ends with CR LF CR LF.
             guard let end = bytes[start...].firstRange(of: [13, 10, 13, 10] as [UInt8]) else { continue }
             let reply = try ProxyRules.reply(String(decoding: bytes[..<end.lowerBound], as: UTF8.self), to: request)
             let rest = Data(bytes[end.upperBound...])
