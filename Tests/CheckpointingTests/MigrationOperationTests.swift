@@ -48,7 +48,9 @@ struct MigrationOperationTests {
         )
         var cancelled = operation
         #expect(reportFailure(&cancelled, [.cancelled(reason: "stop"), .thawed]) == [.giveUp(reason: "stop")])
-        #expect(reportFailure(&operation, [.thawed, .prepared, .frozenWithLocks]) == [.prepare, .freeze, .liftQuota, .dump])
+        #expect(
+            reportFailure(&operation, [.thawed, .prepared, .frozenWithLocks]) == [.prepare, .freeze, .liftQuota, .dump]
+        )
         #expect(!operation.request.isLazy)
     }
 

@@ -33,7 +33,9 @@ struct RestoreOperationTests {
         #expect(restore.candidate?.generation == generation(7))
         restore.receive(.restored, now: origin)
         #expect(
-            restore.drainEffects() == [.restoreQuota, .removeWorkFiles, .finished(.running(stored(7), skippedCheckpoints: []))]
+            restore.drainEffects() == [
+                .restoreQuota, .removeWorkFiles, .finished(.running(stored(7), skippedCheckpoints: [])),
+            ]
         )
         #expect(restore.deadline == nil)
     }

@@ -55,7 +55,9 @@ struct DowntimeForecastTests {
         bench.movedJob(2, at: 10, downtime: 0.5, .mebibytes(64))
         bench.movedJob(3, at: 20, downtime: 2, .mebibytes(64))
         let same = bench.pause(of: 2, .mebibytes(64))
-        #expect(same == DowntimeForecast.Pause(duration: .milliseconds(500), source: ", judging by its last migration,"))
+        #expect(
+            same == DowntimeForecast.Pause(duration: .milliseconds(500), source: ", judging by its last migration,")
+        )
         let more = bench.pause(of: 2, .mebibytes(1064)).duration
         #expect(more > .seconds(5) && more < .seconds(15), "\(more)")
     }

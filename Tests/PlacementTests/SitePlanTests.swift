@@ -36,7 +36,9 @@ struct SitePlanTests {
     @discardableResult
     private mutating func hear(_ nodes: Int..., at seconds: Double = 1) -> [String] {
         let moment = origin + .seconds(seconds)
-        for node in nodes { liveness.recordContact(from: Bench.node(node), confirmedRevision: bench.state.sites.revision, at: moment) }
+        for node in nodes {
+            liveness.recordContact(from: Bench.node(node), confirmedRevision: bench.state.sites.revision, at: moment)
+        }
         return plan.commands(bench.state, liveness: liveness, voters: [1, 2], at: moment, now: Bench.at(seconds))
             .flatMap { bench.apply($0)?.decisions ?? [] }.map(\.decision.sentence)
     }

@@ -254,7 +254,12 @@ struct RolloutTests {
                 let count = draw(1..<6)
                 world.ask {
                     .service(
-                        .setServiceBounds(service: $0, instances: .range(minimum: count, maximum: count), by: $1, time: $2)
+                        .setServiceBounds(
+                            service: $0,
+                            instances: .range(minimum: count, maximum: count),
+                            by: $1,
+                            time: $2
+                        )
                     )
                 }
             case 3:

@@ -90,7 +90,9 @@ struct StatefulServiceTests {
 
     @Test func `A service that was scaled to several writers keeps them`() throws {
         var world = running { $0.skipsAdmission = true }
-        world.ask { .service(.setServiceBounds(service: $0, instances: .range(minimum: 2, maximum: 2), by: $1, time: $2)) }
+        world.ask {
+            .service(.setServiceBounds(service: $0, instances: .range(minimum: 2, maximum: 2), by: $1, time: $2))
+        }
         world.skipsAdmission = false
         world.apply()
         world.run(20)

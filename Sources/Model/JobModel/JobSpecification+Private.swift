@@ -27,7 +27,9 @@ extension JobSpecification {
                 updatedFiles.stageOut?[index].privatePart = remainingParts.popFirst()
             }
             files = updatedFiles
-            if let url = notify?.url.flatMap(Self.webhookParts) { notify?.url = url.visible + (remainingParts.popFirst() ?? "") }
+            if let url = notify?.url.flatMap(Self.webhookParts) {
+                notify?.url = url.visible + (remainingParts.popFirst() ?? "")
+            }
             for path in privateExtraPaths { extraKeys[path]?.text = remainingParts.popFirst() ?? "" }
             guard var call = files.call else { return }
             for index in call.inputs.indices { call.inputs[index].name = remainingParts.popFirst() ?? "" }

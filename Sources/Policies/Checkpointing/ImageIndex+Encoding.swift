@@ -370,7 +370,10 @@ extension ImageIndex {
             last = extent
         }
         guard expectedOffset == dataLength else {
-            return .invalid(place: "index", problem: "a data file of \(dataLength) bytes, but its regions end at \(expectedOffset)")
+            return .invalid(
+                place: "index",
+                problem: "a data file of \(dataLength) bytes, but its regions end at \(expectedOffset)"
+            )
         }
         return nil
     }
@@ -395,7 +398,8 @@ extension ImageFile {
         }
         var expectedOffset: UInt64 = 0
         for (number, region) in regions.enumerated() {
-            guard region.rawOffset == expectedOffset, region.rawLength > 0, region.rawLength <= size - expectedOffset else {
+            guard region.rawOffset == expectedOffset, region.rawLength > 0, region.rawLength <= size - expectedOffset
+            else {
                 return .invalid(place: "\(name), region \(number)", problem: "regions leave a gap or overlap")
             }
             if let problem = region.problem(isSealed: isSealed) {
@@ -403,7 +407,8 @@ extension ImageFile {
             }
             expectedOffset += region.rawLength
         }
-        return expectedOffset == size ? nil : .invalid(place: name, problem: "regions end at \(expectedOffset) of \(size) bytes")
+        return expectedOffset == size
+            ? nil : .invalid(place: name, problem: "regions end at \(expectedOffset) of \(size) bytes")
     }
 }
 
@@ -419,7 +424,8 @@ extension ImageRegion {
         let pageCount = (rawLength + UInt64(ImageIndex.pageBytes) - 1) / UInt64(ImageIndex.pageBytes)
         guard pages != 0, pageCount == 64 || pages >> pageCount == 0 else { return "invalid page bitmap" }
         guard encoding == .composed else { return extent?.problem(isSealed: isSealed) }
-        guard storesNothing, rawLength % UInt64(ImageIndex.pageBytes) == 0, (1...RegionPart.limit).contains(parts.count) else {
+        guard storesNothing, rawLength % UInt64(ImageIndex.pageBytes) == 0, (1...RegionPart.limit).contains(parts.count)
+        else {
             return "a composed region has its own data, a partial page or an invalid part count (\(parts.count))"
         }
         var covered: UInt64 = 0

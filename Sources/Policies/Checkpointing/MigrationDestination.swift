@@ -206,11 +206,13 @@ package struct MigrationDestinationOperation: Sendable {
             effects.append(.removeWorkFiles)
             finish(.failed(reason: reason.isEmpty ? "the job no longer belongs to this node" : reason))
         case (.fetching, .sourceLost): abort("the source was lost before all data had arrived", now: now)
-        case (.fetching, .withdrawn(let cause)), (.awaiting, .withdrawn(let cause)), (.restoring, .withdrawn(let cause)):
+        case (.fetching, .withdrawn(let cause)), (.awaiting, .withdrawn(let cause)),
+            (.restoring, .withdrawn(let cause)):
             abort(cause, now: now)
         case (_, .failed(let failed, let cause, let isFinal)) where failed == phase:
             stepFailed(cause, isFinal: isFinal, now: now)
-        case (.fetching, .cancelled(let cause)), (.awaiting, .cancelled(let cause)), (.restoring, .cancelled(let cause)):
+        case (.fetching, .cancelled(let cause)), (.awaiting, .cancelled(let cause)),
+            (.restoring, .cancelled(let cause)):
             abort(cause, now: now)
         default: break
         }

@@ -40,7 +40,9 @@ package struct PageAlignment: Sendable, Equatable {
         var firstOverlap = earlierMap.runs.startIndex
         for run in map.runs where run.flags.contains(.present) {
             let end = run.address + run.byteCount
-            while firstOverlap < earlierMap.runs.endIndex, earlierMap.runs[firstOverlap].address + earlierMap.runs[firstOverlap].byteCount <= run.address {
+            while firstOverlap < earlierMap.runs.endIndex,
+                earlierMap.runs[firstOverlap].address + earlierMap.runs[firstOverlap].byteCount <= run.address
+            {
                 firstOverlap += 1
             }
             var next = firstOverlap

@@ -88,7 +88,9 @@ package struct TarHeader: Sendable, Equatable {
         } else {
             size = octal(block[124..<136])
         }
-        guard let size, let modified = octal(block[136..<148]) else { throw TarError("it has an invalid file size or time") }
+        guard let size, let modified = octal(block[136..<148]) else {
+            throw TarError("it has an invalid file size or time")
+        }
         return TarHeader(name: text, size: size, modified: modified)
     }
 

@@ -47,7 +47,9 @@ package enum XXHash64 {
             position &+= 8
         }
         if position &+ 4 <= count {
-            let half = unsafe UInt64(UInt32(littleEndian: base.loadUnaligned(fromByteOffset: position, as: UInt32.self)))
+            let half = unsafe UInt64(
+                UInt32(littleEndian: base.loadUnaligned(fromByteOffset: position, as: UInt32.self))
+            )
             state = rotate(state ^ (half &* prime1), 23) &* prime2 &+ prime3
             position &+= 4
         }

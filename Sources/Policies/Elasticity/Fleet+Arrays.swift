@@ -23,7 +23,9 @@ extension Fleet {
     /// the tasks of large arrays bundled.
     package func projection(of array: JobID, tasks: Int, _ fullDemand: Demand, now: Double) -> Projection? {
         let demand = fullDemand.bundled(into: Self.projectionLimit * 3 / 4)
-        let tasksMerged = zip(fullDemand.backlogs, demand.backlogs).first { $0.0.entry.array == array }.map { $0.count - $1.count }
+        let tasksMerged = zip(fullDemand.backlogs, demand.backlogs).first { $0.0.entry.array == array }.map {
+            $0.count - $1.count
+        }
         let queueNodes = machines.indices.map { demand.queueNode(of: $0, classIndex: machines[$0].classIndex) }
         var booting = machines.indices.filter { machines[$0].power == .booting }.map {
             (queueNode: queueNodes[$0], time: max(readyTime(of: $0, now: now), now + passInterval))

@@ -39,7 +39,9 @@ extension Fleet {
                 }
             }
             let startableCount = startableCounts[classIndex] - chosen.count { $0.classIndex == classIndex }
-            if !isFixed(classIndex) { adjustSize(classIndex, startableCount: startableCount, forecast, &plan, now: now) }
+            if !isFixed(classIndex) {
+                adjustSize(classIndex, startableCount: startableCount, forecast, &plan, now: now)
+            }
             if isBackingOff(classIndex, now: now) {
                 plan.deadline = min(plan.deadline, records[classIndex].backoffUntil)
             }
@@ -286,7 +288,9 @@ extension Fleet {
     }
 
     /// Whether any budget of a class is exhausted.
-    package func isBudgetExhausted(_ classIndex: Int) -> Bool { records[classIndex].spendings.contains { $0.left <= 0 } }
+    package func isBudgetExhausted(_ classIndex: Int) -> Bool {
+        records[classIndex].spendings.contains { $0.left <= 0 }
+    }
 
     /// Charges the cost of all machines up to `now` to their budgets.
     package mutating func charge(until now: Double) {

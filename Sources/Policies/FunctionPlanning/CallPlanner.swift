@@ -83,7 +83,9 @@ package struct CallPlanner: Sendable {
                 }
             }
             batchBegan = nil
-            steps.append(.call(batch, arrived: arrived, backlog: (remainingItems.count + overflow) / settings.batchFiles))
+            steps.append(
+                .call(batch, arrived: arrived, backlog: (remainingItems.count + overflow) / settings.batchFiles)
+            )
         }
         return steps
     }

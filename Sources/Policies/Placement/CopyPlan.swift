@@ -193,7 +193,8 @@ package struct CopyPlan: Sendable {
             beside existingHolders: [NodeID]
         ) -> [NodeID] {
             let origin = nodes[entry.node]?.site ?? existingHolders.compactMap { nodes[$0]?.site }.first
-            let previousHolders = job.catalog.last { $0.state == .complete && $0.generation < entry.generation }?.holders ?? []
+            let previousHolders =
+                job.catalog.last { $0.state == .complete && $0.generation < entry.generation }?.holders ?? []
             var chosen: [NodeID] = []
             let platform = entry.platform ?? nodes[entry.node]?.platform
             let hash = stableHash(job.id.rawValue)

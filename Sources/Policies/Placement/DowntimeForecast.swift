@@ -28,7 +28,9 @@ struct DowntimeForecast: Sendable {
     /// `base` and `bytesPerSecond` define the default model; the rate covers dump, transfer and restore together.
     init(_ jobs: [JobRecord], base: Duration, bytesPerSecond: Int64) {
         let defaultModel = (base: base.inSeconds, perByte: 1 / Double(max(1, bytesPerSecond)))
-        let recentMigrations = jobs.compactMap(\.lastMove).sorted { ($0.at, $0.bytes) < ($1.at, $1.bytes) }.suffix(Self.limit)
+        let recentMigrations = jobs.compactMap(\.lastMove).sorted { ($0.at, $0.bytes) < ($1.at, $1.bytes) }.suffix(
+            Self.limit
+        )
         let isLazy = recentMigrations.last?.isLazy ?? false
         let sameMode = recentMigrations.filter { $0.isLazy == isLazy }
         count = sameMode.count
@@ -48,13 +50,16 @@ struct DowntimeForecast: Sendable {
         let bytes = Double(size.rawValue)
         if let lastMigration = job.lastMove, lastMigration.isLazy == (postCopyDowntime != nil) {
             // Memory that the job has gained since then lengthens only a full copy.
-            let extraSeconds = lastMigration.isLazy ? 0 : max(0, fullCopySeconds(bytes) - fullCopySeconds(Double(lastMigration.bytes.rawValue)))
+            let extraSeconds =
+                lastMigration.isLazy
+                ? 0 : max(0, fullCopySeconds(bytes) - fullCopySeconds(Double(lastMigration.bytes.rawValue)))
             return Pause(
                 duration: lastMigration.downtime + .seconds(saturating: extraSeconds),
                 source: ", judging by its last migration,"
             )
         }
-        let basis = count == 1 ? ", judging by the only migration so far," : ", judging by the last \(count) migrations,"
+        let basis =
+            count == 1 ? ", judging by the only migration so far," : ", judging by the last \(count) migrations,"
         if let postCopyDowntime { return Pause(duration: postCopyDowntime, source: basis) }
         guard count > 0 else {
             return Pause(

@@ -103,7 +103,9 @@ package struct MigrationPlan: Sendable {
         let untriedNodes = candidates.filter { !declined.contains($0.record.node) }
         // Members of one gang share a node only if no other node can take them.
         let nodesWithoutMembers = job.gangID.map { gang in untriedNodes.filter { !$0.gangs.contains(gang) } } ?? []
-        if let choice = Self.best(for: candidate, among: [nodesWithoutMembers, untriedNodes, candidates]) { return choice }
+        if let choice = Self.best(for: candidate, among: [nodesWithoutMembers, untriedNodes, candidates]) {
+            return choice
+        }
         let rejections = candidates.compactMap { view in
             UnschedulableReason.first(to: candidate, on: view).map { "\(view.record.node) \($0.text)" }
         }

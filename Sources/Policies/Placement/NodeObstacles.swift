@@ -14,7 +14,9 @@ package struct NodeObstacles: Sendable {
 
     init(to job: PlacementCandidate, among nodes: [NodeView]) {
         hasNodes = !nodes.isEmpty
-        rejections = nodes.compactMap { node in UnschedulableReason.first(to: job, on: node).map { (node.record.node, $0) } }
+        rejections = nodes.compactMap { node in
+            UnschedulableReason.first(to: job, on: node).map { (node.record.node, $0) }
+        }
         // If one of the nodes that the job names exists, leave all other nodes out of the explanation.
         if rejections.contains(where: { $0.obstacle != .name }) { rejections.removeAll { $0.obstacle == .name } }
         let known = nodes.map(\.record.node.rawValue)
@@ -56,7 +58,9 @@ package struct NodeObstacles: Sendable {
         let hint = unknown.map { node, closest in
             " There is no node '\(node)'" + (closest.map { "; did you mean '\($0)'?" } ?? ".")
         }
-        if let only = rejections.first, rejections.count == 1 { return "\(only.node) \(only.obstacle.text).\(hint ?? "")" }
+        if let only = rejections.first, rejections.count == 1 {
+            return "\(only.node) \(only.obstacle.text).\(hint ?? "")"
+        }
         let obstacles = others
         let remedy =
             obstacles.contains(where: \.isTransient)
@@ -66,8 +70,10 @@ package struct NodeObstacles: Sendable {
                 : obstacles.contains(.allocationEnds)
                     ? " Set `checkpoint.portable: true`, or a `timeLimit` that fits into an allocation."
                     : " Waiting will not help: change the job's constraints, undrain a node or add one."
-        let common = obstacles.first.flatMap { first in obstacles.allSatisfy { $0.hasSameSummary(first) } ? first : nil }
-        let breakdown = common.map { "all \(rejections.count) are \($0.summary)" } ?? "of \(rejections.count), \(count(obstacles))"
+        let common = obstacles.first.flatMap { first in obstacles.allSatisfy { $0.hasSameSummary(first) } ? first : nil
+        }
+        let breakdown =
+            common.map { "all \(rejections.count) are \($0.summary)" } ?? "of \(rejections.count), \(count(obstacles))"
         return "\(breakdown).\(remedy)\(hint ?? "")"
     }
 
@@ -82,14 +88,17 @@ package struct NodeObstacles: Sendable {
         if best.isTransient {
             let amounts = "\(text(best.free)) of \(text(best.total))"
             let isOnly = shortages.count(where: \.isTransient) == 1
-            return requirement + (isOnly ? "\(best.node) has \(amounts) free." : "\(best.node) has the most free, \(amounts).") + suffix
+            return requirement
+                + (isOnly ? "\(best.node) has \(amounts) free." : "\(best.node) has the most free, \(amounts).")
+                + suffix
         }
         let largest =
             !others.isEmpty
             ? "the largest node that may run it, \(best.node),"
             : rejections.count == 1 ? "\(best.node)" : "the largest node, \(best.node),"
         let advice = others.contains(where: \.isTransient) ? "" : " Ask for less, or add a node that has more."
-        return requirement + (best.total > 0 ? "\(largest) has \(text(best.total))." : "no node has any.") + suffix + advice
+        return requirement + (best.total > 0 ? "\(largest) has \(text(best.total))." : "no node has any.") + suffix
+            + advice
     }
 
     /// The nodes counted by obstacle.

@@ -199,7 +199,11 @@ private struct NodeScore {
         let gpuSplitPenalty: Double = job.devices > 0 && nodes[index].splitsGPU(for: job) ? 1e6 : 0
         switch job.spread {
         case .nodes: keys = (similarJobCount, load + gpuSplitPenalty, 0)
-        case .sites: keys = (sites.isEmpty ? 0 : Double(sites[nodes[index].record.site] ?? 0), similarJobCount, load + gpuSplitPenalty)
+        case .sites:
+            keys = (
+                sites.isEmpty ? 0 : Double(sites[nodes[index].record.site] ?? 0), similarJobCount,
+                load + gpuSplitPenalty
+            )
         case .pack:
             // Prefer the fullest node that has capacity, and otherwise the emptiest.
             keys = hasCapacity ? (0, gpuSplitPenalty - load, 0) : (1, load + gpuSplitPenalty, 0)
@@ -251,7 +255,8 @@ extension Placement {
             let criterion = job.deadline == nil || job.pinned != nil ? "can run it" : "can meet its deadline"
             switch job.spread {
             case .nodes: why = "the least busy of \(onTime) nodes that \(criterion)"
-            case .sites: why = "the least busy of \(onTime) nodes that \(criterion), at the site with the fewest such jobs"
+            case .sites:
+                why = "the least busy of \(onTime) nodes that \(criterion), at the site with the fewest such jobs"
             case .pack: why = "the fullest of \(onTime) nodes that \(criterion)"
             }
         }

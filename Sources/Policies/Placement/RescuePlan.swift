@@ -167,7 +167,8 @@ package struct RescuePlan: Sendable {
         var hosts = NodeView.all(of: state, suspects: suspects, now: now).map { NodeJobs(view: $0) }
         let hostIndices = Dictionary(hosts.enumerated().map { ($1.view.record.node, $0) }) { first, _ in first }
         for record in state.activeJobs {
-            guard let node = record.state.mayHaveContainer ? record.node : record.assignedNode, let index = hostIndices[node]
+            guard let node = record.state.mayHaveContainer ? record.node : record.assignedNode,
+                let index = hostIndices[node]
             else { continue }
             let candidate = PlacementCandidate(record, now: now)
             let origin = hosts[index].view.record
@@ -340,7 +341,8 @@ package struct RescuePlan: Sendable {
         // A victim that ranks ahead of the job in the queue would just take its capacity back.
         func ranksLower(_ other: JobRecord) -> Bool {
             let shares = context.state.shares
-            let priorityDifference = shares.priority(of: record.specification) - shares.priority(of: other.specification)
+            let priorityDifference =
+                shares.priority(of: record.specification) - shares.priority(of: other.specification)
             return record.hasAdmittedDeadline || priorityDifference > 0
                 || priorityDifference == 0 && other.shareAccount == record.shareAccount
         }
@@ -456,7 +458,11 @@ package struct RescuePlan: Sendable {
 
     private mutating func loadForecast(from state: ClusterState) {
         guard forecast == nil else { return }
-        forecast = DowntimeForecast(state.activeJobs + state.jobs(in: .ended), base: pause, bytesPerSecond: bytesPerSecond)
+        forecast = DowntimeForecast(
+            state.activeJobs + state.jobs(in: .ended),
+            base: pause,
+            bytesPerSecond: bytesPerSecond
+        )
     }
 
     /// The predicted downtime of a migration; `megabits` is the limit of the link between the sites, in Mbit/s.

@@ -47,8 +47,14 @@ package enum ReservationPlan {
                         job.instance?.retirement == nil
                     else { continue }
                     var others = views ?? NodeView.all(of: state, suspects: suspects, now: now)
-                    if let command = migrationOrEviction(of: job, cause: cause, isDue: left <= 0, &others, state, now: now)
-                    {
+                    if let command = migrationOrEviction(
+                        of: job,
+                        cause: cause,
+                        isDue: left <= 0,
+                        &others,
+                        state,
+                        now: now
+                    ) {
                         commands.append(command)
                     } else if job.role.isReplacedByParent {
                         instances.insert(job.id)

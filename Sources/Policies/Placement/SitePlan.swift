@@ -22,7 +22,8 @@ package struct SitePlan: Sendable {
     }
 
     /// The nodes that have yet to confirm a site's new `partitionTimeout`.
-    package static func unconfirmedNodes(for site: SiteID, _ state: ClusterState, _ liveness: NodeLiveness) -> [NodeID] {
+    package static func unconfirmedNodes(for site: SiteID, _ state: ClusterState, _ liveness: NodeLiveness) -> [NodeID]
+    {
         let time = state.sites[site].partitionTimeout
         guard !time.isSettled else { return [] }
         // A longer timeout must also be confirmed by nodes at other sites, because the cluster could be recovered from
@@ -51,7 +52,9 @@ package struct SitePlan: Sendable {
         for (site, nodes) in sites.sorted(by: { $0.key < $1.key }) {
             let timeSinceContact = nodes.map { moment - liveness.lastContact(with: $0.node) }.min() ?? .zero
             if let since = state.sites[site].cutOffSince {
-                guard timeSinceContact < limit, nodes.contains(where: { liveness.hasRequestedLease($0.node) }) else { continue }
+                guard timeSinceContact < limit, nodes.contains(where: { liveness.hasRequestedLease($0.node) }) else {
+                    continue
+                }
                 let jobs = Set(Self.jobs(at: site, state).map(\.id)).union(notifiedJobs.removeValue(forKey: site) ?? [])
                 let event = JobEvent.siteBack(site, after: max(.zero, now - since))
                 commands.append(.site(.setCutOff(site: site, since: nil, time: now)))

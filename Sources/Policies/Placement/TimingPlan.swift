@@ -14,7 +14,8 @@ package struct TimingPlan: Sendable {
     package init(builtIn: Duration) { self.builtIn = builtIn }
 
     /// The members outside the leader's site that are voters, or will be after `step`.
-    package static func remoteVoters(_ members: [VoterMember], from leader: UInt64, after step: VoterStep?) -> [UInt64] {
+    package static func remoteVoters(_ members: [VoterMember], from leader: UInt64, after step: VoterStep?) -> [UInt64]
+    {
         let leaderSite = members.first { $0.member == leader }?.site
         let promoted: [UInt64] = if case .promote(let numbers) = step { numbers } else { [] }
         return members.filter { $0.site != leaderSite && ($0.isVoter || promoted.contains($0.member)) }.map(\.member)
@@ -39,6 +40,12 @@ package struct TimingPlan: Sendable {
         tooLongSince = isTooLong ? tooLongSince ?? moment : nil
         let isTooShort = targetTimeout > currentTimeout && maxRoundTrip * 4 > currentTimeout
         guard isTooShort || moment - (tooLongSince ?? moment) >= .seconds(60) else { return nil }
-        return .site(.setElectionTimeout(timeout: targetTimeout > builtIn ? targetTimeout : .zero, roundTrip: maxRoundTrip, time: now))
+        return .site(
+            .setElectionTimeout(
+                timeout: targetTimeout > builtIn ? targetTimeout : .zero,
+                roundTrip: maxRoundTrip,
+                time: now
+            )
+        )
     }
 }

@@ -337,7 +337,9 @@ package enum UnschedulableReason: Sendable, Equatable {
         if let shortage = node.gpuShortage(for: job) { return shortage }
         let reservedAmounts = otherReservations.reduce(Amounts.zero) { $0 + ($1.each ?? .zero) }
         if job.memory > .zero, Double((free - job.memory).rawValue) < reservedAmounts.memory { return .reserved }
-        if job.devices > 0, reservedAmounts.gpus > 0, Double(record.deviceCount - node.deviceCount - job.devices) < reservedAmounts.gpus {
+        if job.devices > 0, reservedAmounts.gpus > 0,
+            Double(record.deviceCount - node.deviceCount - job.devices) < reservedAmounts.gpus
+        {
             return .reserved
         }
         if node.capacity.isExclusive || job.specification.isExclusive && node.jobCount > 0 { return .exclusive }

@@ -115,7 +115,9 @@ package struct VoterPlan: Sendable, Equatable {
         let voters = members.filter(\.isVoter)
         let live = voters.count { isLive($0, leader) }
         guard live >= Self.quorum(of: voters.count) else {
-            return VoterRecommendation(reason: "Only \(live) of \(voters.count) voters answer; nothing can be changed safely.")
+            return VoterRecommendation(
+                reason: "Only \(live) of \(voters.count) voters answer; nothing can be changed safely."
+            )
         }
         let target = target(members, leader: leader)
         return removal(members, leader) ?? replacement(voters, leader) ?? promotion(members, target, leader)
@@ -171,7 +173,11 @@ package struct VoterPlan: Sendable, Equatable {
         return chosen
     }
 
-    private func sortKey(_ member: VoterMember, _ sites: [SiteID: Int], _ leader: UInt64) -> (Int, Int, Int, Int, UInt64) {
+    private func sortKey(
+        _ member: VoterMember,
+        _ sites: [SiteID: Int],
+        _ leader: UInt64
+    ) -> (Int, Int, Int, Int, UInt64) {
         (
             member.member == leader ? 0 : 1,
             sites[member.site] ?? 0,
@@ -300,7 +306,8 @@ package struct VoterPlan: Sendable, Equatable {
         let stabilizingCount = members.count { !$0.isVoter && $0.health.isLive && !isStable($0, leader) }
         if stabilizingCount > 0 {
             let subject = stabilizingCount == 1 ? "One node has" : "\(stabilizingCount) nodes have"
-            return "\(subject) answered for less than \(stabilizationTime.text); a node may become a voter after that time."
+            return
+                "\(subject) answered for less than \(stabilizationTime.text); a node may become a voter after that time."
         }
         return voters.count == 1
             ? "One voter is right for this cluster." : "\(voters.count) voters are right for this cluster."

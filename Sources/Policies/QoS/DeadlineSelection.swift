@@ -41,7 +41,9 @@ enum DeadlineSelection {
         // Branch and bound. Trying heavy demands first finds good sets early, which prunes the rest.
         let order = candidates.sorted { (weights[$0], $1) > (weights[$1], $0) }
         var remainingWeight = [Double](repeating: 0, count: order.count + 1)
-        for position in order.indices.reversed() { remainingWeight[position] = remainingWeight[position + 1] + weights[order[position]] }
+        for position in order.indices.reversed() {
+            remainingWeight[position] = remainingWeight[position + 1] + weights[order[position]]
+        }
         func search(_ position: Int, _ weight: Double) {
             guard weight + remainingWeight[position] > bestWeight + 1e-12 else { return }
             guard position < order.count else {

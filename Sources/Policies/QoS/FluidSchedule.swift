@@ -173,7 +173,12 @@ package enum FluidSchedule {
                 FluidDemand(work: remaining[$0], deadline: demands[$0].deadline - time, limit: demands[$0].limit)
             }
             let floors = latest(currentDemands, capacity: capacity).rates
-            let keptRates = rates(currentDemands, floors: floors, limits: currentDemands.map(\.limit), capacity: capacity)
+            let keptRates = rates(
+                currentDemands,
+                floors: floors,
+                limits: currentDemands.map(\.limit),
+                capacity: capacity
+            )
             var unallocated = capacity - keptRates.reduce(0, +)
             var step = 365.0 * 86400
             if let first = currentDemands.first { step = min(step, max(1e-6, first.deadline)) }

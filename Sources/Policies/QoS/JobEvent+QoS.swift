@@ -62,7 +62,10 @@ extension JobEvent {
         return Self(
             .deadlineAtRisk,
             sentence + outsideText(withheld),
-            ["remainingCPUSeconds": remaining, "deadlineSeconds": work.secondsLeft, "lateSeconds": late, "weight": job.weight]
+            [
+                "remainingCPUSeconds": remaining, "deadlineSeconds": work.secondsLeft, "lateSeconds": late,
+                "weight": job.weight,
+            ]
         )
     }
 
@@ -71,7 +74,10 @@ extension JobEvent {
         return Self(
             .deadlineSafe,
             "It will be on time again, about \(Duration.seconds(saturating: early).text) early.",
-            ["remainingCPUSeconds": work.work(quantile: 0.5), "deadlineSeconds": work.secondsLeft, "slackSeconds": early]
+            [
+                "remainingCPUSeconds": work.work(quantile: 0.5), "deadlineSeconds": work.secondsLeft,
+                "slackSeconds": early,
+            ]
         )
     }
 
@@ -103,13 +109,15 @@ extension JobEvent {
         let amount = VCPUCount(outcome.allocation)
         let verb: String
         if let reportedAllocation {
-            verb = "\(outcome.allocation > reportedAllocation ? "Raised" : "Lowered") from \(VCPUCount(reportedAllocation)) to \(amount) vCPUs"
+            verb =
+                "\(outcome.allocation > reportedAllocation ? "Raised" : "Lowered") from \(VCPUCount(reportedAllocation)) to \(amount) vCPUs"
         } else {
             verb = "Starts with \(amount) vCPUs"
         }
         // `previousVCPUs` distinguishes a change by the policy from one by a user.
         var numbers: [Decision.Number] = [
-            .init(name: "previousVCPUs", value: reportedAllocation ?? 0), .init(name: "allocationVCPUs", value: outcome.allocation),
+            .init(name: "previousVCPUs", value: reportedAllocation ?? 0),
+            .init(name: "allocationVCPUs", value: outcome.allocation),
         ]
         if let work = outcome.work {
             numbers.append(.init(name: "remainingCPUSeconds", value: work.work(quantile: 0.5)))

@@ -7,7 +7,8 @@ extension QoSController {
     /// node, and the caller lowers the demand's limit for smaller ones.
     package func demand(of job: JobView, capacity: VCPUCount, now: Timestamp) -> FluidDemand? {
         let width = job.limit(capacity: max(0.01, capacity.rawValue))
-        guard let work = RemainingWork(job, width: width, now: now, configuration: configuration), work.secondsLeft > 0 else {
+        guard let work = RemainingWork(job, width: width, now: now, configuration: configuration), work.secondsLeft > 0
+        else {
             return nil
         }
         return work.demand(quantile: 0.5)

@@ -115,10 +115,24 @@ extension QoSController {
             allocate(usable(index) - allocations[index], to: index)
         }
         let sharers = (ahead + bestEffort).filter { jobs[$0].isRunning }
-        share(unallocated, among: sharers, limits: sharers.map { usable($0) - allocations[$0] }, jobs, &allocations, &unallocated)
+        share(
+            unallocated,
+            among: sharers,
+            limits: sharers.map { usable($0) - allocations[$0] },
+            jobs,
+            &allocations,
+            &unallocated
+        )
         // Also hand out the CPU that no job appears able to use, since usage may rise in the next second.
         let allRunning = indices.filter { jobs[$0].isRunning }
-        share(unallocated, among: allRunning, limits: allRunning.map { limit($0) - allocations[$0] }, jobs, &allocations, &unallocated)
+        share(
+            unallocated,
+            among: allRunning,
+            limits: allRunning.map { limit($0) - allocations[$0] },
+            jobs,
+            &allocations,
+            &unallocated
+        )
 
         apply(allocations, to: indices, free: free, context, &outcomes)
         for (position, candidate) in kept.enumerated() {
@@ -275,7 +289,8 @@ extension QoSController {
             capacity: unallocated
         )
         for (candidate, end) in zip(all, ends) {
-            jobStates[jobs[candidate.index].id]?.predictedEnd = end.isFinite ? context.now + .seconds(saturating: end) : nil
+            jobStates[jobs[candidate.index].id]?.predictedEnd =
+                end.isFinite ? context.now + .seconds(saturating: end) : nil
         }
     }
 }

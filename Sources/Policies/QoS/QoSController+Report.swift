@@ -162,7 +162,9 @@ extension QoSController {
         let reportedAllocation = state.reportedAllocation
         let change = abs(outcome.allocation - (reportedAllocation ?? 0))
         if let reportedAllocation {
-            let isLarge = change >= max(configuration.minimumReportedChange, configuration.minimumReportedFraction * reportedAllocation)
+            let isLarge =
+                change
+                >= max(configuration.minimumReportedChange, configuration.minimumReportedFraction * reportedAllocation)
             let isSoon = state.reportedAt.map { context.now - $0 < configuration.reportInterval } ?? false
             guard isLarge, context.isChanged || !isSoon else { return }
         }

@@ -71,7 +71,9 @@ struct RemainingWork {
             let used = view.iterationConsumed.inSeconds
             var low = model.cpu * (1 - model.uncertainty)
             var high = model.cpu * (1 + model.uncertainty)
-            let currentIteration = (low: max(0, low - used), high: max(high - used, configuration.overrunReserve * model.cpu))
+            let currentIteration = (
+                low: max(0, low - used), high: max(high - used, configuration.overrunReserve * model.cpu)
+            )
             if model.observations == 0 {
                 // Iterations are alike, so each needs at least what this one has already used.
                 low = max(low, used)
@@ -130,5 +132,7 @@ struct RemainingWork {
     }
 
     /// The mean allocation that finishes the expected work just in time; nil once the deadline has passed.
-    var required: Double? { secondsLeft > 0 ? allocation(forRate: min(limit(quantile: 0.5), work(quantile: 0.5) / due)) : nil }
+    var required: Double? {
+        secondsLeft > 0 ? allocation(forRate: min(limit(quantile: 0.5), work(quantile: 0.5) / due)) : nil
+    }
 }

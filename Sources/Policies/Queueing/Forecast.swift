@@ -149,7 +149,8 @@ package struct Forecast: Sendable {
             let oldPosition = earlierPosition(item)
             let before = earlier[item.id]
             var names = before?.overtakers ?? []
-            if let last = candidates.first, last.earlierPosition > oldPosition, let old = before?.start ?? announced[item.id],
+            if let last = candidates.first, last.earlierPosition > oldPosition,
+                let old = before?.start ?? announced[item.id],
                 let new = estimates[item.id]?.start, new >= old + 1
             {
                 let found = candidates.filter {
@@ -160,7 +161,10 @@ package struct Forecast: Sendable {
             }
             if !names.isEmpty { estimates[item.id]?.overtakers = names }
             guard !candidates.contains(where: { $0.item.arrayOrJob == item.arrayOrJob }) else { continue }
-            candidates.insert((item, oldPosition), at: candidates.firstSortedIndex(where: { $0.earlierPosition <= oldPosition }))
+            candidates.insert(
+                (item, oldPosition),
+                at: candidates.firstSortedIndex(where: { $0.earlierPosition <= oldPosition })
+            )
             if candidates.count > 4 * Self.overtakerLimit { candidates.removeLast() }
         }
     }
@@ -203,7 +207,8 @@ extension SchedulingQueue {
                 targetShare * accounts[subqueue.account].weight - higher[subqueue.account].dominantSeconds(of: capacity)
             let isBefore = subqueue.priority > key.priority || subqueue.account == key.account
             let part =
-                isBefore ? 1 : max(0, min(1, remainingShare / max(1e-9, equal[subqueue.account].dominantSeconds(of: capacity))))
+                isBefore
+                ? 1 : max(0, min(1, remainingShare / max(1e-9, equal[subqueue.account].dominantSeconds(of: capacity))))
             workAhead += work * part
             count += Double(jobs) * part
             if subqueue.account == key.account { ownWork += work }

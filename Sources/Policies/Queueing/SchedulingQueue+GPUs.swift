@@ -88,8 +88,13 @@ extension SchedulingQueue {
 
     /// Allocates or books devices for a job, and returns the most GPU units that they amount to on one node.
     @discardableResult
-    mutating func hold(_ ids: [[String]], for entry: QueueEntry, on nodeIndices: [Int], from: Double, until: Double) -> Int64
-    {
+    mutating func hold(
+        _ ids: [[String]],
+        for entry: QueueEntry,
+        on nodeIndices: [Int],
+        from: Double,
+        until: Double
+    ) -> Int64 {
         guard let request = gpuRequests[entry.pool] else { return entry.size.gpus }
         var units = entry.size.gpus
         for (node, ids) in zip(nodeIndices, ids) {

@@ -102,7 +102,8 @@ extension SchedulingQueue {
                 && fitsBesideGuarantees(need, upTo: slot)
                 && hasGPUs(entry.gpuQuery, on: slot.node, members: slot.level, now: now)
         }
-        let fittingCount = Dictionary(grouping: found) { gang.spansSites ? 0 : sites[$0.node] }.values.map(\.count).max() ?? 0
+        let fittingCount =
+            Dictionary(grouping: found) { gang.spansSites ? 0 : sites[$0.node] }.values.map(\.count).max() ?? 0
         guard fittingCount < gang.count else { return .priority(found.map(\.node)) }
         return slotLimit == nil && fittingCount == 0 ? .nodes : .members(fittingCount, isPossible: slotLimit != nil)
     }

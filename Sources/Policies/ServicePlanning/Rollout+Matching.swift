@@ -97,7 +97,9 @@ extension Rollout {
             return isIdle && update.phase != .paused ? [Slot(version: status.target)] : all
         }
         var started = candidates.filter { $0.instance?.version == status.target }.map(boundNode)
-        let isStarted = targetNodes.map { boundNode in started.firstIndex(of: boundNode).map { started.remove(at: $0) } != nil }
+        let isStarted = targetNodes.map { boundNode in
+            started.firstIndex(of: boundNode).map { started.remove(at: $0) } != nil
+        }
         guard update.phase == .canary else {
             // The update is paused: replace no more instances, and start missing ones with the stable version.
             var old = candidates.filter { $0.instance?.version == stable }.map(boundNode)

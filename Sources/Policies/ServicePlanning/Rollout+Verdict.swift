@@ -50,7 +50,8 @@ extension Rollout {
                 let lacksCapacity = [
                     .insufficientMemory, .insufficientGPUs, .insufficientVCPUs, .insufficientDisk, .quotaReached,
                 ].contains(stuck.waitReason?.code)
-                let remedy = lacksCapacity && policy.surge > 0 && fallbackVersion != nil ? " \(UpdatePolicy.surgeRemedy)." : ""
+                let remedy =
+                    lacksCapacity && policy.surge > 0 && fallbackVersion != nil ? " \(UpdatePolicy.surgeRemedy)." : ""
                 return .noProgress(after: timeout(of: stuck), cause: stuck.notReadyReason + remedy)
             }
         }

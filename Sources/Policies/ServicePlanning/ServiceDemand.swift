@@ -40,7 +40,8 @@ struct ServiceMetrics {
                 ?? load.usage(of: record.id, within: min(age, .seconds(5)), now: now)
         }
         let recent = load.traffic(of: id, within: .seconds(1), now: now)
-        traffic = recent.requests >= Self.minimumRequests ? recent : load.traffic(of: id, within: .seconds(10), now: now)
+        traffic =
+            recent.requests >= Self.minimumRequests ? recent : load.traffic(of: id, within: .seconds(10), now: now)
     }
 
     /// Whether an instance keeps exiting, or has run too long without becoming ready.
@@ -116,7 +117,8 @@ struct ServiceDemand {
         switch target ?? .cpuUse(Self.defaultCPUUse) {
         case .cpuUse(let fraction): scaleToLoad(metrics.used / metrics.maximumVCPUs, target: fraction, metrics)
         case .requestsInFlight(let count): scaleToLoad(metrics.traffic.meanInFlight, target: count, metrics)
-        case .latency(let limit, let percentile): scaleToLatency(limit.inSeconds, percentile: percentile, metrics, &model)
+        case .latency(let limit, let percentile):
+            scaleToLatency(limit.inSeconds, percentile: percentile, metrics, &model)
         }
     }
 
@@ -145,15 +147,22 @@ struct ServiceDemand {
         value = metrics.traffic.latency(percentile: percentile) ?? 0
         model.peak = max(model.peak, metrics.peak)
         // A request cannot have used more CPU than its duration allows; the rest is background work.
-        if let cpuPerRequest = metrics.cpuPerRequest { model.cpuPerRequest = min(cpuPerRequest, value * metrics.maximumVCPUs) }
+        if let cpuPerRequest = metrics.cpuPerRequest {
+            model.cpuPerRequest = min(cpuPerRequest, value * metrics.maximumVCPUs)
+        }
         // In an M/M/1 queue, a percentile of the response time is -ln(1 - p) * cost / (CPU given - CPU used).
         let headroom = Self.tailFactor(percentile) * model.cpuPerRequest / objective
         guarantee += headroom
         // Aim to use 25 to 60 % of each instance's vCPUs, depending on the headroom that it needs.
-        let targetUsage = min(0.6 * metrics.maximumVCPUs, max(0.25 * metrics.maximumVCPUs, metrics.maximumVCPUs - headroom))
+        let targetUsage = min(
+            0.6 * metrics.maximumVCPUs,
+            max(0.25 * metrics.maximumVCPUs, metrics.maximumVCPUs - headroom)
+        )
         instances = Self.count(metrics.used / min(targetUsage, 0.7 * model.ceiling))
 
-        let slowRequests = metrics.traffic.latencies.reduce(0) { Double($1.key) > objective * 1000 ? $0 + $1.value : $0 }
+        let slowRequests = metrics.traffic.latencies.reduce(0) {
+            Double($1.key) > objective * 1000 ? $0 + $1.value : $0
+        }
         missesTarget = value > objective && slowRequests >= 2 && metrics.serving > 0
         guard missesTarget else { return }
         // A thread that uses 0.85 vCPUs or more counts as saturated.
@@ -161,7 +170,9 @@ struct ServiceDemand {
         let isBusy = metrics.peak >= 0.5 * min(1, metrics.maximumVCPUs) || metrics.usages.contains { $0.pressure > 0.2 }
         if metrics.isStarved {
             limit = .noCapacity
-        } else if model.cpuPerRequest >= objective, metrics.peak < 0.85 || busiestThreadUsage >= 0.85 && metrics.traffic.meanInFlight < 2 {
+        } else if model.cpuPerRequest >= objective,
+            metrics.peak < 0.85 || busiestThreadUsage >= 0.85 && metrics.traffic.meanInFlight < 2
+        {
             // A single request already exceeds the latency target, without any queueing.
             limit = .singleThread
         } else if !isBusy {

@@ -129,7 +129,12 @@ package struct ServiceScaler: Sendable {
         }
         let currentGuarantee = metrics.guarantee
         let need = clamped(demand.guarantee)
-        let lower = state.guarantee.stabilizedNeed(need: need, isSurplus: need < 0.7 * currentGuarantee, for: guaranteeDelay, now: now)
+        let lower = state.guarantee.stabilizedNeed(
+            need: need,
+            isSurplus: need < 0.7 * currentGuarantee,
+            for: guaranteeDelay,
+            now: now
+        )
         // Add a margin, so that each small further rise does not need another write.
         if need > currentGuarantee { return clamped(1.2 * demand.guarantee) }
         return min(metrics.maximumVCPUs, lower ?? currentGuarantee)
@@ -153,7 +158,8 @@ package struct ServiceScaler: Sendable {
         guard minimumCount < maximumCount || service.settings.target != nil else { return (desired, nil) }
 
         state.targetMissedSince = demand.missesTarget ? state.targetMissedSince ?? now : nil
-        let isSurplus = !demand.missesTarget && metrics.serving > 0 && demand.instances < desired && status.update == nil
+        let isSurplus =
+            !demand.missesTarget && metrics.serving > 0 && demand.instances < desired && status.update == nil
         let need = Double(demand.instances)
         if let peak = state.instances.stabilizedNeed(need: need, isSurplus: isSurplus, for: instanceDelay, now: now) {
             desired = max(minimumCount, Int(peak), (desired + 1) / 2)

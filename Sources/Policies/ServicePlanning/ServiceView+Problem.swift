@@ -14,7 +14,8 @@ extension ServiceView {
         let wanted = bounds == .everyNode ? active.count : status.desired
         let stuck = active.first { job in
             !job.isServing
-                && (job.instance?.restarts ?? 0 >= Rollout.restartLimit || now - job.stateSince >= Self.startGracePeriod)
+                && (job.instance?.restarts ?? 0 >= Rollout.restartLimit
+                    || now - job.stateSince >= Self.startGracePeriod)
         }
         let hint = "See `godwit service explain \(name)`."
         if ready < wanted, let stuck {

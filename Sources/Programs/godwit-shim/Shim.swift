@@ -225,7 +225,9 @@ struct Shim {
                 let isKilledByFence = isFenced && wasKilled || fence?.hasKilled == true
                 return ChildExit(status: status, isFenced: isKilledByFence, hasLostPages: hasLostPages && wasKilled)
             }
-            if reaped < 0, errno != EINTR { return ChildExit(status: nil, isFenced: isFenced, hasLostPages: hasLostPages) }
+            if reaped < 0, errno != EINTR {
+                return ChildExit(status: nil, isFenced: isFenced, hasLostPages: hasLostPages)
+            }
         }
     }
 
@@ -255,7 +257,9 @@ struct Shim {
         if ready <= 0 { return false }
         if pollDescriptors.last?.revents != 0 { alarm.handleEvent() }
         if pollDescriptors[pollDescriptors.count - 2].revents != 0 { shutdown.handleEvent() }
-        for index in streams.indices where pollDescriptors[index].revents != 0 { streams[index].copy(to: &log, and: &recorder) }
+        for index in streams.indices where pollDescriptors[index].revents != 0 {
+            streams[index].copy(to: &log, and: &recorder)
+        }
         if pollDescriptors[streams.count + 1].revents != 0, let request = recorder?.flushRequest {
             flushOutput()
             _ = readPipe(request)

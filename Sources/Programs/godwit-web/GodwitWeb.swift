@@ -120,7 +120,7 @@ struct GodwitWeb: AsyncParsableCommand {
         if case .everybody(let address) = settings.audience {
             report("serving \(address.text)")
         } else if let address = channel.localAddress {
-            link.setAddress( address)
+            link.setAddress(address)
             report("each link below signs one browser in; Ctrl-C stops the server")
             try await server.issueOwnerLoginToken()
         }
@@ -137,7 +137,9 @@ struct GodwitWeb: AsyncParsableCommand {
                 agents: agents
             )
             cluster.revocations = .forServer(in: cluster.cluster)
-            if cluster.revocations == nil { report("agent certificates are not checked for revocation; set $STATE_DIRECTORY to a folder") }
+            if cluster.revocations == nil {
+                report("agent certificates are not checked for revocation; set $STATE_DIRECTORY to a folder")
+            }
             settings = WebSettings(audience: .everybody(at: try .init(url)), cluster: cluster, pages: try pageFolder())
         } else {
             let load: @Sendable () throws -> Credentials = { [identity, agent] in

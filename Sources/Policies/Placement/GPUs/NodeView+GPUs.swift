@@ -41,7 +41,14 @@ extension NodeView {
             device.sharesAcrossAccounts = true
             if share <= load.freeMemory(of: device) { fitsIfShared = true }
         }
-        return .gpu(.memory(free: mostFreeDevice.free, total: mostFreeDevice.total, wanted: share, isBlockedByAccount: fitsIfShared))
+        return .gpu(
+            .memory(
+                free: mostFreeDevice.free,
+                total: mostFreeDevice.total,
+                wanted: share,
+                isBlockedByAccount: fitsIfShared
+            )
+        )
     }
 
     /// A minimal set of `candidates` to evict so that a job gets its GPUs, sparing later candidates first.

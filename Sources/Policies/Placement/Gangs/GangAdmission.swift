@@ -49,7 +49,9 @@ struct GangAdmission {
         } else if admittedJob(delayedIn: after, among: waitingAdmittedJobs) != nil {
             summary.reason = Self.conflict
         } else {
-            let machines = startedMachines.compactMap { machine in projection.lastUse[machine].map { (machine, $0 - now.seconds) } }
+            let machines = startedMachines.compactMap { machine in
+                projection.lastUse[machine].map { (machine, $0 - now.seconds) }
+            }
             summary.verdict = machines.isEmpty ? .feasible : .feasibleAfterScaling
             summary.available = summary.required
             summary.reason = plan + (machines.isEmpty ? "." : " with \(simulation.inventory.costSummary(machines)).")

@@ -34,7 +34,8 @@ struct GangPreemption {
                 view.add(paused)
             }
             guard let delayedJob = job.paused(for: pause), view.meetsDeadline(of: delayedJob) else { return false }
-            return state.job(job.id)?.occupiedNodes == [name] || UnschedulableReason.first(to: delayedJob, on: view) == nil
+            return state.job(job.id)?.occupiedNodes == [name]
+                || UnschedulableReason.first(to: delayedJob, on: view) == nil
         }
         guard !candidates.isEmpty, isEnough(candidates) else { return nil }
         var victims = candidates
@@ -75,12 +76,15 @@ struct GangPreemption {
     private static func mayPreempt(_ gang: JobRecord, to job: PlacementCandidate, in state: ClusterState) -> Bool {
         if gang.request?.isEviction == true { return true }
         let gangSpecification = gang.specification
-        return gang.deadline == nil && gangSpecification.weight <= job.specification.weight && gangSpecification.scheduling.reservation == nil
+        return gang.deadline == nil && gangSpecification.weight <= job.specification.weight
+            && gangSpecification.scheduling.reservation == nil
             && (gang.canEvictWithCheckpoint(at: job.now)
                 || gang.state == .checkpointing && gangSpecification.checkpoint.recovery == .restore)
-            && gangSpecification.resources.gpus == 0 && gangSpecification.container.devices == nil && (gangSpecification.network != nil || gangSpecification.memberCount == 1)
+            && gangSpecification.resources.gpus == 0 && gangSpecification.container.devices == nil
+            && (gangSpecification.network != nil || gangSpecification.memberCount == 1)
             && state.members(of: gang.id).allSatisfy {
-                $0.state.mayHaveContainer && $0.node.flatMap(state.node)?.hasCheckpointFeature(for: gangSpecification) == true
+                $0.state.mayHaveContainer
+                    && $0.node.flatMap(state.node)?.hasCheckpointFeature(for: gangSpecification) == true
             }
     }
 

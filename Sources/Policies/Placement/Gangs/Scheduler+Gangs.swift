@@ -29,7 +29,9 @@ extension Scheduler {
     func withDeclaredRunTime(_ baseEntry: QueueEntry, for record: JobRecord) -> QueueEntry {
         var entry = baseEntry
         let gang = state.gang(of: record) ?? record
-        guard !gang.isPaused, let remainingTime = gang.declaredRunTimeLeft(at: now), remainingTime > .zero else { return entry }
+        guard !gang.isPaused, let remainingTime = gang.declaredRunTimeLeft(at: now), remainingTime > .zero else {
+            return entry
+        }
         entry.duration = min(entry.duration, remainingTime.inSeconds)
         entry.expectedDuration = entry.duration
         guard let deadline = record.deadline ?? record.deadlineOfTasks else { return entry }
@@ -44,7 +46,8 @@ extension Scheduler {
     func representative(of record: JobRecord) -> JobRecord {
         guard record.role.isGang, let first = state.job(record.id.child(0)) else { return record }
         // Unencrypted checkpoints cannot be copied, so they tie each member to a different node.
-        let isPinnedToNode = first.resumption.flatMap { first.checkpoint($0.generation) }.map { $0.seal == nil } ?? false
+        let isPinnedToNode =
+            first.resumption.flatMap { first.checkpoint($0.generation) }.map { $0.seal == nil } ?? false
         return isPinnedToNode ? record : first
     }
 
@@ -68,7 +71,9 @@ extension Scheduler {
         first.siteRanking = waitingGangs.values.contains(true) ? nil : SiteRanking(for: record, in: state, now: now)
         if let ranking = first.siteRanking { choices = sorted(choices, by: ranking) }
         if let holders = members[0].checkpoint?.holders {
-            let choicesWithCheckpoint = choices.filter { $0.contains { holders.contains(nodeCache.views[$0].record.node) } }
+            let choicesWithCheckpoint = choices.filter {
+                $0.contains { holders.contains(nodeCache.views[$0].record.node) }
+            }
             choices = choicesWithCheckpoint + choices.filter { !choicesWithCheckpoint.contains($0) }
         }
         for slots in choices {

@@ -54,7 +54,8 @@ struct ArrayDeadlines: Sendable {
             let isHalted =
                 inventory.classes.indices.contains { inventory.fleet.isBackingOff($0, now: inventory.now.seconds) }
                 || array.specification.scheduling.queue.flatMap(inventory.state.shares.queue)?.isStopped == true
-            guard isPast || !hasPlacedTask && !isHalted && inventory.projection(of: array, demand)?.end == .infinity else {
+            guard isPast || !hasPlacedTask && !isHalted && inventory.projection(of: array, demand)?.end == .infinity
+            else {
                 return nil
             }
             let cause = isPast ? "Its deadline has passed" : "No node with the vCPUs for a task is running or booting"
@@ -93,7 +94,8 @@ extension MachineInventory {
         let count = waiting.count + (array.tasks?.implicitCount ?? 0)
         // A guarantee also applies while the array's own tasks exhaust its concurrency limit or quota.
         let hasGuaranteedTasks = array.hasAdmittedDeadline && array.mayQueueChildren && count > 0
-        guard hasGuaranteedTasks || waiting.contains(where: { RescuePlan.lacksOnlyCapacity($0, state, now: now) }) else {
+        guard hasGuaranteedTasks || waiting.contains(where: { RescuePlan.lacksOnlyCapacity($0, state, now: now) })
+        else {
             return nil
         }
         return fleet.projection(of: array.id, tasks: count, demand, now: now.seconds)

@@ -51,7 +51,9 @@ struct DeadlineProvisioner {
         guard job.demand != nil else { return nil }
         var budget = Placement.exactTestLimit
         let others = existingNodes.indices.filter { existingNodes[$0].record.node != currentNode }
-        if let found = Placement.select(job, among: existingNodes, only: others, exactBudget: &budget), found.meetsDeadline {
+        if let found = Placement.select(job, among: existingNodes, only: others, exactBudget: &budget),
+            found.meetsDeadline
+        {
             existingNodes[found.index].add(job)
             return .node(existingNodes[found.index].record.node)
         }
@@ -114,7 +116,9 @@ struct DeadlineProvisioner {
             }
             // Skip a machine that drains because its budget is spent. The drain would continue, so the job would only
             // wait and keep the machine from stopping.
-            if inventory.records[number].power == .draining, fleet.isBudgetExhausted(machine.classIndex) { return false }
+            if inventory.records[number].power == .draining, fleet.isBudgetExhausted(machine.classIndex) {
+                return false
+            }
             guard isNew(number) else { return true }
             let settings = fleet.classes[machine.classIndex]
             guard

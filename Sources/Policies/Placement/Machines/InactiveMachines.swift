@@ -43,7 +43,8 @@ struct InactiveMachines: Sendable {
         let isTooShort = { (view: NodeView) in
             view.capacity.isPilot && UnschedulableReason.first(to: job, on: view) == .allocationEnds
         }
-        return existingNodes.contains(where: isTooShort) ? [] : Array(machines.lazy.map(\.view).filter(isTooShort).prefix(1))
+        return existingNodes.contains(where: isTooShort)
+            ? [] : Array(machines.lazy.map(\.view).filter(isTooShort).prefix(1))
     }
 
     /// Extends a wait reason with why autoscaling cannot help, if every class that suits the job is blocked.

@@ -49,7 +49,9 @@ struct PilotSuccession {
                 }
                 // Drain early if the successor is already running, because it wastes core hours while it idles.
                 let isSuccessorIdle = destinations.contains(.idleMachine) && !destinations.contains(.missing)
-                if isSuccessorIdle, (drain - now).inSeconds > inventory.fleet.idleTimeout(of: classIndex) { isDue = true }
+                if isSuccessorIdle, (drain - now).inSeconds > inventory.fleet.idleTimeout(of: classIndex) {
+                    isDue = true
+                }
             }
             if isDue, record.reclaimed == nil { due.append(record.name) }
         }
@@ -81,7 +83,9 @@ struct PilotSuccession {
             return UnschedulableReason.first(to: job, on: view) == nil
                 && (view.jobCount == 0 || used + job.parallelism <= view.record.vcpus.rawValue + 1e-9)
         }
-        var index = targets.firstIndex { $0.machine != source && $0.drain ?? .distantFuture > drain && accepts($0.view) }
+        var index = targets.firstIndex {
+            $0.machine != source && $0.drain ?? .distantFuture > drain && accepts($0.view)
+        }
         if index == nil {
             for number in candidates(pass.inventory, like: source) {
                 guard let node = hypothetical.node(pass.inventory.records[number].name), accepts(NodeView(node)) else {
@@ -115,7 +119,8 @@ struct PilotSuccession {
         let queued = fleet.machines(of: classIndex).filter {
             fleet.machines[$0].power == .booting && !claimedMachines.contains($0)
         }
-        guard fleet.startableCount(of: classIndex) > 0, !fleet.isBackingOff(classIndex, now: inventory.now.seconds) else {
+        guard fleet.startableCount(of: classIndex) > 0, !fleet.isBackingOff(classIndex, now: inventory.now.seconds)
+        else {
             return queued
         }
         return queued

@@ -214,7 +214,8 @@ struct ScalingPass {
         }
         record.reason = inventory.fleet.message(for: order)
         if case .notJoined(let limit) = order.reason {
-            let failureMessage = "Machine \(record.name) has not joined within \(Duration.seconds(saturating: limit).text)."
+            let failureMessage =
+                "Machine \(record.name) has not joined within \(Duration.seconds(saturating: limit).text)."
             failures[record.name] = failureMessage
             histories[inventory.fleet.machines[number].classIndex].complaint = failureMessage
         }

@@ -123,7 +123,8 @@ package struct ScalingPlan: Sendable {
             }
             guard target == nil else { continue }
             let timeWithoutMachines = provisioner.timeWithoutMachines(of: job)
-            if let (number, time) = provisioner.fastestBootingMachine(for: job), time < timeWithoutMachines ?? .infinity {
+            if let (number, time) = provisioner.fastestBootingMachine(for: job), time < timeWithoutMachines ?? .infinity
+            {
                 let name = pass.inventory.records[number].name
                 let end = now + .seconds(saturating: time)
                 awaitedMachines[record.id] = (name, true)
@@ -134,7 +135,9 @@ package struct ScalingPlan: Sendable {
                 let fallback = end.map { "It runs on the existing nodes, until about \($0.secondsText)." }
                 let sentence = [failure, "No machine can be started in time.", fallback ?? "It waits for a node."]
                 let text = sentence.compactMap(\.self).joined(separator: " ")
-                outcome.commands.append(.machine(.withdrawGuarantee(job: record.id, sentence: text, end: end, time: now)))
+                outcome.commands.append(
+                    .machine(.withdrawGuarantee(job: record.id, sentence: text, end: end, time: now))
+                )
             }
         }
         relieveOverloadedNodes(&pass, &provisioner)
@@ -146,7 +149,8 @@ package struct ScalingPlan: Sendable {
         let now = pass.inventory.now
         let before = overloadedSince
         overloadedSince = [:]
-        for view in provisioner.existingNodes where !view.isSuspect && view.record.state == .active && !view.demands.isEmpty {
+        for view in provisioner.existingNodes
+        where !view.isSuspect && view.record.state == .active && !view.demands.isEmpty {
             let node = view.record.node
             var jobs = state.jobsLeft(on: node).map { ($0, PlacementCandidate($0, now: now).leaving(view.record)) }
             guard RescuePlan.excess(jobs.map(\.1), on: view) > 0 else { continue }

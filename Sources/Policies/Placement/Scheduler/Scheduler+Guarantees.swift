@@ -87,7 +87,9 @@ extension Scheduler {
         }
         let onTimeBefore = before.nodes(keeping: waiting)
         let onTimeAfter = after.nodes(keeping: waiting)
-        return waiting.lazy.compactMap { job in onTimeAfter[job.id] == nil ? onTimeBefore[job.id].map { (job, $0) } : nil }.first
+        return waiting.lazy.compactMap { job in
+            onTimeAfter[job.id] == nil ? onTimeBefore[job.id].map { (job, $0) } : nil
+        }.first
     }
 
     /// Whether `RescuePlan` would preempt a job for a deadline of this weight; it never preempts to free quota.
@@ -118,7 +120,9 @@ extension Scheduler {
 
     /// Simulates the queue, and returns the node of each given job that ends in time on the unpinned vCPUs.
     private mutating func nodes(keeping admittedJobs: [JobRecord]) -> [JobID: NodeID] {
-        var unstartedJobs = Dictionary(admittedJobs.map { ($0.id, PlacementCandidate($0, now: now)) }) { first, _ in first }
+        var unstartedJobs = Dictionary(admittedJobs.map { ($0.id, PlacementCandidate($0, now: now)) }) { first, _ in
+            first
+        }
         let pinned = state.activeJobs.filter { $0.pinnedAllocation != nil }
         var simulator = makeSimulator()
         var placements = [JobID: NodeID]()

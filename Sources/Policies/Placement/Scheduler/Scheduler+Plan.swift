@@ -96,7 +96,8 @@ extension Scheduler {
             var entry = offer.entry
             // A task that was updated individually cannot serve as a template for the next one.
             guard let array = entry.array, let arrayRecord = state.job(array),
-                arrayRecord.specification.scheduling == record.specification.scheduling, arrayRecord.demand == record.demand
+                arrayRecord.specification.scheduling == record.specification.scheduling,
+                arrayRecord.demand == record.demand
             else { continue }
             if upcoming[array]?.isEmpty != false {
                 let taken = upcoming[array]?.endIndex ?? 0
@@ -233,8 +234,12 @@ extension Scheduler {
     /// Translates the queue's blocker, or else the node filters, into a wait reason.
     private mutating func directReason(for record: JobRecord, _ booked: [SchedulingPass.Booked]) -> WaitReason {
         let scheduling = record.specification.scheduling
-        let ownReservation = scheduling.reservation.flatMap(state.shares.reservation).flatMap { $0.end > now ? $0 : nil }
-        if let ownReservation, ownReservation.start > now { return .reservationPending(ownReservation.name, start: ownReservation.start) }
+        let ownReservation = scheduling.reservation.flatMap(state.shares.reservation).flatMap {
+            $0.end > now ? $0 : nil
+        }
+        if let ownReservation, ownReservation.start > now {
+            return .reservationPending(ownReservation.name, start: ownReservation.start)
+        }
         if let queue = scheduling.queue, state.shares.queue(queue)?.isStopped == true { return .queueStopped(queue) }
         if record.awaitsMachine { return .machineForDeadline }
         if let node = state.exhaustedNodes(for: record).first {
@@ -263,7 +268,8 @@ extension Scheduler {
                 ? .exclusiveJob(node) : .jobLimit(node)
         case .members(let count, let isPossible):
             let shortage = MemberShortage(record.specification, fitting: count, isPossible: isPossible)
-            return isPossible || ownReservation != nil ? .members(shortage) : machines().reason(for: job, lacking: shortage)
+            return isPossible || ownReservation != nil
+                ? .members(shortage) : machines().reason(for: job, lacking: shortage)
         case .reservation(let queueNode, let from):
             let node = nodeCache.node(queueNode)
             let others = state.shares.reservations.filter { $0.nodes.contains(node) && $0.end.seconds > from }
@@ -272,7 +278,9 @@ extension Scheduler {
         case .nodes, .priority: break
         }
         nodeCache.refresh(nodeCache.present, for: job, state, now: now)
-        let views = nodeCache.present.map { nodeCache.views[$0] }.filter { ownReservation?.nodes.contains($0.record.node) ?? true }
+        let views = nodeCache.present.map { nodeCache.views[$0] }.filter {
+            ownReservation?.nodes.contains($0.record.node) ?? true
+        }
         guard views.contains(where: { UnschedulableReason.first(to: job, on: $0) == nil }) else {
             if let nodes = IncompatibleNodes(for: job, of: representative(of: record), among: views) {
                 return .incompatibleNodes(nodes)
@@ -282,7 +290,9 @@ extension Scheduler {
             return absent.reason(for: job, beside: views)
                 ?? .obstacles(NodeObstacles(to: job, among: views + absent.pilots(tooShortFor: job, beside: views)))
         }
-        let fittingNodes = nodeCache.present.filter { UnschedulableReason.first(to: job, on: nodeCache.views[$0]) == nil }
+        let fittingNodes = nodeCache.present.filter {
+            UnschedulableReason.first(to: job, on: nodeCache.views[$0]) == nil
+        }
         if fittingNodes.allSatisfy({ endangersAdmittedDeadlines(job, on: $0, booked) }) { return .guaranteedVCPUs }
         guard case .priority(let nodes) = blocker else { return .reservationFull }
         guard let first = booked.first(where: { nodes.contains($0.node) }), let other = self.record(first.job),

@@ -71,7 +71,9 @@ package struct SubmissionForecast: Sendable {
         submission.admission = admission
         if admission.verdict.isAdmitted, !job.hasFixedCPUs, gangs.isGangDelayed(by: submission, on: dryRun.start?.node)
         {
-            replaceVerdict(AdmissionSummary(verdict: .infeasible, reason: GangAdmission.conflict, deadline: admission.deadline))
+            replaceVerdict(
+                AdmissionSummary(verdict: .infeasible, reason: GangAdmission.conflict, deadline: admission.deadline)
+            )
         }
         guard admission.verdict.isAdmitted, !state.admittedArrays(at: now).isEmpty else { return }
         var after = state

@@ -55,7 +55,10 @@ struct AccessLoginSet: GodwitCommand {
     var clientID: String?
 
     @Option(
-        help: ArgumentHelp("Scopes besides openid, separated by spaces. Initially 'profile email'.", valueName: "scopes")
+        help: ArgumentHelp(
+            "Scopes besides openid, separated by spaces. Initially 'profile email'.",
+            valueName: "scopes"
+        )
     )
     var scopes: String?
 

@@ -118,7 +118,9 @@ struct AccountSet: GodwitCommand {
         if let jobs { request.account.quota.jobs = jobs }
         if let timeLimit { request.account.longestRunSeconds = timeLimit }
         if let highestPriority { request.account.highestPriority = highestPriority }
-        return try await options.callAndPrint(.accountSet, request, in: context, warnings: \.warnings) { $0.account(name, $1) }
+        return try await options.callAndPrint(.accountSet, request, in: context, warnings: \.warnings) {
+            $0.account(name, $1)
+        }
     }
 }
 
@@ -142,7 +144,9 @@ struct AccountRemove: GodwitCommand {
             $0.account.name = name
             $0.remove = true
         }
-        return try await options.callAndPrint(.accountSet, request, in: context) { _, _ in ["account \(name) is removed"] }
+        return try await options.callAndPrint(.accountSet, request, in: context) { _, _ in
+            ["account \(name) is removed"]
+        }
     }
 }
 

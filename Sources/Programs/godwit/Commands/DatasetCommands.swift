@@ -74,7 +74,9 @@ struct DatasetShow: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.callAndPrint(.datasetShow, .with { $0.name = name }, in: context) { $0.datasetDetails($1.dataset) }
+        try await options.callAndPrint(.datasetShow, .with { $0.name = name }, in: context) {
+            $0.datasetDetails($1.dataset)
+        }
     }
 }
 
@@ -118,7 +120,9 @@ struct DatasetGrant: GodwitCommand {
         } else if let until {
             request.untilUnixSeconds = max(1, until.seconds(in: context))
         }
-        return try await options.callAndPrint(.datasetGrant, request, in: context, warnings: \.warnings) { style, reply in
+        return try await options.callAndPrint(.datasetGrant, request, in: context, warnings: \.warnings) {
+            style,
+            reply in
             let end = until == nil ? "" : " until \(style.clock(request.untilUnixSeconds))"
             return [style.outcome("\(grant.grantee) may read \(write ? "and write " : "")\(grant.name)\(end)", reply)]
         }
@@ -231,7 +235,9 @@ struct DatasetWithdraw: GodwitCommand {
         request.name = name
         request.allVersions = allVersions
         request.dryRun = dryRun
-        return try await options.callAndPrint(.datasetWithdraw, request, in: context) { $0.withdrawal($1, isDryRun: dryRun) }
+        return try await options.callAndPrint(.datasetWithdraw, request, in: context) {
+            $0.withdrawal($1, isDryRun: dryRun)
+        }
     }
 }
 

@@ -25,7 +25,9 @@ struct DatasetSourceOptions: ParsableArguments {
     var allowWithdrawn = false
 
     func validate() throws {
-        guard isLabel(name) else { throw ValidationError("The name of a data set has 1 to 63 characters of a-z, 0-9 and -") }
+        guard isLabel(name) else {
+            throw ValidationError("The name of a data set has 1 to 63 characters of a-z, 0-9 and -")
+        }
         let isBucket = source?.contains("://") == true
         if isBucket, source.flatMap(S3Location.init(text:)) == nil {
             throw ValidationError("Write a folder, or s3://BUCKET/PREFIX")
