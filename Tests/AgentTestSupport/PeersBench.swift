@@ -175,7 +175,7 @@ final class PeersAgent: Sendable {
         self.link = link
         handler = RoutingHandler(
             node: node,
-            routes: RouteTable(local, delegate, directory) { link.heard(from: $0) },
+            routes: RouteTable(local, delegate, directory) { link.noteContact(from: $0) },
             link: link,
             routing: routing,
             authenticator: OpenDoor(),
@@ -210,7 +210,7 @@ final class PeersAgent: Sendable {
     }
 
     /// The handler itself, without a network.
-    func atOnce(_ request: RPCRequest) -> ByteBuffer? { handler.answerAtOnce(request) }
+    func atOnce(_ request: RPCRequest) -> ByteBuffer? { handler.answerInline(request) }
 }
 
 /// A port of the loopback that nobody else gets while its agent does not listen.
@@ -354,9 +354,9 @@ extension RouteTable {
         _ local: RecordingService,
         _ delegate: RecordingDelegate,
         _ directory: PeerDirectory,
-        heard: @escaping @Sendable (NodeID) -> Void = { _ in }
+        onContact: @escaping @Sendable (NodeID) -> Void = { _ in }
     ) {
-        let group = GroupRoutes(delegate: delegate, directory: directory, heard: heard).routes
+        let group = GroupRoutes(delegate: delegate, directory: directory, onContact: onContact).routes
         self.init(
             local.routes + group + [delegate.renewal, .doubling],
             directory: directory,

@@ -101,13 +101,13 @@ final class PeersInMemoryNetwork: Sendable {
                 delivery.lineage = directory.lineage ?? 0
             }
             guard let bytes: [UInt8] = try? delivery.serializedBytes() else { return }
-            _ = handler.answerAtOnce(request(.raft, ByteBuffer(bytes: bytes)))
+            _ = handler.answerInline(request(.raft, ByteBuffer(bytes: bytes)))
         }
 
         var lineage: UInt64 { directory.lineage ?? 0 }
 
         func prepare(_ member: RaftMemberID) {}
-        func heard(from node: NodeID) {}
+        func noteContact(from node: NodeID) {}
         func forget(_ node: NodeID) async {}
 
         private func request(_ method: WireMethod, _ payload: ByteBuffer) -> RPCRequest {
@@ -128,7 +128,7 @@ final class PeersInMemoryNetwork: Sendable {
             guard let handler = network.handler(of: node, for: self.node) else {
                 throw RPCFailure(.unavailable, "node \(node) cannot be reached: the way is cut", wasNotBegun: true)
             }
-            if let answer = handler.answerAtOnce(request) { return sink.reply(answer) }
+            if let answer = handler.answerInline(request) { return sink.reply(answer) }
             let reader = Reader(sink)
             let call = RPCCall(request: request, deadline: deadline, sink: reader, incoming: further)
             let (ends, end) = AsyncStream<RPCFailure?>.makeStream(bufferingPolicy: .bufferingOldest(1))

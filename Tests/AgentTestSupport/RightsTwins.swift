@@ -27,7 +27,7 @@ struct PlainSigner: Signer {
 struct OpenDoor: Authenticating {
     func admit(owned request: RPCRequest) {}
 
-    let recordsActs = false
+    let auditsOnLeader = false
 
     func forwardable(_ request: RPCRequest, _ method: MethodFacts, to node: NodeID) -> RPCRequest { request }
 

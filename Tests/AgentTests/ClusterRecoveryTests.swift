@@ -35,7 +35,7 @@ struct ClusterRecoveryTests {
         try await store.copy(to: copy)
         var generator = SystemRandomNumberGenerator()
         try await store.beginAnew(
-            try recovery.beginning(
+            try recovery.initialBatch(
                 lineage: 77,
                 member: .random(using: &generator),
                 keyring: .random(),
@@ -91,7 +91,7 @@ struct ClusterRecoveryTests {
         try await ClusterBench.until { await c.replica.isUpToDate() }
         #expect(c.replica.member != agents[2].replica.member)
         for job in jobs { #expect(await c.replica.state.job(job) != nil, "an acknowledged job is there") }
-        #expect(await c.replica.state.isSettling)
+        #expect(await c.replica.state.awaitsOldLeases)
         #expect(!c.fence.mayRun, "the right of the lost nodes may go on")
         // What is submitted meanwhile is accepted and waits.
         let later = try await c.submit("later")
@@ -111,7 +111,7 @@ struct ClusterRecoveryTests {
         #expect(await !old.replica.waitUntilReady(for: .seconds(1)), "it hears no leader")
 
         // When their right is over, and not before, the jobs of the lost nodes begin here.
-        try await ClusterBench.until { await !c.replica.state.isSettling }
+        try await ClusterBench.until { await !c.replica.state.awaitsOldLeases }
         #expect(began.duration(to: bench.clock.now) >= bench.fencing.lossDelay)
         try await ClusterBench.until {
             let state = await c.replica.state
@@ -205,7 +205,7 @@ struct ClusterRecoveryTests {
         let recovery = try ClusterRecovery(try await store.load())
         let now = Timestamp(seconds: 1_700_001_000)
         let other = RaftMemberID(rawValue: 99)
-        let batch = try recovery.beginning(lineage: 3, member: other, keyring: .random(), now: now)
+        let batch = try recovery.initialBatch(lineage: 3, member: other, keyring: .random(), now: now)
         let snapshot = try #require(batch.snapshot)
         let persisted = try ReplicaDisk.persisted(
             StoredState(member: batch.member, hardState: batch.hardState, snapshot: snapshot)
@@ -217,7 +217,7 @@ struct ClusterRecoveryTests {
         #expect(state.lineage == 3)
         #expect(state.node(withMember: 99)?.node.rawValue == "a")
         #expect(state.node(withMember: member) == nil)
-        #expect(state.unsettledNodes.map(\.rawValue) == ["b", "c"])
+        #expect(state.nodesWithOldLeases.map(\.rawValue) == ["b", "c"])
         #expect(state.keyring?.version == 1)
         #expect(state.audit.contains { $0.what.contains("recovered from the log of node a") })
         // Neither can be taken out, or come back under another number, while its containers may run.
@@ -227,7 +227,7 @@ struct ClusterRecoveryTests {
         for name in ["b", "c"] {
             _ = later.apply(.node(.nodeLost(node: NodeID(rawValue: name), reason: "", time: now)))
         }
-        #expect(!later.isSettling)
+        #expect(!later.awaitsOldLeases)
     }
 
     @Test func unsuitableStateIsRefusedWithTheReason() async throws {
@@ -239,7 +239,7 @@ struct ClusterRecoveryTests {
         }
         #expect(reason(StoredState()).contains("never been a member"))
         let alone = InMemoryStateStore()
-        _ = try await ReplicaDisk.open(alone, founds: true)
+        _ = try await ReplicaDisk.open(alone, bootstraps: true)
         #expect(reason(try await alone.load()).contains("already a single-node cluster"))
         let (store, _) = try await Self.threeVoters()
         var stored = try await store.load()

@@ -49,14 +49,14 @@ struct MethodsTests {
         )
         let request = RPCRequest(method: .status, payload: ByteBuffer(), peer: ClusterAgent.user)
         let call = RPCCall(request: request, deadline: nil, sink: OneAnswer())
-        #expect(routes.answerAtOnce(request) == nil)
+        #expect(routes.answerInline(request) == nil)
         let refusal = await failure { try await routes.handle(call) }
         #expect(refusal?.code == .unavailable)
         #expect(refusal?.message.contains("has not found its cluster yet") == true)
         #expect(refusal?.message.contains("Node c refuses this agent") == true)
         #expect(inner.calls.isEmpty)
         gate.open()
-        #expect(routes.answerAtOnce(request) != nil)
+        #expect(routes.answerInline(request) != nil)
         try await routes.handle(call)
         #expect(inner.calls.count == 1)
     }

@@ -322,7 +322,7 @@ struct SecretsTests {
                 lack.contains("of one") && lack.contains("sealing.key of node a") && lack.contains("sealing-old.key")
             )
             try await reopened.beginAnew(
-                recovery.beginning(
+                recovery.initialBatch(
                     lineage: 7,
                     member: RaftMemberID(rawValue: 9),
                     keyring: .random(),

@@ -107,7 +107,7 @@ struct ElasticReplayTests {
             return job
         }
         var paid: Set<Substring> = []
-        let report = try ElasticReplay(JobTrace(jobs: jobs), classes: classes, knowsLengths: seed % 2 == 0, seed: seed)
+        let report = try ElasticReplay(JobTrace(jobs: jobs), classes: classes, knowsRunTimes: seed % 2 == 0, seed: seed)
             .run {
                 let words = $1.split { " :.".contains($0) }
                 if ["Start", "Wake"].contains(words[0]) { #expect(paid.insert(words[1]).inserted, "\($0): \($1)") }

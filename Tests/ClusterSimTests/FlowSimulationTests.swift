@@ -22,8 +22,8 @@ struct FlowSimulationTests {
     }
 
     @Test(arguments: [
-        (ClusterBugs.countsRunsFromElection, "skipped"), (.beginsArraysAnew, "started twice"),
-        (.takesBegunTasksForDone, "lost"),
+        (ClusterBugs.countsRunsFromElection, "skipped"), (.restartsArrays, "started twice"),
+        (.treatsStartedTasksAsDone, "lost"),
     ])
     func `Each planted mistake is found`(bug: ClusterBugs, finding: String) {
         #expect((0..<100).contains { run($0, .crashes, bug).violations.first?.hasPrefix(finding) == true })

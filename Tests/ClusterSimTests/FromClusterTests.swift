@@ -23,7 +23,7 @@ private struct RecordedCluster: ClusterSource {
     }
 
     func trace(last seconds: Double = 160, questions: Int = 100) throws -> JobTrace {
-        try JobTrace(of: self, last: seconds, before: 1_798_237_900, questionLimit: questions)
+        try JobTrace(of: self, last: seconds, before: 1_798_237_900, queryLimit: questions)
     }
 }
 

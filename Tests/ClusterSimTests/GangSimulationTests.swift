@@ -19,15 +19,15 @@ struct GangSimulationTests {
     }
 
     @Test(arguments: [
-        (GangSimulation.Mistake.ignoresBarrier, GangSimulation.Profile.faults, "in part"),
+        (GangSimulation.InjectedBug.ignoresBarrier, GangSimulation.Profile.faults, "in part"),
         (.favoursSmallJobs, .faults, "starved"), (.neverPreempts, .deadlines, "late"),
     ])
-    func `Each planted mistake is found`(
-        mistake: GangSimulation.Mistake,
+    func `Each planted injectedBug is found`(
+        injectedBug: GangSimulation.InjectedBug,
         profile: GangSimulation.Profile,
         finding: String
     ) {
-        let report = GangSimulation(seed: 1, profile: profile, arrivalTime: 3, mistake: mistake).run()
+        let report = GangSimulation(seed: 1, profile: profile, arrivalTime: 3, injectedBug: injectedBug).run()
         #expect(report.violations.first?.hasPrefix(finding) == true, "\(report)")
     }
 }

@@ -9,7 +9,7 @@ struct MigrationSimulationTests {
     /// No mistake may need more seeds than this.
     private static let seedLimit: UInt64 = 2000
     /// Where to begin: the seeds before are known to miss the mistake.
-    private static let firstSeed: [MigrationSimulation.Mistake: UInt64] = [
+    private static let firstSeed: [MigrationSimulation.InjectedBug: UInt64] = [
         .thawsWithoutAsking: 35, .thawsWhatItFinds: 63, .trustsItsMemory: 224, .forgetsToCleanUp: 47,
         .saysThatItNeverRan: 20, .opensWhatItFinds: 35,
     ]
@@ -19,8 +19,8 @@ struct MigrationSimulationTests {
         var kept = 0
         var restarts = 0
         var faults = 0
-        var filled = 0
-        var emptied = 0
+        var completedPostCopies = 0
+        var failedPostCopies = 0
         for seed in 0..<Self.seeds {
             var simulation = MigrationSimulation(seed: seed, hasAddress: seed % 4 != 0, origin: Self.origin)
             let report = simulation.run()
@@ -31,19 +31,19 @@ struct MigrationSimulationTests {
             (moved, kept, restarts, faults) = (
                 moved + report.moved, kept + report.keptRunning, restarts + report.restarts, faults + report.faults
             )
-            filled = filled + report.filled
-            emptied = emptied + report.emptied
+            completedPostCopies = completedPostCopies + report.completedPostCopies
+            failedPostCopies = failedPostCopies + report.failedPostCopies
         }
         print(
-            "\(Self.seeds) seeds: \(moved) moved, \(kept) kept running, \(restarts) restarted, \(faults) faults; \(filled) got their memory later, "
-                + "\(emptied) did not"
+            "\(Self.seeds) seeds: \(moved) moved, \(kept) kept running, \(restarts) restarted, \(faults) faults; \(completedPostCopies) got their memory later, "
+                + "\(failedPostCopies) did not"
         )
         // A simulation in which nothing happens proves nothing.
         #expect(moved > Self.seeds / 3)
         #expect(kept > Self.seeds / 3)
         #expect(restarts > Self.seeds / 30)
-        #expect(filled > Self.seeds / 6)
-        #expect(emptied > Self.seeds / 60)
+        #expect(completedPostCopies > Self.seeds / 6)
+        #expect(failedPostCopies > Self.seeds / 60)
     }
 
     @Test func theSameHoldsWithNewSeeds() {
@@ -54,23 +54,23 @@ struct MigrationSimulationTests {
         }
     }
 
-    @Test(.enabled(if: Seeds.isThorough), arguments: MigrationSimulation.Mistake.allCases)
-    func aPlantedMistakeIsFound(_ mistake: MigrationSimulation.Mistake) {
-        let first = Self.firstSeed[mistake] ?? 0
+    @Test(.enabled(if: Seeds.isThorough), arguments: MigrationSimulation.InjectedBug.allCases)
+    func aPlantedMistakeIsFound(_ injectedBug: MigrationSimulation.InjectedBug) {
+        let first = Self.firstSeed[injectedBug] ?? 0
         for seed in first..<(first + Self.seedLimit) {
             var simulation = MigrationSimulation(
                 seed: seed,
-                mistake: mistake,
+                injectedBug: injectedBug,
                 // With an address, the packet checks would detect two running containers first.
-                hasAddress: mistake.symptom != "run at once",
+                hasAddress: injectedBug.symptom != "run at once",
                 origin: Self.origin
             )
-            if simulation.run().violation?.contains(mistake.symptom) == true {
-                print("\(mistake): found by seed \(seed)")
+            if simulation.run().violation?.contains(injectedBug.symptom) == true {
+                print("\(injectedBug): found by seed \(seed)")
                 return
             }
         }
-        Issue.record("\(mistake) was not found by \(Self.seedLimit) seeds from \(first) on")
+        Issue.record("\(injectedBug) was not found by \(Self.seedLimit) seeds from \(first) on")
     }
 
     /// Every packet arrives once and in order, without retransmission.

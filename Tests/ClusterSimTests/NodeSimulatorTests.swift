@@ -78,7 +78,7 @@ struct NodeSimulatorTests {
         ]
         node.add(job("a", segments + segments), allocation: 1)
         for _ in 0..<12 { node.advance(1) }
-        let view = node.view(0, step: 1, tellsPressure: true)
+        let view = node.view(0, step: 1, reportsPressure: true)
         let one = try #require(view.iterations.first)
         #expect(abs(one.duration.inSeconds - 7) < 1e-6)
         #expect(abs(one.consumed.inSeconds - 10) < 1e-6)

@@ -8,7 +8,7 @@ struct PathTests {
     /// Gateway 0 reaches the site of 2 and 3 directly, through 1, or by a longer line to 3.
     private var world = SimulatedGateways(count: 4, seed: 1)
     private var path: [Int]? { world.path(from: 0, toSiteOf: 2) }
-    private var route: Gateway.SiteRoute { world.cores[0].route(to: SiteID(rawValue: "s1")) }
+    private var route: Gateway.SiteRoute { world.gateways[0].route(to: SiteID(rawValue: "s1")) }
 
     init() {
         for (one, other, time) in [(0, 2, 2), (0, 1, 1), (1, 2, 3), (0, 3, 12)] {
@@ -54,7 +54,7 @@ struct PathTests {
             expected = ([0, 3], 0, "g2 is drained")
         }
         let outage = outage(during: fault == "loss" ? 10_000 : 6000)
-        let told = route.why + world.cores[0].problems(now: world.now) { _ in "" }.joined()
+        let told = route.why + world.gateways[0].problems(now: world.now) { _ in "" }.joined()
         #expect(
             path == expected.path && outage <= expected.outage && told.contains(expected.words),
             "\(outage) \(route) \(told)"
@@ -79,8 +79,8 @@ struct PathTests {
     }
 
     @Test func aRelayFollowsOnlyTheLatestClaimToFreeIndices() {
-        var relay = world.cores[1]
-        let nodes = world.cores.map(\.node)
+        var relay = world.gateways[1]
+        let nodes = world.gateways.map(\.node)
         let cases: [(version: UInt64, key: UInt64, path: [Int], sender: Int, counts: Bool)] = [
             (5, 7, [0, 1, 2, 3], 0, true), (4, 7, [0, 2, 1, 3], 2, false), (6, 7, [0, 1, 3], 2, false),
             (6, 8, [0, 1, 3], 0, false), (6, 7, [0, 2, 1, 3], 2, true),
@@ -119,7 +119,7 @@ struct PathTests {
             #expect(written == hex && PathMessage(bytes + [0]) == message && cut.isEmpty, "\(written)")
         }
         #expect(PathMessage(PathMessage.traced(number: 1, path: [a, b, a]).bytes) == nil)
-        var advert = world.cores[0].advert
+        var advert = world.gateways[0].advert
         advert.probeKey = Array(0..<32)
         advert.keys = [Array(32..<64)]
         #expect(GatewayAdvert(advert.bytes) == advert && GatewayAdvert(advert.bytes.dropLast()) == nil)

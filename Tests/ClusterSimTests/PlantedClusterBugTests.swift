@@ -135,7 +135,7 @@ struct PlantedClusterBugTests {
         ),
         Planted(
             description: "decision handed on to the next leader",
-            bugs: .handsDecisionsOn,
+            bugs: .forwardsStaleDecisions,
             profile: .reigns,
             finding: "two at once"
         ),
@@ -153,14 +153,14 @@ struct PlantedClusterBugTests {
             firstSeed: 319,
             finding: "voters"
         ),
-        Planted(description: "site's time ignored", bugs: .ignoresTimeOfSite, profile: .sites, finding: "two at once"),
+        Planted(description: "site's time ignored", bugs: .ignoresSiteTimeout, profile: .sites, finding: "two at once"),
         Planted(
             description: "thawed without a lease",
             bugs: .thawsWithoutLease,
             profile: .partitions,
             finding: "two at once"
         ),
-        Planted(description: "lowered at once", bugs: .lowersAtOnce, profile: .sites, finding: "two at once"),
+        Planted(description: "lowered at once", bugs: .lowersTimeoutUnconfirmed, profile: .sites, finding: "two at once"),
         Planted(description: "long promise kept", bugs: .keepsLongLease, profile: .sites, finding: "two at once"),
         Planted(description: "votes twice in a term", raft: .votesTwice, profile: .elections, firstSeed: 114),
         Planted(description: "keeps conflicting entries", raft: .keepsConflicts, profile: .partitions),

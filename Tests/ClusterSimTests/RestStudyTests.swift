@@ -2,9 +2,9 @@ import ClusterSim
 import Testing
 
 /// A cluster without work; `godwit-sim rest` takes larger ones.
-struct RestStudyTests {
-    private func study(_ agents: Int, bugs: ClusterBugs = []) -> RestStudy {
-        RestStudy(agents: agents, seconds: 20, seed: 1, bugs: bugs, origin: ClusterSimulationTests.origin)
+struct IdleTrafficStudyTests {
+    private func study(_ agents: Int, bugs: ClusterBugs = []) -> IdleTrafficStudy {
+        IdleTrafficStudy(agents: agents, seconds: 20, seed: 1, bugs: bugs, origin: ClusterSimulationTests.origin)
     }
 
     @Test(arguments: [8, 96])
@@ -17,7 +17,7 @@ struct RestStudyTests {
     }
 
     @Test func `A leader that takes a pause for silence is found out`() {
-        #expect(study(8, bugs: .takesPauseForSilence).violations.first?.hasPrefix("rest: the leader doubts") == true)
+        #expect(study(8, bugs: .countsPauseAsSilence).violations.first?.hasPrefix("rest: the leader doubts") == true)
     }
 
     @Test func `Every invariant holds when faults hit a quiescent cluster`() {

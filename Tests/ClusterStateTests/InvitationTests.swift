@@ -161,6 +161,6 @@ struct InvitationTests {
         let use = redeem(id, "a")
         bench.apply(use)
         #expect(try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(bench.state)) == bench.state)
-        #expect(!use.mayCome(from: NodeID(rawValue: "a")) && use.requiredVersion == 10)
+        #expect(!use.mayBeSent(from: NodeID(rawValue: "a")) && use.requiredVersion == 10)
     }
 }

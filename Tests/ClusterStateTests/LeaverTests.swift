@@ -123,7 +123,7 @@ struct LeaverTests {
         removal.successor = successor
         removal.deletesData = successor == nil
         bench.apply(.user(.removeUser(removal)))
-        #expect(bench.state.possessions(of: Bench.user).map(\.kind) == [.job, .dataset])
+        #expect(bench.state.resources(of: Bench.user).map(\.kind) == [.job, .dataset])
         bench.exited(.exited(code: 0), at: 11)
         bench.apply(.user(.removeUser(removal)))
         #expect(bench.state.datasets[Self.scans]?.owner == successor ?? Bench.user)

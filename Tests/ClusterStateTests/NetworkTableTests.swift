@@ -74,7 +74,7 @@ struct NetworkTableTests {
         ])
         bench.apply(Self.set(nil))
         expectRefusals([(Self.set(other), "the address of node n1"), (try Self.report(1, "north"), "network enable")])
-        #expect(try !Self.report(2, "north").mayCome(from: Bench.node) && !Self.set(nil).mayCome(from: Bench.node))
+        #expect(try !Self.report(2, "north").mayBeSent(from: Bench.node) && !Self.set(nil).mayBeSent(from: Bench.node))
     }
 
     @Test mutating func `Nothing changes under a job, and a bridge made by hand stays`() throws {

@@ -53,25 +53,25 @@ struct ObjectionTests {
     @Test(arguments: ofVersionSeven)
     func whatIsNewWaitsForTheLastNode(command: Command) {
         var bench = Self.cluster(7, 6, 6)
-        #expect(bench.state.objection(to: command)?.message.contains("nodes n2 (0.6), n3 (0.6) first") == true)
+        #expect(bench.state.versionRefusal(to: command)?.message.contains("nodes n2 (0.6), n3 (0.6) first") == true)
         bench.apply(Self.announcing(2, 7))
-        #expect(bench.state.objection(to: command)?.message.contains("upgrade node n3 (0.6) first") == true)
+        #expect(bench.state.versionRefusal(to: command)?.message.contains("upgrade node n3 (0.6) first") == true)
         // One goes back before the last one comes.
         bench.apply(Self.announcing(1, 6))
         bench.apply(Self.announcing(3, 7))
-        #expect(bench.state.objection(to: command)?.message.contains("upgrade node n1 (0.6) first") == true)
+        #expect(bench.state.versionRefusal(to: command)?.message.contains("upgrade node n1 (0.6) first") == true)
         bench.apply(Self.announcing(1, 7))
-        #expect(bench.state.objection(to: command) == nil)
-        #expect(ClusterState().objection(to: command) == nil, "an agent alone waits for nobody")
+        #expect(bench.state.versionRefusal(to: command) == nil)
+        #expect(ClusterState().versionRefusal(to: command) == nil, "an agent alone waits for nobody")
     }
 
     @Test func aNameThatWouldHaltANodeWaitsUntilThatIsLost() {
         var bench = Self.cluster(7, 5)
         let command = Command.migration(.migrationPrepared(job: Bench.id(1), number: 1, time: Bench.start))
-        #expect(bench.state.objection(to: command)?.code == .conflict)
-        #expect(bench.state.objection(to: .job(.submit(Self.submission { _ in }))) == nil)
+        #expect(bench.state.versionRefusal(to: command)?.code == .conflict)
+        #expect(bench.state.versionRefusal(to: .job(.submit(Self.submission { _ in }))) == nil)
         bench.lose(2, at: 1)
-        #expect(bench.state.objection(to: command) == nil)
+        #expect(bench.state.versionRefusal(to: command) == nil)
     }
 
     @Test func aShutdownIsReportedOnlyWhenEveryNodeKnowsIt() {
@@ -85,12 +85,12 @@ struct ObjectionTests {
             )
         )
         let (mixed, upgraded) = (Self.cluster(10, 9).state, Self.cluster(10, 10).state)
-        #expect(mixed.objection(to: command) != nil && !mixed.mayUse(.shutdownExits))
-        #expect(upgraded.objection(to: command) == nil && upgraded.mayUse(.shutdownExits))
+        #expect(mixed.versionRefusal(to: command) != nil && !mixed.mayUse(.shutdownExits))
+        #expect(upgraded.versionRefusal(to: command) == nil && upgraded.mayUse(.shutdownExits))
     }
 
     @Test func manyNodesAreCounted() {
-        let objection = Self.cluster(6, 6, 6, 6, 6, 6, 6).state.objection(to: .job(.submit(Self.withArguments)))
+        let objection = Self.cluster(6, 6, 6, 6, 6, 6, 6).state.versionRefusal(to: .job(.submit(Self.withArguments)))
         #expect(objection?.message.contains("n5 (0.6) and 2 more first") == true)
     }
 
@@ -98,7 +98,7 @@ struct ObjectionTests {
         let both = Self.submission { ($0.network, $0.checkpoint.spaceLimit) = (.init(), .gibibytes(1)) }
         for (version, command) in [(5, Command.job(.submit(both))), (6, .node(.registerNode(Self.withLargePages)))] {
             var bench = Self.cluster(7, version)
-            #expect(bench.state.objection(to: command) != nil)
+            #expect(bench.state.versionRefusal(to: command) != nil)
             bench.apply(command)
         }
     }
@@ -106,7 +106,7 @@ struct ObjectionTests {
     @Test(arguments: ClusterState.oldestVersion...ClusterState.newestVersion)
     func anUpgradedNodeCanAlwaysSaySo(version: Int) {
         let registration = Self.withLargePages.reduced(to: version)
-        #expect(Self.cluster(version, version).state.objection(to: .node(.registerNode(registration))) == nil)
+        #expect(Self.cluster(version, version).state.versionRefusal(to: .node(.registerNode(registration))) == nil)
         #expect((registration == Self.withLargePages) == (version >= 7))
     }
 }

@@ -336,7 +336,7 @@ struct ServiceTests {
         #expect(
             shop.bench.refusal(.attributed(.ofNode(node: Bench.nodeID(2), command: .service(health))))?.code == .stale
         )
-        #expect(!Command.service(.stopInstance(job: shop[1].id, time: shop.now)).mayCome(from: Bench.nodeID(1)))
+        #expect(!Command.service(.stopInstance(job: shop[1].id, time: shop.now)).mayBeSent(from: Bench.nodeID(1)))
         shop.run(.attributed(.ofNode(node: Bench.nodeID(1), command: .service(health))))
         #expect(!shop[1].isServing)
     }

@@ -135,7 +135,7 @@ struct ShareTests {
             submitter: Bench.user,
             time: Bench.start
         )
-        #expect(bench.state.usage.accounts.isEmpty && bench.state.objection(to: .job(.submit(job))) != nil)
+        #expect(bench.state.usage.accounts.isEmpty && bench.state.versionRefusal(to: .job(.submit(job))) != nil)
     }
 
     @Test func aNewReservationInheritsNoJobs() {

@@ -22,11 +22,11 @@ struct SingleNodeTests {
     func `An earlier release can join until a command needs the new version`(isNeeded: Bool) {
         var state = ClusterState()
         #expect(state.apply(register("knot", member: 1, speaks: state.versionToRegister)).refusal == nil)
-        #expect(state.version == StateVersion.initial && state.objection(to: .flow(.raiseVersion)) == nil)
+        #expect(state.version == StateVersion.initial && state.versionRefusal(to: .flow(.raiseVersion)) == nil)
         if isNeeded { #expect(state.apply(.flow(.raiseVersion)).refusal == nil) }
         #expect((state.apply(register("ruff", member: 2, speaks: StateVersion.initial)).refusal != nil) == isNeeded)
         #expect(state.versionToRegister == (isNeeded ? 10 : StateVersion.newest))
-        #expect((state.objection(to: .flow(.raiseVersion)) == nil) == isNeeded)
+        #expect((state.versionRefusal(to: .flow(.raiseVersion)) == nil) == isNeeded)
     }
 
     @Test(arguments: [StateVersion.initial, StateVersion.newest])

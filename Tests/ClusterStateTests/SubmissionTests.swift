@@ -39,7 +39,7 @@ struct SubmissionTests {
         for change in changes {
             let job = Bench.specification("job", change)
             let submission = Submission(id: Bench.id(1), specification: job, submitter: Bench.user, time: Bench.at(1))
-            #expect(bench.state.objection(to: .job(.submit(submission))) != nil)
+            #expect(bench.state.versionRefusal(to: .job(.submit(submission))) != nil)
         }
     }
 

@@ -47,7 +47,7 @@ struct TaskBlockTests {
         let other = Bench.nodeID(2)
         #expect(bench.apply(.flow(.reportTasks(runs, node: other, time: Bench.at(5))))?.changed == [])
         let report = Command.flow(.reportTasks(Array(runs[..<3]), node: Bench.node, time: Bench.at(5)))
-        #expect(!report.mayCome(from: other))
+        #expect(!report.mayBeSent(from: other))
         #expect(bench.apply(.attributed(.ofNode(node: Bench.node, command: report)))?.usage.count == 3)
         let tasks = runs.compactMap { bench.state.job($0.job) }
         #expect(tasks.map(\.state) == [.completed, .failed, .completed, .starting, .queued])

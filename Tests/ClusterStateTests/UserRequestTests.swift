@@ -64,7 +64,7 @@ struct UserRequestTests {
             let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Stored/\(log)")
             for line in try String(contentsOf: file, encoding: .utf8).split(separator: "\n") {
                 let command = try JSONDecoder().decode(Command.self, from: Data(line.utf8))
-                guard (0...9).contains(where: { command.mayCome(from: NodeID(rawValue: "n\($0)")) }) else { continue }
+                guard (0...9).contains(where: { command.mayBeSent(from: NodeID(rawValue: "n\($0)")) }) else { continue }
                 open.insert(String(line.dropFirst(2).prefix(while: \.isLetter)))
             }
         }

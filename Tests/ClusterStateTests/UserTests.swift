@@ -160,9 +160,9 @@ struct UserTests {
             expires: Bench.at(100)
         )
         logIn(groups: ["ops"])
-        #expect(bench.state.refusal(ofMakerOf: invitation) == nil)
+        #expect(bench.state.refusal(forCreatorOf: invitation) == nil)
         logIn(groups: ["physics"], at: 3)
-        #expect(bench.state.refusal(ofMakerOf: invitation) != nil)
+        #expect(bench.state.refusal(forCreatorOf: invitation) != nil)
     }
 
     @Test mutating func theFirstLoginCreatesAHome() {

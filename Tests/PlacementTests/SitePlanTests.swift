@@ -46,7 +46,7 @@ struct SitePlanTests {
     /// The timeout that node 2 applies, and the one that the leader assumes.
     private var times: [Double] {
         let state = bench.state
-        return [state.timeout(keptBy: Bench.node(2), member: 2, at: south), state.timeout(supposedOf: state.nodes[1])]
+        return [state.partitionTimeout(usedBy: Bench.node(2), member: 2, at: south), state.partitionTimeout(assumedFor: state.nodes[1])]
             .map(\.inSeconds)
     }
 
@@ -56,7 +56,7 @@ struct SitePlanTests {
         #expect(times == [0, 0])
         hear(1)
         #expect(times == [600, 600])
-        #expect(bench.state.timeout(keptBy: Bench.node(2), member: 9, at: south) == .zero)
+        #expect(bench.state.partitionTimeout(usedBy: Bench.node(2), member: 9, at: south) == .zero)
         bench.apply(Self.set(60))
         hear()
         #expect(times == [60, 600])
@@ -73,7 +73,7 @@ struct SitePlanTests {
         for number in 1...4 { bench.node(number) { ($0.speaks, $0.site) = (version, number == 4 ? south : $0.site) } }
         bench.job(1) { $0.constraints.nodes = [Bench.node(3)] }
         bench.plan()
-        let pausing = (1...5).filter { bench.state.mayPause(Bench.node($0), under: Bench.node(1)) }
+        let pausing = (1...5).filter { bench.state.mayRenewLessOften(Bench.node($0), under: Bench.node(1)) }
         #expect(pausing == (version == 9 ? [1, 2] : []))
     }
 

@@ -16,21 +16,21 @@ struct IdleBackoffTests {
 
     private func sleeper(
         _ idleBackoff: IdleBackoff,
-        minding concern: IdleBackoff.Concern
+        wakingOn concern: IdleBackoff.WakeScope
     ) async -> Task<Void, any Error> {
-        let task = Task { try await idleBackoff.wait(Self.period, minding: concern) }
+        let task = Task { try await idleBackoff.wait(Self.period, wakingOn: concern) }
         while !idleBackoff.hasSleepers { await Task.yield() }
         return task
     }
 
     @Test func `News of jobs wakes only who minds them, that of the cluster everybody`() async throws {
         let idleBackoff = idleBackoff()
-        let first = await sleeper(idleBackoff, minding: .jobs)
+        let first = await sleeper(idleBackoff, wakingOn: .jobs)
         idleBackoff.noteChange(.jobs)
         try await first.value
-        let second = await sleeper(idleBackoff, minding: .cluster)
+        let second = await sleeper(idleBackoff, wakingOn: .cluster)
         idleBackoff.noteChange(.jobs)
-        try await idleBackoff.wait(.milliseconds(20), minding: nil)
+        try await idleBackoff.wait(.milliseconds(20), wakingOn: nil)
         #expect(idleBackoff.hasSleepers)
         idleBackoff.noteChange(.cluster)
         try await second.value
@@ -38,19 +38,19 @@ struct IdleBackoffTests {
     }
 
     @Test func `Nobody waits longer soon after news, or without a leader`() async throws {
-        try await idleBackoff(after: .seconds(3600)).wait(Self.period, minding: .cluster)
+        try await idleBackoff(after: .seconds(3600)).wait(Self.period, wakingOn: .cluster)
         let idleBackoff = idleBackoff()
-        let task = await sleeper(idleBackoff, minding: .cluster)
-        #expect(idleBackoff.isIdle(minding: .cluster))
+        let task = await sleeper(idleBackoff, wakingOn: .cluster)
+        #expect(idleBackoff.isIdle(wakingOn: .cluster))
         idleBackoff.leaderChanged(isKnown: false)
-        #expect(!idleBackoff.isIdle(minding: .cluster))
+        #expect(!idleBackoff.isIdle(wakingOn: .cluster))
         try await task.value
-        try await idleBackoff.wait(Self.period, minding: .cluster)
+        try await idleBackoff.wait(Self.period, wakingOn: .cluster)
         #expect(!idleBackoff.hasSleepers)
     }
 
     @Test func `A cancelled wait ends at once`() async {
-        let task = await sleeper(idleBackoff(), minding: .cluster)
+        let task = await sleeper(idleBackoff(), wakingOn: .cluster)
         task.cancel()
         await #expect(throws: CancellationError.self) { try await task.value }
     }

@@ -60,8 +60,8 @@ struct ReplicaGroupTests {
 
         func send(_ messages: [Raft.Message]) { network.send(messages) }
 
-        func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> LogPlace {
-            guard let replica = network.replica(leader, from: sender()) else { throw .notTaken("it cannot be reached") }
+        func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> LogPosition {
+            guard let replica = network.replica(leader, from: sender()) else { throw .notAppended("it cannot be reached") }
             return try await replica.take(proposals)
         }
     }
@@ -76,14 +76,14 @@ struct ReplicaGroupTests {
 
     private static func replica(
         on network: Network,
-        founds: Bool,
+        bootstraps: Bool,
         store: any StateStoring = InMemoryStateStore()
     ) async throws -> Replica {
-        let late = LateRaftLink()
+        let late = LateBoundRaftLink()
         let replica = try await Replica(
             store: store,
             link: late,
-            founds: founds,
+            bootstraps: bootstraps,
             raft: idleBackoff,
             metrics: AgentMetrics(registry: MetricsRegistry()),
             logger: Bench().logger,
@@ -103,9 +103,9 @@ struct ReplicaGroupTests {
         on network: Network,
         founderStore: any StateStoring = InMemoryStateStore()
     ) async throws -> [Replica] {
-        var replicas = [try await replica(on: network, founds: true, store: founderStore)]
+        var replicas = [try await replica(on: network, bootstraps: true, store: founderStore)]
         for number in 1..<count {
-            let next = try await replica(on: network, founds: false)
+            let next = try await replica(on: network, bootstraps: false)
             let step: MembershipChange.Step = number < voters ? .voter(next.member) : .learner(next.member)
             try await until {
                 for replica in replicas {
@@ -303,7 +303,7 @@ struct ReplicaGroupTests {
         let reference = await replicas[1].state
         try await Self.until { await replicas[0].state == reference }
         await replicas[0].close()
-        let restored = try await Self.replica(on: network, founds: true, store: InMemoryStateStore(backup))
+        let restored = try await Self.replica(on: network, bootstraps: true, store: InMemoryStateStore(backup))
         try await Self.until { await restored.state == reference }
         #expect(try await restored.propose(Self.submission(6)).acceptance != nil)
         await network.close()
@@ -339,11 +339,11 @@ struct ReplicaGroupTests {
         }
         let store = InMemoryStateStore(StoredState(entries: entries))
         let network = Network()
-        let replica = try await Self.replica(on: network, founds: true, store: store)
+        let replica = try await Self.replica(on: network, bootstraps: true, store: store)
         #expect(await replica.state == state)
         try await replica.propose(Self.submission(4))
         await replica.close()
-        let again = try await Self.replica(on: network, founds: true, store: store)
+        let again = try await Self.replica(on: network, bootstraps: true, store: store)
         #expect(await again.state.jobCount == 4)
         #expect(again.member == replica.member)
         await network.close()

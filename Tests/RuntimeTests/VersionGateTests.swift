@@ -54,10 +54,10 @@ struct VersionGateTests {
     }
 
     @Test func `Only the log of an agent alone is worth a copy`() async throws {
-        #expect(try await !InMemoryStateStore().load().isOfAgentAlone())
+        #expect(try await !InMemoryStateStore().load().isSingleNodeCluster())
         for names in [["a"], ["a", "b"]] {
             try await ClusterBench.with(names) { _, agents in
-                let isAlone = try await agents[0].store.load().isOfAgentAlone()
+                let isAlone = try await agents[0].store.load().isSingleNodeCluster()
                 #expect(isAlone == (names.count == 1))
             }
         }

@@ -68,7 +68,7 @@ struct ObserverTests {
         pool.run(for: .seconds(3))
         let crashed = subjects.prefix(count)
         for index in crashed { pool.crash(index) }
-        let took = pool.run(atMost: .seconds(20)) { pool in crashed.allSatisfy { pool.allKnowTheEnd(of: $0) } }
+        let took = pool.run(atMost: .seconds(20)) { pool in crashed.allSatisfy { pool.allDetectedDeparture(of: $0) } }
         #expect(try #require(took, "seed \(seed)") <= .seconds(4), "seed \(seed)")
     }
 

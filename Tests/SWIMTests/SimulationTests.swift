@@ -16,7 +16,7 @@ struct SimulationTests {
         var pool = try SimulatedPool(seed: seed, settled: count)
         pool.run(for: .seconds(5))
         pool.crash(count / 2)
-        let took = pool.run(atMost: .seconds(15)) { $0.allKnowTheEnd(of: count / 2) }
+        let took = pool.run(atMost: .seconds(15)) { $0.allDetectedDeparture(of: count / 2) }
         #expect(try #require(took, "seed \(seed)") <= .seconds(4), "seed \(seed)")
         #expect(pool.falseVerdicts { pool.isUp($0) }.isEmpty, "seed \(seed)")
     }
@@ -26,7 +26,7 @@ struct SimulationTests {
         var pool = try SimulatedPool(seed: seed, settled: 100)
         pool.run(for: .seconds(3))
         for index in 20..<30 { pool.crash(index) }
-        let took = pool.run(atMost: .seconds(30)) { pool in (20..<30).allSatisfy { pool.allKnowTheEnd(of: $0) } }
+        let took = pool.run(atMost: .seconds(30)) { pool in (20..<30).allSatisfy { pool.allDetectedDeparture(of: $0) } }
         #expect(try #require(took, "seed \(seed)") <= .seconds(8), "seed \(seed)")
         #expect(pool.falseVerdicts { pool.isUp($0) }.isEmpty, "seed \(seed)")
     }
@@ -38,7 +38,7 @@ struct SimulationTests {
         pool.network.loss = 0.01
         pool.run(for: .seconds(5))
         pool.crash(3)
-        let took = pool.run(atMost: .seconds(30)) { $0.allKnowTheEnd(of: 3) }
+        let took = pool.run(atMost: .seconds(30)) { $0.allDetectedDeparture(of: 3) }
         #expect(try #require(took, "seed \(seed)") <= .seconds(10), "seed \(seed)")
     }
 
@@ -54,7 +54,7 @@ struct SimulationTests {
         pool.network.hasStreams = hasStreams
         pool.run(for: .seconds(40))
         #expect(pool.reports(.died).isEmpty, "seed 3")
-        #expect(pool.viewsAreRight, "seed 3")
+        #expect(pool.hasConverged, "seed 3")
     }
 
     @Test("accuracy: a node that hears or is heard badly makes no healthy node dead", arguments: [true, false])
@@ -77,8 +77,8 @@ struct SimulationTests {
             return (5..<32).contains { name($0) == member.node }
         }
         #expect(wrong.isEmpty, "seed \(seed): \(wrong.count) verdicts about healthy nodes, also by starved ones")
-        for index in 0..<5 { pool.feed(index) }
-        #expect(pool.run(atMost: .seconds(15)) { $0.viewsAreRight } != nil, "seed \(seed)")
+        for index in 0..<5 { pool.resume(index) }
+        #expect(pool.run(atMost: .seconds(15)) { $0.hasConverged } != nil, "seed \(seed)")
     }
 
     @Test(
@@ -96,7 +96,7 @@ struct SimulationTests {
         }
         #expect(wrong.isEmpty, "seed \(seed)")
         #expect(!pool.reports(.died, of: name(10)).isEmpty, "seed \(seed): 12 s are more than a suspicion")
-        #expect(pool.run(atMost: .seconds(15)) { $0.viewsAreRight } != nil, "seed \(seed)")
+        #expect(pool.run(atMost: .seconds(15)) { $0.hasConverged } != nil, "seed \(seed)")
     }
 
     @Test(
@@ -113,7 +113,7 @@ struct SimulationTests {
         pool.run(for: .seconds(20))
         #expect(pool.nodes[0].membership.liveCount == count / 2 - 1, "seed \(seed)")
         pool.network.isCut = { _, _ in false }
-        #expect(pool.run(atMost: .seconds(15)) { $0.viewsAreRight } != nil, "seed \(seed)")
+        #expect(pool.run(atMost: .seconds(15)) { $0.hasConverged } != nil, "seed \(seed)")
         #expect(pool.reports(.returned, of: name(1)).isEmpty, "seed \(seed)")
     }
 
@@ -129,7 +129,7 @@ struct SimulationTests {
     func start(seed: UInt64) throws {
         var pool = SimulatedPool(seed: seed)
         for index in 0..<64 { try pool.add(seeds: index == 0 ? [] : [0]) }
-        let took = pool.run(atMost: .seconds(30)) { $0.viewsAreRight }
+        let took = pool.run(atMost: .seconds(30)) { $0.hasConverged }
         #expect(try #require(took, "seed \(seed)") <= .seconds(5), "seed \(seed)")
     }
 
@@ -138,7 +138,7 @@ struct SimulationTests {
         var pool = try SimulatedPool(seed: 2, settled: 50)
         pool.run(for: .seconds(2))
         pool.act(on: 9) { $0.leave(now: $1) }
-        let took = pool.run(atMost: .seconds(10)) { $0.allKnowTheEnd(of: 9) }
+        let took = pool.run(atMost: .seconds(10)) { $0.allDetectedDeparture(of: 9) }
         #expect(try #require(took) <= .seconds(2))
         pool.run(for: .seconds(5))
         #expect(pool.reports(.suspected).isEmpty)
@@ -157,8 +157,8 @@ struct SimulationTests {
         pool.run(for: .milliseconds(500))
         let index = try pool.add(name: name(4), incarnation: 50, seeds: [0])
         let took = pool.run(atMost: .seconds(20)) { pool in
-            pool.livingNodes.allSatisfy { pool.nodes[$0].membership.member(name(4))?.endpoint == endpoint(index) }
-                && pool.viewsAreRight
+            pool.liveNodes.allSatisfy { pool.nodes[$0].membership.member(name(4))?.endpoint == endpoint(index) }
+                && pool.hasConverged
         }
         #expect(took != nil, "seed \(seed)")
     }
@@ -175,7 +175,7 @@ struct SimulationTests {
             pool.run(for: .milliseconds(250))
             try pool.restart(index, incarnation: 1, seeds: [0, 1, 2])
         }
-        let took = pool.run(atMost: .seconds(15)) { $0.viewsAreRight }
+        let took = pool.run(atMost: .seconds(15)) { $0.hasConverged }
         #expect(took != nil, "seed \(seed)")
     }
 
@@ -188,7 +188,7 @@ struct SimulationTests {
             pool.run(for: .milliseconds(500))
             try pool.add(name: name(index), incarnation: 1, seeds: index == 0 ? [19, 18] : [20, 21, 22])
         }
-        let took = pool.run(atMost: .seconds(60)) { $0.viewsAreRight }
+        let took = pool.run(atMost: .seconds(60)) { $0.hasConverged }
         #expect(took != nil, "seed 6")
     }
 
@@ -205,7 +205,7 @@ struct SimulationTests {
         pool.run(for: .milliseconds(500))
         #expect(pool.reports(.factsChanged).count < 59)
         let took = pool.run(atMost: .seconds(20)) { pool in
-            pool.livingNodes.allSatisfy { pool.nodes[$0].membership.member(name(5))?.facts.bytes == [9] }
+            pool.liveNodes.allSatisfy { pool.nodes[$0].membership.member(name(5))?.facts.bytes == [9] }
         }
         #expect(try #require(took) <= .seconds(10))
     }
@@ -232,7 +232,7 @@ struct SimulationTests {
             if round % 2 == 0 { pool.crash(index) } else { pool.act(on: index) { $0.leave(now: $1) } }
         }
         pool.run(for: .seconds(80))
-        for index in pool.livingNodes {
+        for index in pool.liveNodes {
             let membership = pool.nodes[index].membership
             #expect(membership.members.count == 10)
             #expect(membership.pendingCount < 200, "\(membership.pendingCount)")

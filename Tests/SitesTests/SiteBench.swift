@@ -109,7 +109,7 @@ final class SiteBench {
             software: "test",
             group: group,
             settings: peerSettings,
-            ways: relay,
+            routes: relay,
             generator: SeededGenerator(seed: 1),
             tls: { tls.1 }
         )

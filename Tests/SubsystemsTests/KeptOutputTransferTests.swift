@@ -58,7 +58,7 @@ struct KeptOutputTransferTests {
         ) {}
         func send(_ messages: [[UInt8]], to member: RaftMemberID) {}
         func prepare(_ member: RaftMemberID) {}
-        func heard(from node: NodeID) {}
+        func noteContact(from node: NodeID) {}
         func forget(_ node: NodeID) {}
     }
 

@@ -44,7 +44,7 @@ struct LineagePageTests {
             let dataset = Dataset(name: name, owner: users[0], created: .epoch)
             _ = state.apply(.dataset(.createDataset(dataset, first: first)))
         }
-        let below = state.datasets.descent(of: [id, other])
+        let below = state.datasets.descendants(of: [id, other])
         let view = CatalogView(state: state, viewer: Viewer(user: users[0], seesAll: false), time: .epoch)
         let store = try await store()
         var (request, jobs) = (WireLineageRequest(), [String]())

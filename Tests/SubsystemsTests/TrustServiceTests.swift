@@ -322,7 +322,7 @@ struct TrustServiceTests {
         )
         #expect(await replica.state.revocations.isEmpty)
         #expect(await replica.stateForTrust().state.revocations == [revocation])
-        #expect(await replica.stateForTrust(settled: 2).state.revocations.isEmpty)
+        #expect(await replica.stateForTrust(resolvedThrough: 2).state.revocations.isEmpty)
         await replica.close()
     }
 }

@@ -95,8 +95,8 @@ struct ClosureHandler: RPCHandler {
     var atOnce: @Sendable (RPCRequest) -> ByteBuffer? = { _ in nil }
     func handle(_ call: RPCCall) async throws { try await body(call) }
     var isDeferrable: @Sendable (RPCRequest) -> Bool = { _ in false }
-    func answerAtOnce(_ request: RPCRequest) -> ByteBuffer? { atOnce(request) }
-    func mayWait(_ request: RPCRequest) -> Bool { isDeferrable(request) }
+    func answerInline(_ request: RPCRequest) -> ByteBuffer? { atOnce(request) }
+    func mayDeferReply(_ request: RPCRequest) -> Bool { isDeferrable(request) }
 }
 
 /// Runs a server for the length of a test.

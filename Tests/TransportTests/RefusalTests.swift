@@ -246,7 +246,7 @@ struct RefusalTests {
                 }
                 return try await group.reduce(into: [any Channel]()) { $0.append($1) }
             }
-            try await until("nearly all were turned away") { server.statistics.turnedAwayCount >= 150 }
+            try await until("nearly all were turned away") { server.statistics.rejectedCount >= 150 }
             #expect(server.statistics.handshakeCount <= 8)
             for channel in flood { try await channel.closeFuture.get() }
             try await until("all connections are closed") { server.statistics.connectionCount == 0 }

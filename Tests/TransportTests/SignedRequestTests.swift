@@ -31,7 +31,7 @@ struct SignedRequestTests {
     }
 
     private func signer(_ request: RPCRequest, _ judge: TLSContext) -> PeerIdentity? {
-        try? SignedRequest(request)?.signer(judgedBy: judge)
+        try? SignedRequest(request)?.signer(verifiedBy: judge)
     }
 
     @Test func `A proof outlives an agent that reads and writes the request, and no change`() throws {

@@ -13,7 +13,7 @@ package struct Route: Sendable {
     /// A synchronous handler for the event loop; nil if the route needs a task.
     package var atOnce: (@Sendable (RPCRequest, LineageCheck) throws -> ByteBuffer)?
     /// Whether the reply of `atOnce` may be deferred and batched with others.
-    package var mayWait: @Sendable (RPCRequest) -> Bool = { _ in false }
+    package var mayDeferReply: @Sendable (RPCRequest) -> Bool = { _ in false }
     /// Redacts a unary reply for the caller, because an older agent that produced it may not have done so.
     package var review: (@Sendable (ByteBuffer, RPCRequest) async throws -> ByteBuffer)?
 }

@@ -162,7 +162,7 @@ final class RPCClientConnection: ChannelInboundHandler {
             while let (header, payload) = try reader.next() {
                 receive(header, payload)
                 if case .ended = state { return }
-                if outbound.readableBytes > gatherLimit { flushFrames() }
+                if outbound.readableBytes > flushThreshold { flushFrames() }
             }
         } catch {
             abandon(
@@ -329,7 +329,7 @@ final class RPCClientConnection: ChannelInboundHandler {
         case .send(let stream, let message):
             guard calls[stream] != nil else { return }
             outbound.writeFrame(.message, stream: stream, message)
-            if outbound.readableBytes > gatherLimit { flushFrames() }
+            if outbound.readableBytes > flushThreshold { flushFrames() }
         case .finish(let stream):
             if calls[stream] != nil { outbound.writeTrailer(stream: stream, nil) }
         case .close: close()
@@ -359,7 +359,7 @@ final class RPCClientConnection: ChannelInboundHandler {
             payload
         )
         if let deadline { wakeUp(at: deadline) }
-        if outbound.readableBytes > gatherLimit { flushFrames() }
+        if outbound.readableBytes > flushThreshold { flushFrames() }
     }
 
     private func refusal(of stream: UInt32, _ payload: ByteBuffer) -> RPCFailure? {

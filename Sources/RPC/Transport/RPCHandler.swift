@@ -16,20 +16,20 @@ package protocol RPCHandler: Sendable {
     ///
     /// - Returns: the reply message's bytes. It must take microseconds and never wait: all connections of the loop wait
     ///   with it.
-    func answerAtOnce(_ request: RPCRequest) -> ByteBuffer?
+    func answerInline(_ request: RPCRequest) -> ByteBuffer?
 
-    /// Whether the reply of `answerAtOnce` may be deferred and batched with others.
+    /// Whether the reply of `answerInline` may be deferred and batched with others.
     ///
     /// This suits acknowledgements that nobody waits for, where a separate packet would be mostly overhead.
-    func mayWait(_ request: RPCRequest) -> Bool
+    func mayDeferReply(_ request: RPCRequest) -> Bool
 }
 
 extension RPCHandler {
     /// Hands every call to `handle`.
-    package func answerAtOnce(_ request: RPCRequest) -> ByteBuffer? { nil }
+    package func answerInline(_ request: RPCRequest) -> ByteBuffer? { nil }
 
     /// Sends every answer at once.
-    package func mayWait(_ request: RPCRequest) -> Bool { false }
+    package func mayDeferReply(_ request: RPCRequest) -> Bool { false }
 }
 
 /// A request as it arrived.
@@ -74,11 +74,11 @@ package struct RPCRequest: Sendable {
 
     /// Throws unless the caller has the role; the message says who can grant it.
     package func require(_ right: UserRight) throws {
-        guard let own = peer.right, own.satisfies(right) else {
-            let whose = peer.node == nil ? "" : ", which no node has"
+        guard let role = peer.right, role.satisfies(right) else {
+            let nodeNote = peer.node == nil ? "" : ", which no node has"
             throw RPCFailure(
                 .forbidden,
-                "\(peer) may not do this: it requires the role \(right.rawValue)\(whose); ask the cluster's "
+                "\(peer) may not do this: it requires the role \(right.rawValue)\(nodeNote); ask the cluster's "
                     + "administrator for a certificate made with `godwit ca issue --role \(right.rawValue) --user "
                     + "\(peer.node == nil ? peer.commonName : "NAME")`"
             )

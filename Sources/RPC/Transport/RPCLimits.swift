@@ -74,7 +74,7 @@ package struct RPCLimits: Sendable {
 
 extension RPCLimits {
     /// The limits that apply to this peer's connection.
-    func fitting(_ peer: PeerIdentity) -> RPCLimits {
+    func adjusted(_ peer: PeerIdentity) -> RPCLimits {
         var limits = self
         if peer.isVisitor {
             limits.maximumFrameBytes = min(maximumFrameBytes, 256 << 10)
@@ -103,4 +103,4 @@ let deferralLimit = TimeAmount.milliseconds(2250)
 /// The batch size of deferred replies; less than the callers' limit on requests in flight.
 let deferredAnswerLimit = 8
 /// Outgoing frames are flushed to TLS once this many bytes are buffered, even in the middle of a burst.
-let gatherLimit = 256 << 10
+let flushThreshold = 256 << 10

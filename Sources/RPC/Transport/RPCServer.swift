@@ -57,7 +57,7 @@ package struct RPCServerStatistics: Sendable, Equatable {
     /// Open connections that have not finished their handshake.
     package var handshakeCount = 0
     /// Connections that were closed at once because a bound was reached, since the start.
-    package var turnedAwayCount: UInt64 = 0
+    package var rejectedCount: UInt64 = 0
 }
 
 /// Serves the control plane over mutual TLS.
@@ -172,13 +172,13 @@ package final class RPCServer: Sendable {
         let limits = configuration.limits
         let id = ObjectIdentifier(channel)
         var refusal: String?
-        let isWelcome = state.withLock { state in
+        let isAccepted = state.withLock { state in
             let open = state.statistics.connectionCount
             let handshakes = state.statistics.handshakeCount
             let wasFull = state.isFull
             state.isFull = open >= limits.maximumConnections || handshakes >= limits.maximumHandshakes
             guard !state.isStopping, !state.isFull else {
-                state.statistics.turnedAwayCount += 1
+                state.statistics.rejectedCount += 1
                 // Only the first of a series is reported, so that a flood does not fill the log.
                 if state.isFull, !wasFull {
                     refusal =
@@ -193,7 +193,7 @@ package final class RPCServer: Sendable {
             return true
         }
         if let refusal { configuration.observe(.refused(address: channel.peerAddress, refusal)) }
-        guard isWelcome else { return channel.close() }
+        guard isAccepted else { return channel.close() }
         channel.closeFuture.whenComplete { [self] _ in
             state.withLock { state in
                 guard let connection = state.connections.removeValue(forKey: id) else { return }
@@ -293,12 +293,12 @@ package final class RPCServer: Sendable {
         for (channel, queue) in connections {
             if let queue { queue.push(.drain) } else { channel.close(promise: nil) }
         }
-        let abortion = Task(name: "rpc server grace") {
+        let graceTimer = Task(name: "rpc server grace") {
             guard (try? await Task.sleep(for: grace)) != nil else { return }
             for (_, queue) in connections { queue?.push(.abort) }
         }
         for (channel, _) in connections { _ = try? await channel.closeFuture.get() }
-        abortion.cancel()
+        graceTimer.cancel()
     }
 }
 

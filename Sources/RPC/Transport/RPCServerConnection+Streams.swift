@@ -14,19 +14,19 @@ extension RPCServerConnection {
         var deadline: NIODeadline?
         var request: RPCRequest
         var requestByteCount: Int
-        var waiting: [(bytes: ByteBuffer, sent: CheckedContinuation<Void, any Error>?)] = []
+        var waiting: [(bytes: ByteBuffer, continuation: CheckedContinuation<Void, any Error>?)] = []
         /// Whether no more frames are sent.
         ///
         /// The entry stays until the handler returns, so that the stream limit also limits running handlers.
-        var isSilent = false
+        var isSendClosed = false
         /// The handler's result, held until the queued messages are sent.
-        var ending: RPCFailure??
+        var handlerResult: RPCFailure??
     }
 
     func receiveRequest(_ peer: PeerIdentity, _ header: FrameHeader, _ payload: ByteBuffer) {
         let stream = header.stream
-        let isBothWays = header.flags & FrameHeader.bidirectionalFlag != 0
-        guard allowsBothWays || !isBothWays else { return refuse(misplaced: "a request that streams both ways") }
+        let isBidirectional = header.flags & FrameHeader.bidirectionalFlag != 0
+        guard allowsBidirectional || !isBidirectional else { return refuse(unexpected: "a request that streams both ways") }
         guard let prefix = try? RequestPrefix.decode(payload.readableBytesUInt8Span) else { return }
         var message = payload
         message.moveReaderIndex(forwardBy: RequestPrefix.byteCount)
@@ -46,19 +46,19 @@ extension RPCServerConnection {
             return
         }
         let request = RPCRequest(method: method, payload: message, peer: peer, certificate: certificate, address: host)
-        if let answer = server.handler.answerAtOnce(request) {
-            if server.handler.mayWait(request) { return writeDeferred(answer, stream) }
+        if let answer = server.handler.answerInline(request) {
+            if server.handler.mayDeferReply(request) { return writeDeferred(answer, stream) }
             outbound.writeFrame(.message, flags: FrameHeader.endFlag, stream: stream, answer)
             return
         }
-        if let refusal = refusal(of: stream, message.readableBytes, isBothWays: isBothWays) {
+        if let refusal = refusal(of: stream, message.readableBytes, isBidirectional: isBidirectional) {
             outbound.writeTrailer(stream: stream, refusal)
             return
         }
-        open(stream, request, timeoutMilliseconds: prefix.timeoutMilliseconds, isBothWays: isBothWays)
+        open(stream, request, timeoutMilliseconds: prefix.timeoutMilliseconds, isBidirectional: isBidirectional)
     }
 
-    private func refusal(of stream: UInt32, _ byteCount: Int, isBothWays: Bool) -> RPCFailure? {
+    private func refusal(of stream: UInt32, _ byteCount: Int, isBidirectional: Bool) -> RPCFailure? {
         if streams[stream] != nil {
             return RPCFailure(.invalid, "stream \(stream) is open already: the client uses a stream number twice")
         }
@@ -69,7 +69,7 @@ extension RPCServerConnection {
                 wasNotBegun: true
             )
         }
-        if isBothWays, inboxes.count >= limits.maximumExchangesPerConnection {
+        if isBidirectional, inboxes.count >= limits.maximumExchangesPerConnection {
             return RPCFailure(
                 .exhausted,
                 "\(inboxes.count) calls stream both ways on this connection, the most that this agent takes:"
@@ -87,9 +87,9 @@ extension RPCServerConnection {
         return nil
     }
 
-    private func open(_ stream: UInt32, _ request: RPCRequest, timeoutMilliseconds: UInt32, isBothWays: Bool) {
+    private func open(_ stream: UInt32, _ request: RPCRequest, timeoutMilliseconds: UInt32, isBidirectional: Bool) {
         guard let queue else { return }
-        let inbox = isBothWays ? Inbox(stream: stream, window: limits.receiveWindowBytes, queue: queue) : nil
+        let inbox = isBidirectional ? Inbox(stream: stream, window: limits.receiveWindowBytes, queue: queue) : nil
         if let inbox { inboxes[stream] = inbox }
         let byteCount = request.payload.readableBytes
         let timeout = Duration.milliseconds(Int64(timeoutMilliseconds))
@@ -138,8 +138,8 @@ extension RPCServerConnection {
     func receive(_ events: [ServerEvent]) {
         for event in events {
             switch event {
-            case .reply(let stream, let bytes): send(bytes, on: stream, sent: nil, isLast: true)
-            case .send(let stream, let bytes, let sent): send(bytes, on: stream, sent: sent, isLast: false)
+            case .reply(let stream, let bytes): send(bytes, on: stream, continuation: nil, isLast: true)
+            case .send(let stream, let bytes, let continuation): send(bytes, on: stream, continuation: continuation, isLast: false)
             case .stopSending(let stream): stopSending(stream)
             case .credit(let stream, let bytes):
                 if inboxes[stream] != nil { outbound.writeCredit(stream: stream, bytes: UInt32(clamping: bytes)) }
@@ -154,18 +154,18 @@ extension RPCServerConnection {
     }
 
     /// Resumes the tasks that still wait on a closed connection.
-    static func answerAfterEnd(_ events: [ServerEvent]) {
-        for case .send(_, _, let sent) in events { sent.resume(throwing: CancellationError()) }
+    static func failPendingSends(_ events: [ServerEvent]) {
+        for case .send(_, _, let continuation) in events { continuation.resume(throwing: CancellationError()) }
     }
 
     private func send(
         _ bytes: ByteBuffer,
         on stream: UInt32,
-        sent: CheckedContinuation<Void, any Error>?,
+        continuation: CheckedContinuation<Void, any Error>?,
         isLast: Bool
     ) {
-        guard let entry = streams[stream], !entry.isSilent else {
-            sent?.resume(throwing: CancellationError())
+        guard let entry = streams[stream], !entry.isSendClosed else {
+            continuation?.resume(throwing: CancellationError())
             return
         }
         guard bytes.readableBytes <= peerFrameLimit else {
@@ -173,44 +173,44 @@ extension RPCServerConnection {
                 .exhausted,
                 "the answer is \(bytes.readableBytes) bytes long, more than the \(peerFrameLimit) that the client accepts: ask for less"
             )
-            silence(stream, failure)
-            sent?.resume(throwing: failure)
+            abortStream(stream, failure)
+            continuation?.resume(throwing: failure)
             return
         }
-        if isLast { streams[stream]?.ending = .some(nil) }
-        streams[stream]?.waiting.append((bytes, sent))
-        heldByteCount += bytes.readableBytes
+        if isLast { streams[stream]?.handlerResult = .some(nil) }
+        streams[stream]?.waiting.append((bytes, continuation))
+        queuedByteCount += bytes.readableBytes
         sendWaiting(stream)
-        if heldByteCount > limits.maximumHeldBytes { giveUpSlowReader("\(heldByteCount) bytes wait for it") }
+        if queuedByteCount > limits.maximumHeldBytes { disconnectSlowReader("\(queuedByteCount) bytes wait for it") }
     }
 
     /// Sends queued messages while the stream has credit and the connection is writable.
     func sendWaiting(_ stream: UInt32) {
-        guard let context, var entry = streams[stream], !entry.isSilent else { return }
-        while let (bytes, sent) = entry.waiting.first {
-            let isLast = sent == nil && entry.waiting.count == 1
+        guard let context, var entry = streams[stream], !entry.isSendClosed else { return }
+        while let (bytes, continuation) = entry.waiting.first {
+            let isLast = continuation == nil && entry.waiting.count == 1
             // The one message of a unary answer needs no credit: its caller waits for it and can do nothing else.
             guard context.channel.isWritable, isLast || entry.credit > 0 else { break }
             outbound.writeFrame(.message, flags: isLast ? FrameHeader.endFlag : 0, stream: stream, bytes)
-            heldByteCount -= bytes.readableBytes
+            queuedByteCount -= bytes.readableBytes
             entry.waiting.removeFirst()
             if isLast {
-                entry.isSilent = true
+                entry.isSendClosed = true
             } else {
                 entry.credit -= bytes.readableBytes
             }
             // Store the entry before flushing. A flush can re-enter this function, which must not send the message
             // twice.
             streams[stream] = entry
-            sent?.resume()
-            guard outbound.readableBytes > gatherLimit else { continue }
+            continuation?.resume()
+            guard outbound.readableBytes > flushThreshold else { continue }
             flushFrames()
-            guard let again = streams[stream] else { return }
-            entry = again
+            guard let updatedEntry = streams[stream] else { return }
+            entry = updatedEntry
         }
-        if entry.waiting.isEmpty, case .some(let failure) = entry.ending, !entry.isSilent, entry.task == nil {
+        if entry.waiting.isEmpty, case .some(let failure) = entry.handlerResult, !entry.isSendClosed, entry.task == nil {
             outbound.writeTrailer(stream: stream, failure)
-            entry.isSilent = true
+            entry.isSendClosed = true
         }
         streams[stream] = entry
         removeIfDone(stream)
@@ -219,41 +219,41 @@ extension RPCServerConnection {
     private func finish(_ stream: UInt32, _ failure: RPCFailure?) {
         guard var entry = streams[stream] else { return }
         entry.task = nil
-        if entry.ending == nil || failure != nil { entry.ending = .some(failure) }
+        if entry.handlerResult == nil || failure != nil { entry.handlerResult = .some(failure) }
         streams[stream] = entry
         sendWaiting(stream)
         removeIfDone(stream)
     }
 
     private func removeIfDone(_ stream: UInt32) {
-        guard let entry = streams[stream], entry.isSilent else { return }
+        guard let entry = streams[stream], entry.isSendClosed else { return }
         // The caller sends no more: a handler that still reads would wait for ever.
         if !inboxes.isEmpty { inboxes.removeValue(forKey: stream)?.abort() }
         guard entry.task == nil else { return }
         streams[stream] = nil
         requestByteCount -= entry.requestByteCount
-        if streams.isEmpty, case .draining = state { closeGently() }
+        if streams.isEmpty, case .draining = state { flushAndClose() }
     }
 
     func cancel(_ stream: UInt32) {
         guard streams[stream] != nil else { return }
-        silence(stream, nil)
+        abortStream(stream, nil)
     }
 
     func stopSending(_ stream: UInt32) {
         guard let waiting = streams[stream]?.waiting, !waiting.isEmpty else { return }
         streams[stream]?.waiting = []
-        for (bytes, sent) in waiting {
-            heldByteCount -= bytes.readableBytes
-            sent?.resume(throwing: CancellationError())
+        for (bytes, continuation) in waiting {
+            queuedByteCount -= bytes.readableBytes
+            continuation?.resume(throwing: CancellationError())
         }
     }
 
     /// Cancels the handler, sends the failure if there is one, and suppresses all later frames of the stream.
-    func silence(_ stream: UInt32, _ failure: RPCFailure?) {
+    func abortStream(_ stream: UInt32, _ failure: RPCFailure?) {
         stopSending(stream)
-        if let failure, streams[stream]?.isSilent == false { outbound.writeTrailer(stream: stream, failure) }
-        streams[stream]?.isSilent = true
+        if let failure, streams[stream]?.isSendClosed == false { outbound.writeTrailer(stream: stream, failure) }
+        streams[stream]?.isSendClosed = true
         streams[stream]?.deadline = nil
         streams[stream]?.task?.cancel()
         removeIfDone(stream)
@@ -281,7 +281,7 @@ extension RPCServerConnection {
 
     private func expire(_ now: NIODeadline) {
         for stream in streams.filter({ $0.value.deadline.map { $0 <= now } ?? false }).keys.sorted() {
-            silence(
+            abortStream(
                 stream,
                 RPCFailure(
                     .deadlineExceeded,

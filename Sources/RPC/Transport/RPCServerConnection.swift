@@ -31,9 +31,9 @@ final class RPCServerConnection: ChannelDuplexHandler {
     var streams: [UInt32: Stream] = [:]
     /// The inboxes of open bidirectional streams.
     var inboxes: [UInt32: Inbox] = [:]
-    var allowsBothWays = false
+    var allowsBidirectional = false
     var outbound = ByteBuffer()
-    private var forOutbound = ReusedBuffer()
+    private var spareBuffer = ReusedBuffer()
     /// Deferred replies that wait to be sent in one batch.
     private var deferred = (frames: ByteBuffer(), count: 0)
     private var deferralTimer: Scheduled<Void>?
@@ -41,13 +41,13 @@ final class RPCServerConnection: ChannelDuplexHandler {
     var context: ChannelHandlerContext?
     var initialCredit = 0
     var peerFrameLimit = 1 << 20
-    var heldByteCount = 0
+    var queuedByteCount = 0
     var requestByteCount = 0
     private var lastFrameAt = NIODeadline.now()
     var wakeUpAt: NIODeadline?
     private var slowReaderCheck: Scheduled<Void>?
     private var idleCheck: Scheduled<Void>?
-    private var isReadHeldBack = false
+    private var isReadPaused = false
 
     init(server: RPCServer) {
         self.server = server
@@ -60,7 +60,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         self.context = context
         let queue = LoopQueue<ServerEvent>(context.eventLoop) { [weak self] events in
             guard let self else {
-                Self.answerAfterEnd(events)
+                Self.failPendingSends(events)
                 return
             }
             self.receive(events)
@@ -110,7 +110,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
                 )
             )
         case .success(let peer):
-            limits = limits.fitting(peer)
+            limits = limits.adjusted(peer)
             let timeout = context.eventLoop.assumeIsolated().scheduleTask(in: limits.handshakeTimeout) {
                 [weak self] () -> Void in
                 self?.refuse(
@@ -155,7 +155,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
             while context.channel.isWritable, let (header, payload) = try reader.next() {
                 receive(header, payload)
                 if case .ended = state { return }
-                if outbound.readableBytes > gatherLimit { flushFrames() }
+                if outbound.readableBytes > flushThreshold { flushFrames() }
             }
         } catch {
             refuse(
@@ -183,7 +183,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         } else if context.channel.isWritable {
             context.read()
         } else {
-            isReadHeldBack = true
+            isReadPaused = true
         }
     }
 
@@ -197,7 +197,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         } else if slowReaderCheck == nil {
             slowReaderCheck = context.eventLoop.assumeIsolated().scheduleTask(in: limits.slowReaderTimeout) {
                 [weak self] in
-                self?.giveUpSlowReader("it took nothing for \(self?.limits.slowReaderTimeout.seconds ?? 0) s")
+                self?.disconnectSlowReader("it took nothing for \(self?.limits.slowReaderTimeout.seconds ?? 0) s")
             }
         }
         context.fireChannelWritabilityChanged()
@@ -207,8 +207,8 @@ final class RPCServerConnection: ChannelDuplexHandler {
         guard let context, context.channel.isWritable else { return }
         receiveFrames(context)
         flushFrames()
-        guard isReadHeldBack, context.channel.isWritable else { return }
-        isReadHeldBack = false
+        guard isReadPaused, context.channel.isWritable else { return }
+        isReadPaused = false
         context.read()
     }
 
@@ -220,7 +220,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
             receiveHello(peer, payload)
         case (.open(let peer), .request): receiveRequest(peer, header, payload)
         case (.open, .message), (.draining, .message), (.open, .trailer), (.draining, .trailer):
-            receiveFurther(header, payload)
+            receiveStreamFrame(header, payload)
         case (.draining, .request):
             var refusal = Self.stopping
             refusal.wasNotBegun = true
@@ -232,20 +232,20 @@ final class RPCServerConnection: ChannelDuplexHandler {
         case (.open, .ping), (.draining, .ping): outbound.writeFrame(.pong, stream: 0, payload)
         case (.open, .pong), (.draining, .pong): break
         case (.open, .goodbye), (.draining, .goodbye): break
-        default: refuse(misplaced: "a \(header.kind) frame")
+        default: refuse(unexpected: "a \(header.kind) frame")
         }
     }
 
-    private func receiveFurther(_ header: FrameHeader, _ payload: ByteBuffer) {
+    private func receiveStreamFrame(_ header: FrameHeader, _ payload: ByteBuffer) {
         if let inbox = inboxes[header.stream] {
-            if let fault = inbox.receive(header, payload) { refuse(misplaced: "a \(header.kind) frame \(fault)") }
+            if let fault = inbox.receive(header, payload) { refuse(unexpected: "a \(header.kind) frame \(fault)") }
             return
         }
-        let hasCrossedTheEnd = allowsBothWays && streams[header.stream]?.isSilent != false
-        if !hasCrossedTheEnd { refuse(misplaced: "a \(header.kind) frame") }
+        let racedWithStreamEnd = allowsBidirectional && streams[header.stream]?.isSendClosed != false
+        if !racedWithStreamEnd { refuse(unexpected: "a \(header.kind) frame") }
     }
 
-    func refuse(misplaced frame: String) {
+    func refuse(unexpected frame: String) {
         refuse(RPCFailure(.invalid, "\(frame) has no place here: the client does not follow the Godwit protocol"))
     }
 
@@ -279,20 +279,20 @@ final class RPCServerConnection: ChannelDuplexHandler {
             )
             return
         }
-        allowsBothWays = version >= .bothWays
+        allowsBidirectional = version >= .bothWays
         initialCredit = Int(hello.receiveWindowBytes)
         peerFrameLimit = hello.maximumFrameBytes == 0 ? 1 << 20 : Int(hello.maximumFrameBytes)
         peerFrameLimit = min(peerFrameLimit, FrameHeader.absolutePayloadLimit)
         reader.payloadLimit = limits.maximumFrameBytes
         state = .open(peer)
         report(.opened(peer, address: address))
-        watchIdleness()
+        scheduleIdleCheck()
     }
 
     // MARK: End
 
     /// Closes the connection when nobody has used it for the idle time.
-    private func watchIdleness() {
+    private func scheduleIdleCheck() {
         let deadline = streams.isEmpty ? lastFrameAt + limits.idleTimeout : .now() + limits.idleTimeout
         idleCheck = context?.eventLoop.assumeIsolated().scheduleTask(deadline: deadline) { [weak self] () -> Void in
             guard let self else { return }
@@ -300,7 +300,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
                 self.report(.closed(address: self.address, "it was idle for \(self.limits.idleTimeout.seconds) s"))
                 self.drain()
             } else {
-                self.watchIdleness()
+                self.scheduleIdleCheck()
             }
         }
     }
@@ -317,22 +317,22 @@ final class RPCServerConnection: ChannelDuplexHandler {
             outbound.writeFrame(.goodbye, stream: 0)
             for (stream, entry) in streams.sorted(by: { $0.key < $1.key })
             where server.configuration.isEndless(entry.request) {
-                silence(stream, Self.stopping)
+                abortStream(stream, Self.stopping)
             }
             flushFrames()
-            if streams.isEmpty { closeGently() }
+            if streams.isEmpty { flushAndClose() }
         case .handshaking, .awaitingHello: context?.close(promise: nil)
         case .draining, .ended: break
         }
     }
 
     func abort() {
-        for stream in streams.keys.sorted() { silence(stream, Self.stopping) }
+        for stream in streams.keys.sorted() { abortStream(stream, Self.stopping) }
         flushFrames()
-        closeGently()
+        flushAndClose()
     }
 
-    func closeGently() {
+    func flushAndClose() {
         if case .ended = state { return }
         flushFrames()
         end()
@@ -354,7 +354,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         context.read()
     }
 
-    func giveUpSlowReader(_ why: String) {
+    func disconnectSlowReader(_ why: String) {
         if case .ended = state { return }
         report(.refused(address: address, "the client reads too slowly: \(why)"))
         end()
@@ -370,7 +370,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         streams.removeAll()
         for inbox in inboxes.values { inbox.abort() }
         inboxes.removeAll()
-        heldByteCount = 0
+        queuedByteCount = 0
         slowReaderCheck?.cancel()
         idleCheck?.cancel()
         idleCheck = nil
@@ -403,8 +403,8 @@ final class RPCServerConnection: ChannelDuplexHandler {
         if outbound.readableBytes > 0 { takeDeferred() }
         guard outbound.readableBytes > 0, let context else { return }
         let frames = outbound
-        outbound = forOutbound.take(capacity: min(frames.readableBytes, 4096))
-        forOutbound.keep(frames)
+        outbound = spareBuffer.take(capacity: min(frames.readableBytes, 4096))
+        spareBuffer.keep(frames)
         context.writeAndFlush(wrapOutboundOut(frames), promise: nil)
     }
 

@@ -114,7 +114,7 @@ final class RPCStreamStorage: Sendable {
             return (nil, isInBounds)
         }
         if let reader {
-            give(back: message.readableBytes)
+            returnCredit(for: message.readableBytes)
             reader.resume(returning: message)
         }
         return isInBounds
@@ -161,7 +161,7 @@ final class RPCStreamStorage: Sendable {
                 }
                 switch step {
                 case .resume(let result):
-                    if case .success(.some(let message)) = result { give(back: message.readableBytes) }
+                    if case .success(.some(let message)) = result { returnCredit(for: message.readableBytes) }
                     continuation.resume(with: result)
                 case .wait: break
                 }
@@ -174,7 +174,7 @@ final class RPCStreamStorage: Sendable {
     }
 
     /// Gives the callee new credit once half the window was read, so that credit frames stay rare.
-    private func give(back byteCount: Int) {
+    private func returnCredit(for byteCount: Int) {
         let credit: Int = state.withLock { state in
             state.uncreditedByteCount += byteCount
             guard state.uncreditedByteCount >= window / 2, state.end == nil else { return 0 }

@@ -13,7 +13,7 @@ package struct SignedRequest: Sendable {
     package let nonce: UInt64
     private let method: WireMethod
     private let content: Data
-    /// Proves nothing until ``signer(judgedBy:)`` has returned.
+    /// Proves nothing until ``signer(verifiedBy:)`` has returned.
     package let signature: Signature
 
     /// Finds the proof in a request; nil when there is none.
@@ -27,11 +27,11 @@ package struct SignedRequest: Sendable {
         signature = Signature(certificates: Array(proof.certificates), bytes: Array(proof.signature))
     }
 
-    /// Verifies the signature for the cluster of `judge` and returns the signer, or throws `TLSError`.
+    /// Verifies the signature for the cluster of `verifier` and returns the signer, or throws `TLSError`.
     ///
     /// The caller must check the time and the nonce.
-    package func signer(judgedBy judge: any Signer) throws -> PeerIdentity {
-        try judge.signer(of: Self.head(judge.identity.cluster, method, time, nonce) + content, signature)
+    package func signer(verifiedBy verifier: any Signer) throws -> PeerIdentity {
+        try verifier.signer(of: Self.signedPrefix(verifier.identity.cluster, method, time, nonce) + content, signature)
     }
 
     /// Appends the proof to a request message; throws `RPCFailure`.
@@ -46,7 +46,7 @@ package struct SignedRequest: Sendable {
         let signature: Signature
         do {
             signature = try signer.sign(
-                head(signer.identity.cluster, method, time, nonce) + content.readableBytesView
+                signedPrefix(signer.identity.cluster, method, time, nonce) + content.readableBytesView
             )
         } catch {
             throw RPCFailure(.internal, "the request cannot be signed: \(error)", wasNotBegun: true)
@@ -63,7 +63,7 @@ package struct SignedRequest: Sendable {
 
     /// The signed prefix, which separates requests from other uses of the key: TLS 1.3 begins with 64 spaces, DER with
     /// 0x30.
-    private static func head(_ cluster: ClusterID, _ method: WireMethod, _ time: Timestamp, _ nonce: UInt64) -> [UInt8]
+    private static func signedPrefix(_ cluster: ClusterID, _ method: WireMethod, _ time: Timestamp, _ nonce: UInt64) -> [UInt8]
     {
         Array("godwit request 1\n\(cluster)\n\(method.rawValue)\n\(time.rawValue)\n\(nonce)\n".utf8)
     }

@@ -30,10 +30,10 @@ struct ConnectionTable<ID: Hashable> {
         entries.append((id, holder))
         counts[holder, default: 0] += 1
         guard entries.count > limit else { return nil }
-        let most = counts.values.max()
-        let closed = entries.last { counts[$0.holder] == most }?.id ?? id
-        remove(closed)
-        return closed
+        let highestCount = counts.values.max()
+        let evictedID = entries.last { counts[$0.holder] == highestCount }?.id ?? id
+        remove(evictedID)
+        return evictedID
     }
 
     /// Counts a connection against another holder from now on.

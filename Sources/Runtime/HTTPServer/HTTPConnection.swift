@@ -17,8 +17,8 @@ final class HTTPConnection: ChannelDuplexHandler {
         var isBodyComplete = false
         var reader: EventLoopPromise<ByteBuffer?>?
         /// The remaining time budget for reading the body; each received byte adds to it.
-        var allowance: TimeAmount
-        var owesContinue: Bool
+        var timeBudget: TimeAmount
+        var mustSendContinue: Bool
         var hasResponseBegun = false
         var isLast = false
     }
@@ -26,7 +26,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     /// Reading from the socket pauses while this many bytes of a body are unread.
     private static let unreadLimit = 256 << 10
     /// A response is written in pieces of this size, so that the time limit does not depend on its length.
-    private static let pieceBytes = 64 << 10
+    private static let chunkBytes = 64 << 10
     /// How long the rest of a refused body is discarded; closing at once could destroy the response with a reset.
     private static let lingerTime = TimeAmount.seconds(2)
 
@@ -95,9 +95,9 @@ final class HTTPConnection: ChannelDuplexHandler {
         switch unwrapInboundIn(data) {
         case .head(let head) where !isLingering: begin(head, on: context.eventLoop)
         case .body(var bytes) where !isLingering:
-            guard let allowance = exchange?.allowance else { return }
-            let earned = TimeAmount.microseconds(Int64(bytes.readableBytes * 1_000_000 / limits.slowestBytesPerSecond))
-            exchange?.allowance = min(allowance + earned, limits.stall)
+            guard let timeBudget = exchange?.timeBudget else { return }
+            let extraTime = TimeAmount.microseconds(Int64(bytes.readableBytes * 1_000_000 / limits.slowestBytesPerSecond))
+            exchange?.timeBudget = min(timeBudget + extraTime, limits.stall)
             exchange?.unread.writeBuffer(&bytes)
             serveReader()
         case .end where !isLingering:
@@ -120,26 +120,26 @@ final class HTTPConnection: ChannelDuplexHandler {
         requestCount += 1
         exchange = Exchange(
             head: head,
-            allowance: limits.stall,
-            owesContinue: head.version == .http1_1 && head.headers.first(name: "expect")?.lowercased() == "100-continue"
+            timeBudget: limits.stall,
+            mustSendContinue: head.version == .http1_1 && head.headers.first(name: "expect")?.lowercased() == "100-continue"
         )
         let bound = NIOLoopBound(self, eventLoop: loop)
         let number = requestCount
         var request = HTTPListener.Request(head.method, head.uri, headers: head.headers)
         request.client = client
-        request.readBody = { try await loop.flatSubmit { bound.value.nextPiece(of: number, on: loop) }.get() }
+        request.readBody = { try await loop.flatSubmit { bound.value.nextChunk(of: number, on: loop) }.get() }
         task = Task(name: "http.request") { [request, respond] in
             let response = await respond(request)
             await HTTPConnection.send(response, through: bound, on: loop)
         }
     }
 
-    private func nextPiece(of number: Int, on loop: any EventLoop) -> EventLoopFuture<ByteBuffer?> {
+    private func nextChunk(of number: Int, on loop: any EventLoop) -> EventLoopFuture<ByteBuffer?> {
         guard let context, number == requestCount, let current = exchange, current.reader == nil else {
             return loop.makeFailedFuture(HTTPListener.BodyFailure.connectionClosed)
         }
-        if current.owesContinue, !current.hasResponseBegun {
-            exchange?.owesContinue = false
+        if current.mustSendContinue, !current.hasResponseBegun {
+            exchange?.mustSendContinue = false
             context.writeAndFlush(wrapOutboundOut(.head(.init(version: .http1_1, status: .continue))), promise: nil)
         }
         let reader = loop.makePromise(of: ByteBuffer?.self)
@@ -148,22 +148,22 @@ final class HTTPConnection: ChannelDuplexHandler {
         defer { serveReader() }
         // A WebSocket may be silent for any time.
         guard upgraded == nil else { return reader.futureResult }
-        let limit = loop.assumeIsolated().scheduleTask(in: current.allowance) {
+        let limit = loop.assumeIsolated().scheduleTask(in: current.timeBudget) {
             self.exchange?.reader.take()?.fail(HTTPListener.BodyFailure.tooSlow)
         }
         reader.futureResult.assumeIsolated().whenComplete { _ in
             limit.cancel()
-            self.exchange?.allowance -= NIODeadline.now() - start
+            self.exchange?.timeBudget -= NIODeadline.now() - start
         }
         return reader.futureResult
     }
 
     private func serveReader() {
-        guard let piece = exchange?.unread, piece.readableBytes > 0 || exchange?.isBodyComplete == true,
+        guard let chunk = exchange?.unread, chunk.readableBytes > 0 || exchange?.isBodyComplete == true,
             let reader = exchange?.reader.take()
         else { return }
         exchange?.unread = ByteBuffer()
-        reader.succeed(piece.readableBytes > 0 ? piece : nil)
+        reader.succeed(chunk.readableBytes > 0 ? chunk : nil)
         resumeReading()
     }
 
@@ -176,8 +176,8 @@ final class HTTPConnection: ChannelDuplexHandler {
     ) async {
         let write: HTTPListener.Response.Writer = { bytes in
             var rest = bytes
-            while let piece = rest.readSlice(length: min(rest.readableBytes, pieceBytes)), piece.readableBytes > 0 {
-                try await loop.flatSubmit { bound.value.write(piece, of: response, on: loop) }.get()
+            while let chunk = rest.readSlice(length: min(rest.readableBytes, chunkBytes)), chunk.readableBytes > 0 {
+                try await loop.flatSubmit { bound.value.write(chunk, of: response, on: loop) }.get()
             }
         }
         do {
@@ -228,7 +228,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     }
 
     private func write(
-        _ piece: ByteBuffer,
+        _ chunk: ByteBuffer,
         of response: HTTPListener.Response,
         on loop: any EventLoop
     ) -> EventLoopFuture<Void> {
@@ -236,9 +236,9 @@ final class HTTPConnection: ChannelDuplexHandler {
             return loop.makeFailedFuture(ChannelError.ioOnClosedChannel)
         }
         writeHeadOnce(of: response, context)
-        if let upgraded { return flush(NIOAny(piece), upgraded) }
+        if let upgraded { return flush(NIOAny(chunk), upgraded) }
         return method == .HEAD
-            ? loop.makeSucceededVoidFuture() : flush(wrapOutboundOut(.body(.byteBuffer(piece))), context)
+            ? loop.makeSucceededVoidFuture() : flush(wrapOutboundOut(.body(.byteBuffer(chunk))), context)
     }
 
     private func flush(_ data: NIOAny, _ context: ChannelHandlerContext) -> EventLoopFuture<Void> {

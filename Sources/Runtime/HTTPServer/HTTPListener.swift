@@ -139,14 +139,14 @@ private final class OpenConnections: Sendable {
     func admit(_ channel: any Channel) -> Bool {
         let id = ObjectIdentifier(channel)
         let address = channel.remoteAddress?.ipAddress
-        let closed = state.withLock { state in
+        let evictedChannel = state.withLock { state in
             state.channels[id] = channel
             return state.table.add(id, of: .init(address: address ?? "")).flatMap {
                 state.channels.removeValue(forKey: $0)
             }
         }
-        guard closed !== channel else { return false }
-        closed?.close(promise: nil)
+        guard evictedChannel !== channel else { return false }
+        evictedChannel?.close(promise: nil)
         channel.closeFuture.whenComplete { _ in
             self.state.withLock { state in
                 state.table.remove(id)

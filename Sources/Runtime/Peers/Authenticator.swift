@@ -21,7 +21,7 @@ package enum CallEvidence: Sendable, Equatable {
 /// Authenticates forwarded calls, and writes users' operations to the audit log.
 package protocol Authenticating: Sendable {
     /// Whether all agents send every audited operation to the leader first.
-    var recordsActs: Bool { get async }
+    var auditsOnLeader: Bool { get async }
 
     /// Refuses a request from a user-owned node if that user is no longer allowed to own nodes.
     func admit(owned request: RPCRequest) async throws
@@ -65,7 +65,7 @@ package struct Authenticator: Authenticating {
         self.now = now
     }
 
-    package var recordsActs: Bool { get async { await replica.mayUse(.attributedCommands) } }
+    package var auditsOnLeader: Bool { get async { await replica.mayUse(.attributedCommands) } }
 
     // MARK: Who calls
 
@@ -111,9 +111,9 @@ package struct Authenticator: Authenticating {
         do {
             return (named, .signature(try stamp(of: request), through: agent))
         } catch {
-            let isOpen = await !replica.state.access.isEnforced(.unsignedActs)
+            let allowsUnsigned = await !replica.state.access.isEnforced(.unsignedActs)
             // Where an assertion suffices, so does an unverifiable signature: the agent could have omitted it.
-            if isOpen, !error.isFinal { return (named, .assertion(of: agent)) }
+            if allowsUnsigned, !error.isFinal { return (named, .assertion(of: agent)) }
             guard method.right == .user(.read), method.scope != .output, !error.isFinal else {
                 throw RPCFailure(.forbidden, "node \(agent) passed this on for \(named) without proof: \(error.text)")
             }
@@ -128,8 +128,8 @@ package struct Authenticator: Authenticating {
             }
             // The caller gets no more access than the forwarding agent has.
             guard case .user(let cluster, let user, let right) = named else { return (sender, .connection) }
-            let common = UserRight(right.permissions.intersection(.read))
-            return (.user(cluster: cluster, user: user, right: common), .assertion(of: agent))
+            let reducedRole = UserRight(right.permissions.intersection(.read))
+            return (.user(cluster: cluster, user: user, right: reducedRole), .assertion(of: agent))
         }
     }
 
@@ -139,7 +139,7 @@ package struct Authenticator: Authenticating {
     private func narrowedBySignature(_ request: RPCRequest) -> RPCRequest {
         guard case .user(_, _, .read) = request.peer else { return request }
         let narrowed = request.with(.readOwn)
-        return (try? SignedRequest(request)?.signer(judgedBy: signer)) == narrowed.peer ? narrowed : request
+        return (try? SignedRequest(request)?.signer(verifiedBy: signer)) == narrowed.peer ? narrowed : request
     }
 
     package func forwardable(_ request: RPCRequest, _ method: MethodFacts, to node: NodeID) async throws -> RPCRequest {
@@ -174,7 +174,7 @@ package struct Authenticator: Authenticating {
             )
         }
         let signedBy: PeerIdentity
-        do { signedBy = try signed.signer(judgedBy: signer) } catch {
+        do { signedBy = try signed.signer(verifiedBy: signer) } catch {
             throw Unauthenticated(
                 text:
                     "\(error). Ask another agent, or an administrator for a certificate that all agents trust (`godwit ca issue`)",
@@ -206,36 +206,36 @@ package struct Authenticator: Authenticating {
         _ body: @Sendable () async throws -> Void
     ) async throws {
         let origin = RequestOrigin(agent: node, address: request.address, isProved: true)
-        var act = UserRequest(user: UserID(rawValue: request.peer.commonName), time: now(), origin: origin)
+        var userRequest = UserRequest(user: UserID(rawValue: request.peer.commonName), time: now(), origin: origin)
         switch evidence {
         // Mark the signature as used, so that the node to which the request is forwarded cannot replay it.
         case .connection where method.effect != .write:
-            act.stamp = SignedRequest(request).map { RequestStamp(time: $0.time, nonce: $0.nonce) }
+            userRequest.stamp = SignedRequest(request).map { RequestStamp(time: $0.time, nonce: $0.nonce) }
         case .connection, .recorded: break
         case .signature(let stamp, let agent):
-            act.stamp = stamp
-            act.origin.agent = agent
+            userRequest.stamp = stamp
+            userRequest.origin.agent = agent
         case .assertion(let agent):
-            act.origin.agent = agent
-            act.origin.isProved = false
+            userRequest.origin.agent = agent
+            userRequest.origin.isProved = false
         }
         do {
             if case .forwarded(let verb) = method.effect {
-                try await handOn(act, to: verb, request, method)
+                try await auditDelegation(userRequest, to: verb, request, method)
                 do { return try await body() } catch var failure as RPCFailure {
                     // The signature is now used, so a retry would be refused as a replay and would hide this failure.
                     failure.wasNotBegun = false
                     throw failure
                 }
             }
-            if act.stamp != nil, method.idempotentForm(request) == nil { try await replica.requireNotReplayed(act) }
-            try await AuditedOperation.with(act, body)
+            if userRequest.stamp != nil, method.idempotentForm(request) == nil { try await replica.requireNotReplayed(userRequest) }
+            try await AuditedOperation.with(userRequest, body)
         } catch {
             throw RPCFailure(refusing: error) ?? error
         }
     }
 
-    private func handOn(_ act: UserRequest, to verb: String, _ request: RPCRequest, _ method: MethodFacts) async throws
+    private func auditDelegation(_ userRequest: UserRequest, to verb: String, _ request: RPCRequest, _ method: MethodFacts) async throws
     {
         _ = try request.decode(WireSignedRequest.self)
         let state = await replica.state
@@ -244,12 +244,12 @@ package struct Authenticator: Authenticating {
         if method.scope == .node {
             let named = NodeID(rawValue: name)
             guard named == node || state.node(named) != nil else { throw RPCFailure.noNode(name, state) }
-            command = .handedOn(act: act, subject: .node(name: named), what: "Asked to \(verb) node \(named).")
+            command = .handedOn(act: userRequest, subject: .node(name: named), what: "Asked to \(verb) node \(named).")
         } else {
             let job = try await replica.resolve(name, for: request.peer.viewer)
             try request.requireOwner(of: job)
             command = .handedOn(
-                act: act,
+                act: userRequest,
                 subject: AuditSubject(job),
                 what: "Asked to \(verb) job '\(job.specification.name)'."
             )

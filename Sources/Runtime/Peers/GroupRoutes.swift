@@ -39,26 +39,26 @@ package protocol PeerDelegate: Sendable {
 package struct GroupRoutes: Sendable {
     private let delegate: any PeerDelegate
     private let directory: PeerDirectory
-    private let heard: @Sendable (NodeID) -> Void
+    private let onContact: @Sendable (NodeID) -> Void
 
     /// Creates the routes.
     ///
-    /// `heard` is called on an event loop with each node that sends Raft messages.
+    /// `onContact` is called on an event loop with each node that sends Raft messages.
     package init(
         delegate: any PeerDelegate,
         directory: PeerDirectory,
-        heard: @escaping @Sendable (NodeID) -> Void = { _ in }
+        onContact: @escaping @Sendable (NodeID) -> Void = { _ in }
     ) {
         self.delegate = delegate
         self.directory = directory
-        self.heard = heard
+        self.onContact = onContact
     }
 
     /// Raft messages and pings are answered in the order in which they arrive, without a task.
     package var routes: [Route] {
         var raft = Route(atOnce: .raft, deliver)
         // Acknowledgements serve only flow control and can be deferred, unless a large delivery holds up the next.
-        raft.mayWait = { $0.payload.readableBytes <= PeerSettings.deferredAckByteLimit }
+        raft.mayDeferReply = { $0.payload.readableBytes <= PeerSettings.deferredAckByteLimit }
         return [
             raft,
             Route(atOnce: .peerPing, pong),
@@ -94,7 +94,7 @@ package struct GroupRoutes: Sendable {
         // Most deliveries carry no address, and building a parse error is expensive.
         let address = delivery.fromAddress.isEmpty ? nil : try? PeerAddress(delivery.fromAddress)
         directory.learn(node, member: member, address: address, from: .contact)
-        heard(node)
+        onContact(node)
         delegate.receive(delivery.messages.map { [UInt8]($0) }, from: member)
         return WireRaftReceipt()
     }
@@ -107,7 +107,7 @@ package struct GroupRoutes: Sendable {
         // Only known members may update their address, so that user-owned and unknown nodes cannot enter the directory.
         if !ping.address.isEmpty, request.peer.owner == nil, !directory.addresses(of: node).isEmpty {
             directory.learn(node, address: try? PeerAddress(ping.address), from: .contact)
-            heard(node)
+            onContact(node)
             let voters = status.voters.compactMap(directory.node(of:)).filter { $0 != node }
             pong.voterAddresses = voters.flatMap(directory.addresses(of:)).map { $0.text() }
         }

@@ -17,26 +17,26 @@ package final class OtherNodes: Sendable {
     /// The maximum number of agents queried per user request, because each connection costs both sides a handshake.
     package static let limit = 128
     /// How long a node's report is cached, so that it is asked at most twice a second however many users watch.
-    private static let freshness: Duration = .milliseconds(500)
+    private static let cacheLifetime: Duration = .milliseconds(500)
     /// How long an unresponsive node is skipped, so that not every listing waits for it.
-    private static let pause: Duration = .seconds(2)
+    private static let retryDelay: Duration = .seconds(2)
 
     /// The result of asking a node for its status.
     package struct StatusProbe: Sendable {
         /// The error from pinging the node; nil if it answered.
-        package var silence: RPCFailure?
+        package var pingError: RPCFailure?
         /// Nil if the node does not answer, or is still starting.
         package var status: WireStatusReply?
         /// Why a reachable node returned no status.
-        package var reserve: RPCFailure?
+        package var statusError: RPCFailure?
         /// Whether the node answers but is in no Raft group, as after the loss of its state.
         package var isOutsideGroup = false
     }
 
     private let link: any PeerLink
-    private let asker: PeerIdentity
+    private let identity: PeerIdentity
     private let timeout: Duration
-    private let seen = Mutex<[NodeID: (at: ContinuousClock.Instant, report: WireNodeShowReply?)]>([:])
+    private let reportCache = Mutex<[NodeID: (at: ContinuousClock.Instant, report: WireNodeShowReply?)]>([:])
 
     /// Creates a client that calls with this node's identity.
     ///
@@ -44,18 +44,18 @@ package final class OtherNodes: Sendable {
     package init(_ node: OwnNode, link: any PeerLink, timeout: Duration) {
         self.link = link
         self.timeout = timeout
-        asker = .node(cluster: node.cluster, site: node.site, node: node.node, role: node.role)
+        identity = .node(cluster: node.cluster, site: node.site, node: node.node, role: node.role)
     }
 
     /// Makes a unary call to a node.
     package func ask<Request, Reply>(
         _ method: Method<Request, Reply>,
-        _ question: Request,
+        _ message: Request,
         of node: NodeID
     ) async throws -> Reply {
-        let held = HeldReply()
-        try await listen(method, question, to: node, until: .now + timeout, held)
-        guard let bytes = held.bytes else {
+        let buffer = BufferedReply()
+        try await listen(method, message, to: node, until: .now + timeout, buffer)
+        guard let bytes = buffer.bytes else {
             throw RPCFailure(.internal, "node \(node) ended the call without an answer")
         }
         return try method.reply(bytes)
@@ -64,12 +64,12 @@ package final class OtherNodes: Sendable {
     /// Makes a streaming call to a node, and passes on each reply.
     package func listen<Request, Reply>(
         _ method: Method<Request, Reply>,
-        _ question: Request,
+        _ message: Request,
         to node: NodeID,
         until deadline: ContinuousClock.Instant?,
         _ sink: any RPCSink
     ) async throws {
-        let request = RPCRequest(method: method.facts.number, payload: ByteBuffer(message: question), peer: asker)
+        let request = RPCRequest(method: method.facts.number, payload: ByteBuffer(message: message), peer: identity)
         try await link.forward(
             ForwardedCall(request: request, flow: method.facts.flow, target: .holder, deadline: deadline),
             to: node,
@@ -91,14 +91,14 @@ package final class OtherNodes: Sendable {
     }
 
     /// The nodes that do not answer, each with its error.
-    package func silent(among nodes: [NodeID]) async -> [NodeID: RPCFailure] {
-        await gather(nodes) { [self] node in await silence(of: node) }.compactMapValues(\.self)
+    package func unreachable(among nodes: [NodeID]) async -> [NodeID: RPCFailure] {
+        await gather(nodes) { [self] node in await pingFailure(of: node) }.compactMapValues(\.self)
     }
 
     /// Pings a node and returns the error, if any.
     ///
     /// Even a busy or starting agent answers a ping at once.
-    private func silence(of node: NodeID) async -> RPCFailure? {
+    private func pingFailure(of node: NodeID) async -> RPCFailure? {
         let pong = await result { try await link.ping(node, timeout: timeout) }
         return if case .failure(let failure) = pong { failure } else { nil }
     }
@@ -113,11 +113,11 @@ package final class OtherNodes: Sendable {
             var probe = StatusProbe()
             switch await pong {
             case .success(let reply): probe.isOutsideGroup = reply.member == nil
-            case .failure(let failure): probe.silence = failure
+            case .failure(let failure): probe.pingError = failure
             }
             switch status {
             case .success(let reply): probe.status = reply
-            case .failure(let failure): probe.reserve = failure
+            case .failure(let failure): probe.statusError = failure
             }
             return probe
         }
@@ -134,25 +134,25 @@ package final class OtherNodes: Sendable {
     /// The nodes' reports on themselves and their jobs; unresponsive nodes are left out.
     package func reports(of nodes: [NodeID]) async -> [NodeID: WireNodeShowReply] {
         let now = ContinuousClock.now
-        let fresh = seen.withLock { seen in
-            seen = seen.filter {
-                $0.value.at.duration(to: now) < ($0.value.report == nil ? Self.pause : Self.freshness)
+        let cachedReports = reportCache.withLock { reportCache in
+            reportCache = reportCache.filter {
+                $0.value.at.duration(to: now) < ($0.value.report == nil ? Self.retryDelay : Self.cacheLifetime)
             }
-            return seen.mapValues(\.report)
+            return reportCache.mapValues(\.report)
         }
-        let asked = Array(nodes.filter { fresh[$0] == nil }.prefix(Self.limit))
-        let fetched = await gather(asked) { [self] node in
+        let nodesToQuery = Array(nodes.filter { cachedReports[$0] == nil }.prefix(Self.limit))
+        let fetched = await gather(nodesToQuery) { [self] node in
             try await ask(.nodeShow, .with { $0.node = node.rawValue }, of: node)
         }
-        seen.withLock { seen in
-            for node in asked { seen[node] = (.now, fetched[node]) }
+        reportCache.withLock { reportCache in
+            for node in nodesToQuery { reportCache[node] = (.now, fetched[node]) }
         }
-        return fetched.merging(fresh.compactMapValues(\.self)) { new, _ in new }
+        return fetched.merging(cachedReports.compactMapValues(\.self)) { new, _ in new }
     }
 }
 
 /// Buffers a call's reply until the router has decided whether to send it.
-package final class HeldReply: RPCSink {
+package final class BufferedReply: RPCSink {
     private let reply = Mutex<ByteBuffer?>(nil)
 
     package init() {}

@@ -44,7 +44,7 @@ package struct PeerSettings: Sendable {
 /// The dependencies that all connections of an agent share.
 struct PeerContext: Sendable {
     /// This agent's node.
-    let own: NodeID
+    let localNode: NodeID
     let directory: PeerDirectory
     /// This agent's Raft member ID.
     let member: RaftMemberID
@@ -55,10 +55,10 @@ struct PeerContext: Sendable {
     let counters: PeerCounters
     let now: @Sendable () -> ContinuousClock.Instant
     /// Returns a random number in 0..<1.
-    let chance: @Sendable () -> Double
+    let random: @Sendable () -> Double
     let observe: @Sendable (PeerEvent) -> Void
     /// The provider of relayed routes; nil if peers are reached only directly.
-    let ways: (any PeerRoutes)?
+    let routes: (any PeerRoutes)?
 }
 
 /// The connection to one node for one lane, which is a class of traffic.
@@ -87,7 +87,7 @@ final class PeerConnection: Sendable {
         var queue: PeerMessageQueue
         var inFlight = (count: 0, byteCount: 0)
         /// Consecutive deliveries that the peer has accepted on this connection.
-        var takenCount = 0
+        var acceptedCount = 0
         var hasReportedRefusal = false
         var waiters: [UInt64: CheckedContinuation<RPCClient, any Error>] = [:]
         var nextWaiter: UInt64 = 0
@@ -136,8 +136,8 @@ final class PeerConnection: Sendable {
         {
             let batch = state.queue.takeBatch(byteLimit: settings.deliveryByteLimit)
             let includesAddress =
-                state.takenCount == 0
-                || (state.takenCount + state.inFlight.count).isMultiple(of: PeerSettings.deliveriesPerAddress)
+                state.acceptedCount == 0
+                || (state.acceptedCount + state.inFlight.count).isMultiple(of: PeerSettings.deliveriesPerAddress)
             let delivery = WireRaftDelivery.with { delivery in
                 delivery.messages = batch.map { Data($0) }
                 delivery.fromMember = context.member.rawValue
@@ -170,7 +170,7 @@ final class PeerConnection: Sendable {
             guard state.attempt == attempt else { return }
             state.inFlight.count -= 1
             state.inFlight.byteCount -= byteCount
-            if case .success = result { state.takenCount += 1 } else { state.takenCount = 0 }
+            if case .success = result { state.acceptedCount += 1 } else { state.acceptedCount = 0 }
             if case .failure(let failure) = result, failure.code != .unavailable, !state.hasReportedRefusal {
                 state.hasReportedRefusal = true
                 event = .refused(node, failure)
@@ -255,7 +255,7 @@ final class PeerConnection: Sendable {
         let attempt = state.attempt
         let failureCount = state.failureCount
         state.inFlight = (0, 0)
-        state.takenCount = 0
+        state.acceptedCount = 0
         state.hasReportedRefusal = false
         state.phase = .connecting(
             Task(name: "connect to \(node)") {
@@ -272,7 +272,7 @@ final class PeerConnection: Sendable {
     @concurrent
     private func connected(_ failureCount: Int) async throws(RPCFailure) -> RPCClient {
         do {
-            return try await context.connect(to: node, turn: failureCount, isBulk: lane != .cluster && lane != .users)
+            return try await context.connect(to: node, addressIndex: failureCount, isBulk: lane != .cluster && lane != .users)
         } catch let failure as RPCFailure {
             if failure.code == .forbidden, failureCount < 2 {
                 context.observe(.certificateRefused(node, failure))
@@ -302,17 +302,17 @@ final class PeerConnection: Sendable {
 
     private func failed(_ failure: RPCFailure, _ attempt: UInt64) {
         let failure = failure.notBegun
-        var isNews = false
+        var isFirstFailure = false
         let waiters = state.withLock { state -> [UInt64: CheckedContinuation<RPCClient, any Error>] in
             context.counters.failed.add(1)
             guard state.attempt == attempt, case .connecting = state.phase else { return [:] }
-            isNews = state.failureCount == 0
+            isFirstFailure = state.failureCount == 0
             backOff(&state, failure)
             context.counters.unreachable.add(state.queue.removeAll())
             defer { state.waiters = [:] }
             return state.waiters
         }
-        if isNews { context.observe(.unreachable(node, failure)) }
+        if isFirstFailure { context.observe(.unreachable(node, failure)) }
         for (_, waiter) in waiters.sorted(by: { $0.key < $1.key }) { waiter.resume(throwing: failure) }
     }
 
@@ -339,11 +339,11 @@ final class PeerConnection: Sendable {
         state.failureCount += 1
         let delay = Backoff(first: settings.firstRetryDelay, maximum: settings.longestRetryDelay)
             .delay(attempt: state.failureCount)
-        state.phase = .backingOff(until: context.now() + delay * (0.5 + context.chance() / 2), failure)
+        state.phase = .backingOff(until: context.now() + delay * (0.5 + context.random() / 2), failure)
     }
 
     /// Shortens the backoff: the node has contacted us, so it is probably reachable.
-    func heard() {
+    func noteContact() {
         state.withLock { state in
             guard case .backingOff(let end, let failure) = state.phase else { return }
             state.phase = .backingOff(

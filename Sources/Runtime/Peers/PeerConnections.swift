@@ -142,16 +142,16 @@ package final class PeerConnections: PeerLink {
         software: String,
         group: any EventLoopGroup,
         settings: PeerSettings = PeerSettings(),
-        ways: (any PeerRoutes)? = nil,
+        routes: (any PeerRoutes)? = nil,
         generator: SeededGenerator,
         now: @escaping @Sendable () -> ContinuousClock.Instant = { .now },
         tls: @escaping @Sendable () throws -> TLSContext,
         observe: @escaping @Sendable (PeerEvent) -> Void = { _ in }
     ) {
         self.node = node
-        let chance = Mutex(generator)
+        let random = Mutex(generator)
         context = PeerContext(
-            own: node,
+            localNode: node,
             directory: directory,
             member: member,
             tls: tls,
@@ -160,9 +160,9 @@ package final class PeerConnections: PeerLink {
             settings: settings,
             counters: PeerCounters(),
             now: now,
-            chance: { chance.withLock { $0.unit() } },
+            random: { random.withLock { $0.unit() } },
             observe: observe,
-            ways: ways
+            routes: routes
         )
     }
 
@@ -176,7 +176,7 @@ package final class PeerConnections: PeerLink {
             let key = Key(node: node, lane: lane)
             if let connection = connections?[key] { return connection }
             // Users supply node names too. Only known nodes get an entry, which keeps the pool bounded.
-            guard connections != nil, context.isBehindLinks(node) || !context.directory.addresses(of: node).isEmpty
+            guard connections != nil, context.isReachedByUplink(node) || !context.directory.addresses(of: node).isEmpty
             else { return nil }
             let connection = PeerConnection(node, lane: lane, context)
             connections?[key] = connection
@@ -215,9 +215,9 @@ package final class PeerConnections: PeerLink {
         connection(to: node, .cluster)?.prepare()
     }
 
-    package func heard(from node: NodeID) {
+    package func noteContact(from node: NodeID) {
         for lane in MethodLane.allCases {
-            connections.withLock { $0?[Key(node: node, lane: lane)] }?.heard()
+            connections.withLock { $0?[Key(node: node, lane: lane)] }?.noteContact()
         }
     }
 
@@ -303,9 +303,9 @@ package final class PeerConnections: PeerLink {
         let clients = connections.withLock { $0?.values.compactMap(\.openClient) ?? [] }
         let ended = clients.filter { $0.certificate.map(condition) ?? false }
         for client in ended { await client.close() }
-        let linked: Set = await context.ways?.certificates().filter(condition) ?? []
-        await context.ways?.disconnect(linked)
-        return ended.count + linked.count
+        let linkCertificates: Set = await context.routes?.certificates().filter(condition) ?? []
+        await context.routes?.disconnect(linkCertificates)
+        return ended.count + linkCertificates.count
     }
 
     package func forget(_ node: NodeID) async {

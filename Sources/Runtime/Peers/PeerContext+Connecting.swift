@@ -6,18 +6,18 @@ import Transport
 
 extension PeerContext {
     /// Whether a node is reached through uplinks instead of by address, because a user owns it or this node.
-    func isBehindLinks(_ node: NodeID) -> Bool { directory.uplinks[node] != nil || ways?.ownedLinks.isOwned == true }
+    func isReachedByUplink(_ node: NodeID) -> Bool { directory.uplinks[node] != nil || routes?.ownedLinks.isOwned == true }
 
-    /// Connects to a node; `turn` rotates through its known addresses.
-    func connect(to node: NodeID, turn: Int = 0, isBulk: Bool = false) async throws -> RPCClient {
-        let addresses = isBehindLinks(node) ? [] : directory.addresses(of: node)
-        let address = addresses.isEmpty ? nil : addresses[turn % addresses.count]
-        guard address != nil || isBehindLinks(node) else {
+    /// Connects to a node; `addressIndex` rotates through its known addresses.
+    func connect(to node: NodeID, addressIndex: Int = 0, isBulk: Bool = false) async throws -> RPCClient {
+        let addresses = isReachedByUplink(node) ? [] : directory.addresses(of: node)
+        let address = addresses.isEmpty ? nil : addresses[addressIndex % addresses.count]
+        guard address != nil || isReachedByUplink(node) else {
             throw RPCFailure(.unavailable, "its address is not known yet")
         }
         @Sendable func attempt(_ approach: PeerApproach) async throws -> RPCClient {
             let client = try await connect(to: address, approach, isBulk: isBulk)
-            guard client.peer.node == node, client.peer.owner == nil || isBehindLinks(node) else {
+            guard client.peer.node == node, client.peer.owner == nil || isReachedByUplink(node) else {
                 await client.close()
                 throw RPCFailure(
                     .unavailable,
@@ -27,9 +27,9 @@ extension PeerContext {
             }
             return client
         }
-        guard let ways else { return try await attempt(.direct(within: nil)) }
+        guard let routes else { return try await attempt(.direct(within: nil)) }
         guard case let next = try nextHop(to: node), next != node else {
-            return try await ways.connect(to: node, isBulk: isBulk, attempt: attempt)
+            return try await routes.connect(to: node, isBulk: isBulk, attempt: attempt)
         }
         return try await attempt(.over(tunnel(to: node, through: next), place: "node \(node) behind \(next)"))
     }
@@ -45,8 +45,8 @@ extension PeerContext {
                 "\(address.text()) is \(client.peer), whose word does not count: name another agent"
             )
         }
-        guard let ways else { return try await attempt(.direct(within: nil)) }
-        return try await ways.connect(at: address, attempt: attempt)
+        guard let routes else { return try await attempt(.direct(within: nil)) }
+        return try await routes.connect(at: address, attempt: attempt)
     }
 
     private func connect(

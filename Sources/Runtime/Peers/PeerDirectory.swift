@@ -87,16 +87,16 @@ package final class PeerDirectory: Sendable {
         from source: Source
     ) -> Bool {
         state.withLock { state in
-            let known = state.claims[node]?[source]
+            let existingClaim = state.claims[node]?[source]
             // Fast path: every delivery repeats what is already known.
-            if let known, member == nil || known.member == member, address == nil || known.address == address {
+            if let existingClaim, member == nil || existingClaim.member == member, address == nil || existingClaim.address == address {
                 return true
             }
             if state.claims[node] == nil, state.claims.count >= nodeLimit { return false }
             if let member, let owner = state.nodes[member], owner.node != node, owner.source <= source { return false }
             state.claims[node, default: [:]][source] = Claim(
-                member: member ?? known?.member,
-                address: address ?? known?.address
+                member: member ?? existingClaim?.member,
+                address: address ?? existingClaim?.address
             )
             state.deriveMembers()
             return true

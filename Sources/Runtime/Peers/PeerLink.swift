@@ -68,7 +68,7 @@ package protocol PeerLink: Sendable {
     ) async throws
 
     /// Shortens the reconnect backoff for a node that has called us.
-    func heard(from node: NodeID)
+    func noteContact(from node: NodeID)
 
     /// Closes the connections to a node that has left; a later request connects anew.
     func forget(_ node: NodeID) async

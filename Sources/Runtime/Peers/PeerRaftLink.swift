@@ -29,25 +29,25 @@ package struct PeerRaftLink: RaftLink {
         for receiver in order { peers.send(byReceiver[receiver] ?? [], to: receiver) }
     }
 
-    package func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> LogPlace {
-        guard let node = node(leader) else { throw .notTaken("the node of the leader, member \(leader), is not known") }
+    package func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> LogPosition {
+        guard let node = node(leader) else { throw .notAppended("the node of the leader, member \(leader), is not known") }
         let answer: ProposeAnswer
         do { answer = try await peers.propose(proposals, to: node, timeout: timeout) } catch {
             if let failure = error as? RPCFailure, failure.wasNotBegun {
-                throw .notTaken("\(node) cannot be reached: \(failure)")
+                throw .notAppended("\(node) cannot be reached: \(failure)")
             }
             throw .unknown("\(node) has not answered: \(error)")
         }
         switch answer {
-        case .appended(let term, let index): return LogPlace(term: term, lastIndex: index)
+        case .appended(let term, let index): return LogPosition(term: term, lastIndex: index)
         case .notLeader(let other, _):
-            throw .notTaken(other.map { "\(node) does not lead, \($0) does" } ?? "\(node) does not lead")
+            throw .notAppended(other.map { "\(node) does not lead, \($0) does" } ?? "\(node) does not lead")
         }
     }
 }
 
 /// A link that is connected after its replica is created; earlier messages are dropped, which Raft tolerates.
-package final class LateRaftLink: RaftLink {
+package final class LateBoundRaftLink: RaftLink {
     private let link = Mutex<(any RaftLink)?>(nil)
 
     package init() {}
@@ -57,8 +57,8 @@ package final class LateRaftLink: RaftLink {
 
     package func send(_ messages: [Raft.Message]) { link.withLock { $0 }?.send(messages) }
 
-    package func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> LogPlace {
-        guard let link = link.withLock({ $0 }) else { throw .notTaken("this agent is just starting") }
+    package func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> LogPosition {
+        guard let link = link.withLock({ $0 }) else { throw .notAppended("this agent is just starting") }
         return try await link.propose(proposals, to: leader)
     }
 }

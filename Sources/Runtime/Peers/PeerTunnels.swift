@@ -32,22 +32,22 @@ extension PeerContext {
 
     /// The next agent on the route to a node, or the node itself if no relay is needed.
     func nextHop(to node: NodeID) throws -> NodeID {
-        let links = ways?.ownedLinks ?? OwnedLinks()
+        let links = routes?.ownedLinks ?? OwnedLinks()
         let uplinks = directory.uplinks
         var hop = node
         for _ in 0..<Self.hopLimit {
             // If an owned node's link has the name of a member, the member takes precedence.
             if links.neighbours.contains(hop), links.isOwned || uplinks[hop] != nil { return hop }
-            guard let above = uplinks[hop] else { break }
-            guard above != own else { throw RPCFailure(.unavailable, "node \(hop) has no link to node \(own) now") }
-            hop = above
+            guard let hopUplink = uplinks[hop] else { break }
+            guard hopUplink != localNode else { throw RPCFailure(.unavailable, "node \(hop) has no link to node \(localNode) now") }
+            hop = hopUplink
         }
         guard links.isOwned else {
             guard uplinks[hop] == nil else { throw RPCFailure(.unavailable, "its uplinks lead in a circle") }
             return hop
         }
         guard let uplink = links.uplink else {
-            throw RPCFailure(.unavailable, "node \(own) has no link to any agent of `cluster.join`")
+            throw RPCFailure(.unavailable, "node \(localNode) has no link to any agent of `cluster.join`")
         }
         return uplink
     }
@@ -60,7 +60,7 @@ extension PeerContext {
         let (channel, socket) = try await socketPair(on: loop) { $0.eventLoop.makeSucceededVoidFuture() }
         let opened = loop.makePromise(of: Void.self)
         let request = ByteBuffer(message: WireTunnelPiece.with { $0.node = node.rawValue })
-        let carrying = Task(name: "tunnel.carry") {
+        let relayTask = Task(name: "tunnel.carry") {
             let exchange = RPCExchange<WireTunnelPiece, WireTunnelPiece>(
                 bytes: client.exchange(.tunnel, payload: request, timeout: nil)
             )
@@ -79,7 +79,7 @@ extension PeerContext {
             opened.fail(RPCFailure(.unavailable, "node \(hop) did not open a tunnel to it"))
             await client.close()
         }
-        let limit = loop.scheduleTask(in: Self.openingTimeout) { carrying.cancel() }
+        let limit = loop.scheduleTask(in: Self.openingTimeout) { relayTask.cancel() }
         defer { limit.cancel() }
         do { try await opened.futureResult.get() } catch {
             channel.close(promise: nil)
@@ -104,9 +104,9 @@ extension PeerConnections {
                 throw RPCFailure(.forbidden, "node \(node) opens no tunnel to \(quoted(request.node))")
             }
             let client = try await context.connect(to: context.nextHop(to: target))
-            let onward = WireTunnelPiece.with { ($0.node, $0.hopCount) = (request.node, request.hopCount + 1) }
+            let nextRequest = WireTunnelPiece.with { ($0.node, $0.hopCount) = (request.node, request.hopCount + 1) }
             do {
-                try await client.exchange(.tunnel, payload: ByteBuffer(message: onward), timeout: nil)
+                try await client.exchange(.tunnel, payload: ByteBuffer(message: nextRequest), timeout: nil)
                     .relay(call.incoming, to: call.sink)
             } catch {
                 await client.close()

@@ -27,7 +27,7 @@ extension Replica {
     package nonisolated func requireResidency(
         in sites: [SiteID]?,
         of name: String,
-        keptBy keeper: NodeID?,
+        keptBy storingNode: NodeID?,
         on node: NodeID,
         for call: RPCCall
     ) async throws {
@@ -36,17 +36,17 @@ extension Replica {
         var path: [NodeID] = CallPath.nodes
         if let caller = call.peer.node { path.append(caller) }
         path.append(node)
-        guard let outsider = path.first(where: { state.node($0)?.isInAllowedSites(sites) != true }) else { return }
-        let inside: [NodeRecord] = state.nodes.filter { $0.state == .active && $0.isInAllowedSites(sites) }
+        guard let outsideNode = path.first(where: { state.node($0)?.isInAllowedSites(sites) != true }) else { return }
+        let allowedNodes: [NodeRecord] = state.nodes.filter { $0.state == .active && $0.isInAllowedSites(sites) }
         var reason = Reason(.dataResidency)
-        if outsider != path[0] {
+        if outsideNode != path[0] {
             // Only a voter may gather output from several nodes.
-            let voters = await self.voters(among: inside)
-            let holder: NodeID? = inside.first { $0.node == keeper }?.node
+            let voters = await self.voters(among: allowedNodes)
+            let holder: NodeID? = allowedNodes.first { $0.node == storingNode }?.node
             reason.node = voters.contains(path[0]) ? path[0] : voters.first ?? holder ?? path[0]
         }
-        let example: String = inside.first.map { ", such as \($0.node) with --agent \($0.address)" } ?? ""
-        let fact = "the data of '\(name)' may not leave \(sites.siteNames), so node \(outsider) may not carry it"
+        let example: String = allowedNodes.first.map { ", such as \($0.node) with --agent \($0.address)" } ?? ""
+        let fact = "the data of '\(name)' may not leave \(sites.siteNames), so node \(outsideNode) may not carry it"
         throw RPCFailure(.forbidden, "\(fact); ask an agent there\(example)", reason: reason)
     }
 

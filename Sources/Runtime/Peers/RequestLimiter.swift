@@ -13,13 +13,13 @@ final class RequestLimiter: Sendable {
     /// The maximum number of concurrent requests and streams per user.
     static let openLimit = 1024
 
-    private struct Use {
+    private struct Usage {
         /// The theoretical arrival time: when the user's requests so far would have ended at exactly the allowed rate.
-        var paidUntil: ContinuousClock.Instant
+        var theoreticalArrival: ContinuousClock.Instant
         var openCount = 0
     }
 
-    private let uses = Mutex<[UserID: Use]>([:])
+    private let usageByUser = Mutex<[UserID: Usage]>([:])
 
     /// Runs a request when its turn has come; throws `RPCFailure` with code `exhausted` when too many wait.
     func run(for user: UserID, perSecond rate: Int, _ body: () async throws -> Void) async throws {
@@ -34,30 +34,30 @@ final class RequestLimiter: Sendable {
         func refusal(_ what: String) -> RPCFailure {
             RPCFailure(.exhausted, "user \(user) \(what)", reason: Reason(.rateLimited))
         }
-        return try uses.withLock { uses in
-            var use = uses[user] ?? Use(paidUntil: now)
-            guard use.openCount < Self.openLimit else {
+        return try usageByUser.withLock { usageByUser in
+            var usage = usageByUser[user] ?? Usage(theoreticalArrival: now)
+            guard usage.openCount < Self.openLimit else {
                 throw refusal("has \(Self.openLimit) open requests and streams, which is the limit; close some")
             }
-            use.paidUntil = max(use.paidUntil, now) + .seconds(1) / rate
-            let delay = now.duration(to: use.paidUntil) - Self.burst
+            usage.theoreticalArrival = max(usage.theoreticalArrival, now) + .seconds(1) / rate
+            let delay = now.duration(to: usage.theoreticalArrival) - Self.burst
             guard delay <= Self.waitLimit else {
                 throw refusal(
                     "makes more than \(rate) requests per second, so this one was not carried out; send fewer at "
                         + "once, or ask an administrator for `godwit access rate`"
                 )
             }
-            use.openCount += 1
-            uses[user] = use
+            usage.openCount += 1
+            usageByUser[user] = usage
             return max(.zero, delay)
         }
     }
 
     /// Notes the end of a request, and forgets idle users once there are many.
     func end(for user: UserID, now: ContinuousClock.Instant) {
-        uses.withLock { uses in
-            uses[user]?.openCount -= 1
-            if uses.count > 4096 { uses = uses.filter { $1.openCount > 0 || $1.paidUntil > now } }
+        usageByUser.withLock { usageByUser in
+            usageByUser[user]?.openCount -= 1
+            if usageByUser.count > 4096 { usageByUser = usageByUser.filter { $1.openCount > 0 || $1.theoreticalArrival > now } }
         }
     }
 }

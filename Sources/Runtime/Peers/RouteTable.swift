@@ -36,7 +36,7 @@ package struct RouteTable: RPCHandler {
         return route
     }
 
-    package func answerAtOnce(_ request: RPCRequest) -> ByteBuffer? {
+    package func answerInline(_ request: RPCRequest) -> ByteBuffer? {
         guard let route = routes[request.method], route.method.place == .here, let answer = route.atOnce else {
             return nil
         }
@@ -49,12 +49,12 @@ package struct RouteTable: RPCHandler {
         }
     }
 
-    package func mayWait(_ request: RPCRequest) -> Bool { routes[request.method]?.mayWait(request) ?? false }
+    package func mayDeferReply(_ request: RPCRequest) -> Bool { routes[request.method]?.mayDeferReply(request) ?? false }
 
     package func handle(_ call: RPCCall) async throws {
         let route = try route(of: call.method)
-        let isOfUser = route.method.right != .node
-        if isOfUser { metrics.requests.increment() }
+        let isUserRequest = route.method.right != .node
+        if isUserRequest { metrics.requests.increment() }
         do {
             try admit(call.request, to: route.method)
             try await Viewer.$present.withValue(call.peer.viewer) {
@@ -62,7 +62,7 @@ package struct RouteTable: RPCHandler {
             }
         } catch {
             guard let failure = RPCFailure(refusing: error) else { throw error }
-            if isOfUser { metrics.requestsRefused.increment() }
+            if isUserRequest { metrics.requestsRefused.increment() }
             throw failure
         }
     }
@@ -77,10 +77,10 @@ package struct RouteTable: RPCHandler {
             method.facts.effect == .read && method.facts.flow == .once,
             "only a plain view bypasses the router"
         )
-        let held = HeldReply()
+        let buffer = BufferedReply()
         let request = RPCRequest(method: method.facts.number, payload: ByteBuffer(message: request), peer: user)
-        try await handle(RPCCall(request: request, deadline: nil, sink: held))
-        return try method.reply(held.bytes ?? ByteBuffer())
+        try await handle(RPCCall(request: request, deadline: nil, sink: buffer))
+        return try method.reply(buffer.bytes ?? ByteBuffer())
     }
 
     /// Refuses a caller without the role that the method requires.
@@ -110,16 +110,16 @@ package struct RouteTable: RPCHandler {
     }
 
     /// Refuses a request from another cluster lineage, that is, from the other side of a `godwitd recover`.
-    private func requireLineage(_ theirs: UInt64, of node: NodeID) throws {
-        guard let ours = directory.lineage else {
+    private func requireLineage(_ peerLineage: UInt64, of node: NodeID) throws {
+        guard let localLineage = directory.lineage else {
             throw RPCFailure(.unavailable, "this agent has not joined a cluster yet; try again", wasNotBegun: true)
         }
-        guard ours != theirs else { return }
+        guard localLineage != peerLineage else { return }
         let remedy =
             "stop its agent, move its log aside (the folder 'state' within folders.state), and start it with --join: it joins as a new member"
         throw RPCFailure(
             .conflict,
-            theirs == 0
+            peerLineage == 0
                 ? "the cluster was re-formed with `godwitd recover` since node \(node) was part of it; on "
                     + "node \(node), \(remedy)"
                 : "node \(node) and this one are of two different histories of the cluster, because `godwitd "

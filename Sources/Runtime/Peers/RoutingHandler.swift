@@ -61,7 +61,7 @@ package struct RoutingHandler: RPCHandler {
     private let leaderTimeout: Duration
     private let limiter = RequestLimiter()
     /// The rate limit of each user-owned node, in requests per second.
-    private static let ownedRate = 500
+    private static let ownedNodeRateLimit = 500
     /// Multiplies the leader timeout while a quorum is reachable, because busy voters may need several elections.
     private static let electionFactor = 4
 
@@ -86,9 +86,9 @@ package struct RoutingHandler: RPCHandler {
         self.leaderTimeout = leaderTimeout
     }
 
-    package func answerAtOnce(_ request: RPCRequest) -> ByteBuffer? { routes.answerAtOnce(request) }
+    package func answerInline(_ request: RPCRequest) -> ByteBuffer? { routes.answerInline(request) }
 
-    package func mayWait(_ request: RPCRequest) -> Bool { routes.mayWait(request) }
+    package func mayDeferReply(_ request: RPCRequest) -> Bool { routes.mayDeferReply(request) }
 
     /// Whether a request, or the one that it wraps, streams until its caller disconnects.
     package func isEndless(_ request: RPCRequest) -> Bool {
@@ -105,7 +105,7 @@ package struct RoutingHandler: RPCHandler {
         try routes.gate?.admit(call.request)
         guard call.peer.owner != nil else { return try await handleAdmitted(call) }
         try await authenticator.admit(owned: call.request)
-        try await limiter.run(for: UserID(rawValue: call.peer.commonName), perSecond: Self.ownedRate) {
+        try await limiter.run(for: UserID(rawValue: call.peer.commonName), perSecond: Self.ownedNodeRateLimit) {
             try await handleAdmitted(call)
         }
     }
@@ -131,7 +131,7 @@ package struct RoutingHandler: RPCHandler {
     /// How a call reached this agent.
     private enum Arrival: Equatable {
         case fromCaller
-        case passedOn(ForwardedCall.Target)
+        case forwarded(ForwardedCall.Target)
     }
 
     private func route(_ call: DeclaredCall, _ arrival: Arrival) async throws {
@@ -142,13 +142,13 @@ package struct RoutingHandler: RPCHandler {
     }
 
     private func routeAdmitted(_ call: DeclaredCall, _ arrival: Arrival) async throws {
-        guard call.method.effect != .read, call.evidence != .recorded, await authenticator.recordsActs else {
-            return try await bringWithinSites(call, arrival)
+        guard call.method.effect != .read, call.evidence != .recorded, await authenticator.auditsOnLeader else {
+            return try await dispatchWithRedirect(call, arrival)
         }
-        try await askLeader(call, arrival, elseHere: false) { call in
+        try await sendToLeader(call, arrival, fallsBackToLocal: false) { call in
             try routes.admit(call.rpc.request, to: call.method)
             try await authenticator.record(call.rpc.request, call.method, call.evidence) {
-                try await bringToPlace(call, .passedOn(.leader))
+                try await dispatch(call, .forwarded(.leader))
             }
         }
     }
@@ -156,50 +156,50 @@ package struct RoutingHandler: RPCHandler {
     /// Routes a call, and follows at most one data-residency redirect.
     ///
     /// A leader outside a job's allowed sites redirects the call instead of relaying the job's data.
-    private func bringWithinSites(_ call: DeclaredCall, _ arrival: Arrival) async throws {
+    private func dispatchWithRedirect(_ call: DeclaredCall, _ arrival: Arrival) async throws {
         do {
-            try await bringReviewed(call, arrival)
+            try await dispatchAndFilter(call, arrival)
         } catch let failure as RPCFailure where failure.reason.code == .dataResidency && arrival == .fromCaller {
             guard let other = failure.reason.node, call.method.flow != .bothWays else { throw failure }
-            if other == node { try await answer(call) } else { try await askHolder(call, other, elseHere: false) }
+            if other == node { try await answer(call) } else { try await sendToHolder(call, other, fallsBackToLocal: false) }
         }
     }
 
     /// Lets the route filter the reply before the caller gets it.
-    private func bringReviewed(_ call: DeclaredCall, _ arrival: Arrival) async throws {
+    private func dispatchAndFilter(_ call: DeclaredCall, _ arrival: Arrival) async throws {
         guard let review = try routes.route(of: call.rpc.method).review else {
-            return try await bringToPlace(call, arrival)
+            return try await dispatch(call, arrival)
         }
-        let held = HeldReply()
-        let inner = RPCCall(request: call.rpc.request, deadline: call.rpc.deadline, sink: held)
-        try await bringToPlace(DeclaredCall(rpc: inner, method: call.method, evidence: call.evidence), arrival)
-        if let bytes = held.bytes { call.rpc.sink.reply(try await review(bytes, call.rpc.request)) }
+        let buffer = BufferedReply()
+        let inner = RPCCall(request: call.rpc.request, deadline: call.rpc.deadline, sink: buffer)
+        try await dispatch(DeclaredCall(rpc: inner, method: call.method, evidence: call.evidence), arrival)
+        if let bytes = buffer.bytes { call.rpc.sink.reply(try await review(bytes, call.rpc.request)) }
     }
 
-    private func bringToPlace(_ call: DeclaredCall, _ arrival: Arrival) async throws {
-        if arrival == .passedOn(.holder) { return try await answer(call) }
+    private func dispatch(_ call: DeclaredCall, _ arrival: Arrival) async throws {
+        if arrival == .forwarded(.holder) { return try await answer(call) }
         switch call.method.place {
         case .here: try await answer(call)
-        case .leader: try await askLeader(call, arrival, elseHere: false)
-        case .leaderElseHere: try await askLeader(call, arrival, elseHere: true)
-        case .namedNode(let elseHere):
+        case .leader: try await sendToLeader(call, arrival, fallsBackToLocal: false)
+        case .leaderElseHere: try await sendToLeader(call, arrival, fallsBackToLocal: true)
+        case .namedNode(let fallsBackToLocal):
             let name = call.subject.name
             // The handler reports an unknown name.
-            let named = NodeID(rawValue: name)
-            if named == node || !routes.directory.nodes.contains(named) && routes.directory.uplinks[named] == nil {
+            let targetNode = NodeID(rawValue: name)
+            if targetNode == node || !routes.directory.nodes.contains(targetNode) && routes.directory.uplinks[targetNode] == nil {
                 try await answer(call)
             } else {
-                try await askHolder(call, named, elseHere: elseHere)
+                try await sendToHolder(call, targetNode, fallsBackToLocal: fallsBackToLocal)
             }
-        case .jobsNode(let elseHere):
+        case .jobsNode(let fallsBackToLocal):
             let reference = call.subject.name
             switch reference.isEmpty ? .nobody : await routing.holder(ofJob: reference, for: call.rpc.peer.viewer) {
             case .here: try await answer(call)
-            case .at(let holder): try await askHolder(call, holder, elseHere: elseHere)
+            case .at(let holder): try await sendToHolder(call, holder, fallsBackToLocal: fallsBackToLocal)
             case .nobody, .unknown:
                 // The leader knows the newest jobs. If the call has already reached it, its answer is final.
                 if arrival == .fromCaller {
-                    try await askLeader(call, arrival, elseHere: true)
+                    try await sendToLeader(call, arrival, fallsBackToLocal: true)
                 } else {
                     try await answer(call)
                 }
@@ -219,38 +219,38 @@ package struct RoutingHandler: RPCHandler {
         )
     }
 
-    private func askHolder(_ call: DeclaredCall, _ holder: NodeID, elseHere: Bool) async throws {
+    private func sendToHolder(_ call: DeclaredCall, _ holder: NodeID, fallsBackToLocal: Bool) async throws {
         // Answer locally during a partition. Forwarding would hang just when the user is investigating the outage.
-        if elseHere, call.method.scope != .output, await routing.isCutOff(holder) { return try await answer(call) }
+        if fallsBackToLocal, call.method.scope != .output, await routing.isCutOff(holder) { return try await answer(call) }
         do {
             try await forward(call.forwarded(to: .holder), call.method, to: holder, answering: call.rpc.sink)
-        } catch let failure as RPCFailure where elseHere && call.mayBeAnsweredElsewhere(after: failure) {
+        } catch let failure as RPCFailure where fallsBackToLocal && call.mayBeAnsweredElsewhere(after: failure) {
             // Try the leader: the job's earlier nodes give their output to a voter, which this node may not be.
             if call.method.scope == .output, case .at(let leader) = await routing.leader(), leader != holder {
-                return try await askHolder(call, leader, elseHere: true)
+                return try await sendToHolder(call, leader, fallsBackToLocal: true)
             }
             try await answer(call)
         }
     }
 
     /// Sends a call to the leader; `asLeader` replaces the plain handler if this agent leads.
-    private func askLeader(
+    private func sendToLeader(
         _ call: DeclaredCall,
         _ arrival: Arrival,
-        elseHere: Bool,
+        fallsBackToLocal: Bool,
         asLeader: ((DeclaredCall) async throws -> Void)? = nil
     ) async throws {
         // Counted from the first refusal, or a slow old leader would use up the time for the election.
         var firstRefusal: ContinuousClock.Instant?
         var timeout = leaderTimeout
         // The failure of an attempt that may have been carried out.
-        var interruption: RPCFailure?
+        var ambiguousFailure: RPCFailure?
         // Every attempt sends the same request, so that a submission is deduplicated.
-        lazy var repeatable = call.method.idempotentForm(call.rpc.request)
+        lazy var idempotentRequest = call.method.idempotentForm(call.rpc.request)
         while true {
             let refusal: RPCFailure
             switch await routing.leader() {
-            case .here where elseHere:
+            case .here where fallsBackToLocal:
                 // A deposed leader must not serve stale reads.
                 if await routing.isUpToDate() { return try await answer(call) }
                 refusal = RPCFailure(
@@ -263,21 +263,21 @@ package struct RoutingHandler: RPCHandler {
             case .here:
                 // An earlier leader may have carried it out, so it must have the same idempotency key.
                 let call =
-                    firstRefusal == nil ? call : call.replacingPayload(by: (repeatable ?? call.rpc.request).payload)
+                    firstRefusal == nil ? call : call.replacingPayload(by: (idempotentRequest ?? call.rpc.request).payload)
                 guard let asLeader else { return try await answer(call) }
                 return try await asLeader(call)
             case .at(let leader) where arrival == .fromCaller:
                 do {
-                    return try await pass(call, repeatable, to: leader)
+                    return try await forwardToLeader(call, idempotentRequest, to: leader)
                 } catch let failure as RPCFailure
-                    where failure.wasNotBegun || elseHere && call.mayBeAnsweredElsewhere(after: failure)
+                    where failure.wasNotBegun || fallsBackToLocal && call.mayBeAnsweredElsewhere(after: failure)
                 {
                     refusal = failure
                 } catch let failure as RPCFailure where failure.code == .unavailable {
                     // The leader may have died during the call. Retry only once, since `unavailable` may also be its
                     // actual reply.
-                    guard repeatable != nil, interruption == nil else { throw failure }
-                    interruption = failure
+                    guard idempotentRequest != nil, ambiguousFailure == nil else { throw failure }
+                    ambiguousFailure = failure
                     refusal = failure
                 }
             case .at(let leader):
@@ -298,8 +298,8 @@ package struct RoutingHandler: RPCHandler {
                 )
                 if arrival != .fromCaller { throw refusal }
             }
-            if elseHere { return try await answer(call) }
-            if let firstRefusal, ContinuousClock.now >= firstRefusal + timeout { throw interruption ?? refusal }
+            if fallsBackToLocal { return try await answer(call) }
+            if let firstRefusal, ContinuousClock.now >= firstRefusal + timeout { throw ambiguousFailure ?? refusal }
             firstRefusal = firstRefusal ?? ContinuousClock.now
             // An election takes tens of milliseconds, and this is the only place that waits for one.
             try await Task.sleep(for: .milliseconds(10))
@@ -310,17 +310,17 @@ package struct RoutingHandler: RPCHandler {
     ///
     /// Otherwise a hung or partitioned leader would hold its callers until the connection times out. It may still
     /// execute the call later, which is why the call must be idempotent.
-    private func pass(_ call: DeclaredCall, _ repeatable: RPCRequest?, to leader: NodeID) async throws {
-        guard let repeatable else {
+    private func forwardToLeader(_ call: DeclaredCall, _ idempotentRequest: RPCRequest?, to leader: NodeID) async throws {
+        guard let idempotentRequest else {
             return try await forward(call.forwarded(to: .leader), call.method, to: leader, answering: call.rpc.sink)
         }
         let method = call.method
-        let forwarded = ForwardedCall(request: repeatable, flow: .once, target: .leader, deadline: call.rpc.deadline)
-        let held = HeldReply()
+        let forwarded = ForwardedCall(request: idempotentRequest, flow: .once, target: .leader, deadline: call.rpc.deadline)
+        let buffer = BufferedReply()
         do {
             try await withThrowingTaskGroup { group in
                 group.addTask(name: "call.forward") {
-                    try await forward(forwarded, method, to: leader, answering: held)
+                    try await forward(forwarded, method, to: leader, answering: buffer)
                 }
                 group.addTask(name: "call.watch") {
                     var pause: Duration = .milliseconds(100)
@@ -339,10 +339,10 @@ package struct RoutingHandler: RPCHandler {
             }
         } catch {
             // The reply may have arrived while the call was being abandoned.
-            guard let bytes = held.bytes else { throw error }
+            guard let bytes = buffer.bytes else { throw error }
             return call.rpc.sink.reply(bytes)
         }
-        if let bytes = held.bytes { call.rpc.sink.reply(bytes) }
+        if let bytes = buffer.bytes { call.rpc.sink.reply(bytes) }
     }
 
     private func forward(
@@ -394,7 +394,7 @@ package struct RoutingHandler: RPCHandler {
         let path: [NodeID] = forward.via.map(NodeID.init(rawValue:)) + [sender]
         let inner = RPCCall(request: request, deadline: call.deadline, sink: call.sink, incoming: call.incoming)
         let declared = DeclaredCall(rpc: inner, method: method, evidence: evidence)
-        let arrival = Arrival.passedOn(forward.target == .holder ? .holder : .leader)
+        let arrival = Arrival.forwarded(forward.target == .holder ? .holder : .leader)
         try await CallPath.$nodes.withValue(path) {
             // A user-owned node writes no audit entries, so the calls that it forwards are audited here.
             guard call.peer.owner != nil else { return try await route(declared, arrival) }

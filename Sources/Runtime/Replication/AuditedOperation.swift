@@ -11,27 +11,27 @@ package final class AuditedOperation: Sendable {
     /// The user's request.
     ///
     /// It is cleared when the call ends, because tasks that the handler started may outlive it.
-    private let act: Mutex<UserRequest?>
+    private let userRequest: Mutex<UserRequest?>
 
-    private init(_ act: UserRequest) { self.act = Mutex(act) }
+    private init(_ userRequest: UserRequest) { self.userRequest = Mutex(userRequest) }
 
     /// Runs the handler of an audited operation.
-    package static func with(_ act: UserRequest, _ body: @Sendable () async throws -> Void) async throws {
-        let running = AuditedOperation(act)
-        defer { running.act.withLock { $0 = nil } }
-        try await $current.withValue(running) { try await body() }
+    package static func with(_ userRequest: UserRequest, _ body: @Sendable () async throws -> Void) async throws {
+        let operation = AuditedOperation(userRequest)
+        defer { operation.userRequest.withLock { $0 = nil } }
+        try await $current.withValue(operation) { try await body() }
     }
 
     /// The current task's operation, for a handler that changes only the audit log.
-    package static var present: UserRequest? { current?.act.withLock { $0 } }
+    package static var currentRequest: UserRequest? { current?.userRequest.withLock { $0 } }
 
     /// Wraps a user's command with the audit information for the log.
     func attributed(_ command: Command) -> Command {
-        act.withLock { act in
-            guard let present = act, command.isUserRequest else { return command }
+        userRequest.withLock { userRequest in
+            guard let request = userRequest, command.isUserRequest else { return command }
             // Each command of an operation gets its own nonce.
-            act?.stamp?.nonce &+= 1
-            return .attributed(.ofUser(act: present, command: command))
+            userRequest?.stamp?.nonce &+= 1
+            return .attributed(.ofUser(act: request, command: command))
         }
     }
 }

@@ -23,7 +23,7 @@ package final class ChangeHub: Sendable {
             number += 1
             return number
         }
-        let subscription = Subscription(id: id, hub: self, hearsAll: toAll)
+        let subscription = Subscription(id: id, hub: self, wakesOnAnyChange: toAll)
         subscriptions.withLock { $0[id] = subscription }
         return subscription
     }
@@ -54,21 +54,21 @@ package final class ChangeHub: Sendable {
     package final class Subscription: Sendable {
         private let id: UInt64
         private let hub: ChangeHub
-        private let hearsAll: Bool
+        private let wakesOnAnyChange: Bool
         private let pending = Mutex<Set<JobID>>([])
         private let signal: AsyncStream<Void>.Continuation
         /// Yields whenever something changed since `take` was called.
         package let changes: AsyncStream<Void>
 
-        fileprivate init(id: UInt64, hub: ChangeHub, hearsAll: Bool) {
+        fileprivate init(id: UInt64, hub: ChangeHub, wakesOnAnyChange: Bool) {
             self.id = id
             self.hub = hub
-            self.hearsAll = hearsAll
+            self.wakesOnAnyChange = wakesOnAnyChange
             (changes, signal) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
         }
 
         fileprivate func add(_ jobs: [JobID]) {
-            guard hearsAll || !jobs.isEmpty else { return }
+            guard wakesOnAnyChange || !jobs.isEmpty else { return }
             pending.withLock { $0.formUnion(jobs) }
             wake()
         }

@@ -50,10 +50,10 @@ package struct ClusterRecovery: Sendable {
         var membership = persisted.snapshot.metadata.membership
         var state = try ReplicaDisk.state(of: persisted.snapshot)
         var (decisions, forgotten): ([NumberedDecision], [JobID]) = ([], [])
-        var produced = ReplicaRecords()
+        var replayedRecords = ReplicaRecords()
         for entry in persisted.entries {
             var accepted: [Acceptance] = []
-            defer { produced.add(accepted, after: state, at: entry.index) }
+            defer { replayedRecords.add(accepted, after: state, at: entry.index) }
             switch entry.payload {
             case .empty: break
             case .membership(let next, _): membership = next
@@ -88,7 +88,7 @@ package struct ClusterRecovery: Sendable {
             )
         }
         node = record.node
-        records = produced.waiting
+        records = replayedRecords.waiting
         self.membership = membership
         self.state = state
         self.decisions = decisions
@@ -154,7 +154,7 @@ package struct ClusterRecovery: Sendable {
     ///
     /// Messages for the old ID reach nobody, and the new lineage rejects all other traffic from old members. Gossip
     /// gets a new key for the same reason.
-    package func beginning(
+    package func initialBatch(
         lineage: UInt64,
         member: RaftMemberID,
         keyring: GossipKeyring,
@@ -208,14 +208,14 @@ package struct ClusterRecovery: Sendable {
         let countsText = counts.filter { $0.0 > 0 }.map { "\($0.0) \($0.1)" }.joined(separator: ", ")
         var lines = isRestore ? [] : ["voters: \(names(of: membership.voters))"]
         if membership.isJoint { lines.append("voters before: \(names(of: membership.outgoingVoters))") }
-        let made = lastTime.map { ", made \($0) (\(max(.zero, now - $0).text) ago)" } ?? ""
-        lines.append("last entry: \(lastIndex)\(made)")
+        let ageText = lastTime.map { ", made \($0) (\(max(.zero, now - $0).text) ago)" } ?? ""
+        lines.append("last entry: \(lastIndex)\(ageText)")
         lines.append("jobs: \(countsText.isEmpty ? "none" : countsText)")
         let elsewhere = jobsElsewhere
         if !elsewhere.isEmpty {
-            let some = elsewhere.prefix(20).map { "\($0.specification.name) (\($0.node?.rawValue ?? "?"))" }
+            let listedJobs = elsewhere.prefix(20).map { "\($0.specification.name) (\($0.node?.rawValue ?? "?"))" }
             let rest = elsewhere.count > 20 ? " and \(elsewhere.count - 20) more" : ""
-            lines.append("on other nodes: \(some.joined(separator: ", "))\(rest)")
+            lines.append("on other nodes: \(listedJobs.joined(separator: ", "))\(rest)")
         }
         return lines
     }

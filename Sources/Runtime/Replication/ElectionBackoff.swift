@@ -16,17 +16,17 @@ struct ElectionBackoff {
     /// It makes the default timeout one second, which still allows many elections before a node's lease expires.
     private static let factorLimit = 4
     /// How long the timeout stays raised after the last short term.
-    private static let memory = Duration.seconds(60)
+    private static let resetDelay = Duration.seconds(60)
 
     /// Records that a term has a leader, idempotently; returns whether the timeout was raised.
     mutating func hasLeader(in term: Term, at now: ContinuousClock.Instant, isHandedOver: Bool = false) -> Bool {
         guard leadership?.term != term else { return false }
         defer { leadership = (term, now) }
         guard let leadership, !isHandedOver, now < leadership.since + Self.shortTerm else { return false }
-        let before = factor(at: now)
-        factor = min(before * 2, Self.factorLimit)
+        let previousFactor = factor(at: now)
+        factor = min(previousFactor * 2, Self.factorLimit)
         raisedAt = now
-        return factor > before
+        return factor > previousFactor
     }
 
     /// Records that the connection to the leader has ended.
@@ -34,6 +34,6 @@ struct ElectionBackoff {
 
     /// The multiplier for the configured election timeout.
     func factor(at now: ContinuousClock.Instant) -> Int {
-        raisedAt.map { now < $0 + Self.memory } == true ? factor : 1
+        raisedAt.map { now < $0 + Self.resetDelay } == true ? factor : 1
     }
 }

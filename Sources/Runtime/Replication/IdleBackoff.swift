@@ -7,7 +7,7 @@ import Synchronization
 /// keeps its normal period, so reactions to a change are never delayed.
 package final class IdleBackoff: Sendable {
     /// The kinds of change that a pass must react to.
-    package enum Concern: Sendable {
+    package enum WakeScope: Sendable {
         /// The leader, and all state except jobs.
         case cluster
         /// The leader, and all state including jobs.
@@ -16,8 +16,8 @@ package final class IdleBackoff: Sendable {
 
     private struct State {
         var isLeaderKnown = false
-        var stirred: (cluster: ContinuousClock.Instant, jobs: ContinuousClock.Instant) = (.now, .now)
-        var sleepers: [UInt64: (concern: Concern, task: Task<Void, any Error>)] = [:]
+        var lastChange: (cluster: ContinuousClock.Instant, jobs: ContinuousClock.Instant) = (.now, .now)
+        var sleepers: [UInt64: (scope: WakeScope, task: Task<Void, any Error>)] = [:]
         var lastSleeperID: UInt64 = 0
     }
 
@@ -34,18 +34,18 @@ package final class IdleBackoff: Sendable {
     /// Whether a task is sleeping beyond its normal period.
     var hasSleepers: Bool { state.withLock { !$0.sleepers.isEmpty } }
 
-    /// Whether ``wait(_:minding:)`` would currently use the idle period.
-    package func isIdle(minding concern: Concern) -> Bool { state.withLock { isIdle($0, concern) } }
+    /// Whether ``wait(_:wakingOn:)`` would currently use the idle period.
+    package func isIdle(wakingOn scope: WakeScope) -> Bool { state.withLock { isIdle($0, scope) } }
 
-    private func isIdle(_ state: State, _ concern: Concern) -> Bool {
-        state.isLeaderKnown && (concern == .cluster ? state.stirred.cluster : state.stirred.jobs) + delay <= .now
+    private func isIdle(_ state: State, _ scope: WakeScope) -> Bool {
+        state.isLeaderKnown && (scope == .cluster ? state.lastChange.cluster : state.lastChange.jobs) + delay <= .now
     }
 
     /// Sleeps until the next ``Ticker`` tick of `period`, or a later one when idle; throws when cancelled.
     ///
-    /// A caller with work in progress passes nil as `concern`, and always keeps its period.
-    package func wait(_ period: Duration, minding concern: Concern?) async throws {
-        guard let concern, let (number, sleeper) = beginNap(minding: concern) else {
+    /// A caller with work in progress passes nil as `scope`, and always keeps its period.
+    package func wait(_ period: Duration, wakingOn scope: WakeScope?) async throws {
+        guard let scope, let (number, sleeper) = beginIdleSleep(wakingOn: scope) else {
             return try await Ticker.wait(period)
         }
         let result = await withTaskCancellationHandler {
@@ -57,22 +57,22 @@ package final class IdleBackoff: Sendable {
         if case .failure = result { try await Ticker.wait(period) }
     }
 
-    private func beginNap(minding concern: Concern) -> (UInt64, Task<Void, any Error>)? {
+    private func beginIdleSleep(wakingOn scope: WakeScope) -> (UInt64, Task<Void, any Error>)? {
         state.withLock { state in
-            guard isIdle(state, concern) else { return nil }
+            guard isIdle(state, scope) else { return nil }
             let sleeper = Task(name: "idle backoff") { [period] in try await Ticker.wait(period) }
             state.lastSleeperID += 1
-            state.sleepers[state.lastSleeperID] = (concern, sleeper)
+            state.sleepers[state.lastSleeperID] = (scope, sleeper)
             return (state.lastSleeperID, sleeper)
         }
     }
 
     /// Reports a change; a `cluster` change wakes every sleeper.
-    func noteChange(_ news: Concern) {
+    func noteChange(_ changedScope: WakeScope) {
         let sleepers = state.withLock { state in
-            state.stirred.jobs = .now
-            if news == .cluster { state.stirred.cluster = state.stirred.jobs }
-            return state.sleepers.values.filter { news == .cluster || $0.concern == .jobs }
+            state.lastChange.jobs = .now
+            if changedScope == .cluster { state.lastChange.cluster = state.lastChange.jobs }
+            return state.sleepers.values.filter { changedScope == .cluster || $0.scope == .jobs }
         }
         for sleeper in sleepers { sleeper.task.cancel() }
     }
@@ -85,11 +85,11 @@ package final class IdleBackoff: Sendable {
 
 extension Command {
     /// Whether the command changes only jobs.
-    var isOfJobs: Bool {
+    var changesOnlyJobs: Bool {
         switch self {
         case .job(.prune): false
         case .job, .flow, .checkpoint, .copy, .steer, .migration, .function, .gang, .dataset(.reportImage): true
-        case .attributed(.ofUser(_, let command)), .attributed(.ofNode(_, let command)): command.isOfJobs
+        case .attributed(.ofUser(_, let command)), .attributed(.ofNode(_, let command)): command.changesOnlyJobs
         default: false
         }
     }

@@ -49,16 +49,16 @@ struct LoggedCommand {
         command = unpacked
     }
 
-    /// Encodes the command, and compresses it if it exceeds an entry and `mayPack` is set.
+    /// Encodes the command, and compresses it if it exceeds an entry and `mayCompress` is set.
     ///
     /// The result may still be too long.
     ///
-    /// `spare` reserves bytes for data that is added to the command later.
-    func encoded(mayPack: Bool = false, spare: Int = 0) throws -> [UInt8] {
+    /// `reservedBytes` reserves bytes for data that is added to the command later.
+    func encoded(mayCompress: Bool = false, reservedBytes: Int = 0) throws -> [UInt8] {
         var bytes = [Self.version]
         var body = try StateCoding.encode(command)
-        let isLong = Self.headerBytes + body.count + spare > RaftConfiguration.absoluteProposalByteLimit
-        if mayPack, isLong, body.count + spare <= Self.commandByteLimit {
+        let isLong = Self.headerBytes + body.count + reservedBytes > RaftConfiguration.absoluteProposalByteLimit
+        if mayCompress, isLong, body.count + reservedBytes <= Self.commandByteLimit {
             var parts = PackedParts()
             try parts.append(command)
             bytes = [Self.packedVersion]
@@ -79,7 +79,7 @@ final class ProposalWaiter {
     var deadline: ContinuousClock.Instant
     var outcomes: [Outcome] = []
     /// The commands' position in the log, once the leader has reported it.
-    var place: LogPlace?
+    var position: LogPosition?
     private var continuation: CheckedContinuation<[Outcome], any Error>?
 
     init(
@@ -141,7 +141,7 @@ struct ForwardQueue {
     mutating func ended() { callsInFlight -= 1 }
 
     /// Removes and returns the unsent proposals after a change of leader.
-    mutating func giveUp() -> [ProposalWaiter] {
+    mutating func removeUnsent() -> [ProposalWaiter] {
         defer { waiting = [] }
         return waiting.map(\.waiter)
     }
@@ -181,7 +181,7 @@ struct OpenProposals {
     }
 
     /// Fails every waiter.
-    mutating func endAll(with error: any Error) {
+    mutating func failAll(with error: any Error) {
         for waiter in waiters.values { waiter.resume(with: .failure(error)) }
         waiters = [:]
     }
@@ -194,15 +194,15 @@ struct OpenProposals {
     }
 
     /// Tells proposers whose place in the log was taken by another entry to try again.
-    mutating func endLost(appliedThrough applied: LogIndex) {
+    mutating func failOverwritten(appliedThrough applied: LogIndex) {
         for waiter in waiters.values {
-            guard let place = waiter.place, place.lastIndex <= applied else { continue }
+            guard let position = waiter.position, position.lastIndex <= applied else { continue }
             end(waiter, with: .failure(LostProposal(outcomes: waiter.outcomes)))
         }
     }
 
     /// Fails the waiters whose deadline has passed.
-    mutating func endLate(at now: ContinuousClock.Instant, with error: @autoclosure () -> any Error) {
+    mutating func failExpired(at now: ContinuousClock.Instant, with error: @autoclosure () -> any Error) {
         for waiter in waiters.values where waiter.deadline <= now { end(waiter, with: .failure(error())) }
     }
 
@@ -233,8 +233,8 @@ struct OpenProposals {
     /// Fails the proposals that are queued for any other member, so that they are retried.
     mutating func leaderIs(_ leader: RaftMemberID) {
         for other in forwards.keys where other != leader {
-            for waiter in forwards[other]?.giveUp() ?? [] {
-                end(waiter, with: .failure(ForwardingError.notTaken("another member leads now")))
+            for waiter in forwards[other]?.removeUnsent() ?? [] {
+                end(waiter, with: .failure(ForwardingError.notAppended("another member leads now")))
             }
         }
     }
@@ -274,7 +274,7 @@ package struct ReplicaStatus: Sendable {
     package var isLeader: Bool { leader == member }
 
     /// Whether this member leads or has heard a leader within three seconds, not counting an announced pause.
-    package func hearsLeader(at now: ContinuousClock.Instant) -> Bool {
+    package func hasLeaderContact(at now: ContinuousClock.Instant) -> Bool {
         isLeader || [lastLeaderContact, leaderHeardUntil].contains { $0.map { now < $0 + .seconds(3) } == true }
     }
 }

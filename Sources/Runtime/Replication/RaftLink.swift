@@ -8,13 +8,13 @@ package protocol RaftLink: Sendable {
     /// Forwards proposals to the leader, which appends them in order and then replies.
     ///
     /// - Throws: ``ForwardingError``.
-    func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> LogPlace
+    func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> LogPosition
 }
 
 /// The position of proposals in the log.
 ///
 /// They are committed if the entry applied at that index has this term, and lost otherwise.
-package struct LogPlace: Sendable, Equatable {
+package struct LogPosition: Sendable, Equatable {
     /// The leader's term when it appended them.
     package var term: UInt64
     /// The index of the last proposal.
@@ -29,7 +29,7 @@ package struct LogPlace: Sendable, Equatable {
 /// Why forwarding proposals failed.
 package enum ForwardingError: Error, Sendable, Equatable {
     /// They were not appended, and are safe to retry.
-    case notTaken(String)
+    case notAppended(String)
     /// They may be in the leader's log, or on the way there.
     case unknown(String)
 }
@@ -38,7 +38,7 @@ package enum ForwardingError: Error, Sendable, Equatable {
 package struct NoLink: RaftLink {
     package func send(_ messages: [Raft.Message]) {}
 
-    package func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> LogPlace {
-        throw .notTaken("this agent has no link to other agents")
+    package func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> LogPosition {
+        throw .notAppended("this agent has no link to other agents")
     }
 }

@@ -10,7 +10,7 @@ extension Replica {
     package func archive() async -> any JobArchive {
         if history.unwrittenJobCount > 0 {
             try? await history.write()
-            await history.settled()
+            await history.waitForWrites()
         }
         return store.archive
     }
@@ -63,30 +63,30 @@ extension Replica {
                 )
             } else if parent.role.isGang {
                 reference = try parent.id(ofMember: index).rawValue
-            } else if let turn = try parent.name(ofRun: index) {
-                reference = "\(parent.submitter)/\(turn)"
+            } else if let runName = try parent.name(ofRun: index) {
+                reference = "\(parent.submitter)/\(runName)"
             } else if let task = try parent.task(at: parent.position(ofTask: index)) {
                 return try await job(task.id) ?? task
             }
         }
         let viewer = visibility
-        let wanted = QualifiedName(reference)
+        let qualifiedName = QualifiedName(reference)
         let found = Result { try state.resolve(reference, for: .present) }
-        let known = try? found.get()
-        if let known, known.id.rawValue == reference { return known }
-        let named = known?.specification.name == wanted.name ? known : nil
+        let stateMatch = try? found.get()
+        if let stateMatch, stateMatch.id.rawValue == reference { return stateMatch }
+        let nameMatch = stateMatch?.specification.name == qualifiedName.name ? stateMatch : nil
         // The caller's own job comes before those of others, however long ago it ended.
-        if viewer.isPrivate, wanted.owner == nil, let user = viewer.user, named?.submitter != user,
-            let own = try await archived(QualifiedName(wanted.name, of: user), for: viewer)
+        if viewer.isPrivate, qualifiedName.owner == nil, let user = viewer.user, nameMatch?.submitter != user,
+            let own = try await archived(QualifiedName(qualifiedName.name, of: user), for: viewer)
         {
             return own
         }
-        if let named { return named }
+        if let nameMatch { return nameMatch }
         if case .failure(let refusal as Refusal) = found, refusal.reason?.code == .ambiguousName { throw refusal }
         if let record = try await archived(.id(JobID(rawValue: reference))).first(where: viewer.includes) {
             return record
         }
-        if let record = try await archived(wanted, for: viewer) { return record }
+        if let record = try await archived(qualifiedName, for: viewer) { return record }
         if let number = JobNumber(reference) {
             if let record = try await job(numbered: number), viewer.includes(record) { return record }
             if number.value <= state.lastJobNumber { throw number.notFound }
@@ -110,18 +110,18 @@ extension Replica {
     private static let candidateLimit = 100
 
     /// The newest archived job of a name.
-    private func archived(_ wanted: QualifiedName, for viewer: Visibility) async throws -> JobRecord? {
+    private func archived(_ qualifiedName: QualifiedName, for viewer: Visibility) async throws -> JobRecord? {
         // The archive has no column for the owner, because 0.4.0 could not write to a table with one.
-        let owner = wanted.owner.map { #""submitter":"\#($0)""# } ?? ""
-        let limit = viewer.isPrivate && wanted.owner == nil ? Self.candidateLimit : 1
-        let matches = try await archived(.name(wanted.name, containing: owner), limit: limit)
-            .filter { viewer.includes($0) && wanted.owner ?? $0.submitter == $0.submitter }
-        try wanted.requireOneOwner(among: matches.map(\.submitter))
+        let owner = qualifiedName.owner.map { #""submitter":"\#($0)""# } ?? ""
+        let limit = viewer.isPrivate && qualifiedName.owner == nil ? Self.candidateLimit : 1
+        let matches = try await archived(.name(qualifiedName.name, containing: owner), limit: limit)
+            .filter { viewer.includes($0) && qualifiedName.owner ?? $0.submitter == $0.submitter }
+        try qualifiedName.requireOneOwner(among: matches.map(\.submitter))
         return matches.first
     }
 
     private func archived(_ query: ArchiveQuery, limit: Int = 1) async throws -> [JobRecord] {
-        if let source = followed?.source, case .id(let id) = query { return try await source.records(of: [id]) }
+        if let source = followedGroup?.source, case .id(let id) = query { return try await source.records(of: [id]) }
         guard state.lastArchived > 0 else { return [] }
         return try await archive().jobs(query, limit: limit).map {
             try StateCoding.decode(JobRecord.self, from: Array($0.record))

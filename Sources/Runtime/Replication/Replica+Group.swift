@@ -14,9 +14,9 @@ extension Replica {
     /// The leader, as far as this member knows.
     ///
     /// Unlike ``status``, this is cheap enough for every request.
-    package var leader: RaftMemberID? { followed?.leader ?? node.leader }
+    package var leader: RaftMemberID? { followedGroup?.leader ?? node.leader }
 
-    var membership: Raft.Membership { followed?.membership ?? node.membership }
+    var membership: Raft.Membership { followedGroup?.membership ?? node.membership }
 
     /// The member to ask for the lease.
     ///
@@ -47,14 +47,14 @@ extension Replica {
         let node = node
         return ReplicaStatus(
             member: member,
-            term: followed?.term ?? node.term,
+            term: followedGroup?.term ?? node.term,
             leader: leader,
             membership: membership,
             isAlone: isAlone,
             applied: applied,
             committed: node.commitIndex,
             lastIndex: node.lastIndex,
-            lastLeaderContact: [node.lastLeaderContact, ledUntil, followed?.contact].compactMap(\.self).max(),
+            lastLeaderContact: [node.lastLeaderContact, ledUntil, followedGroup?.contact].compactMap(\.self).max(),
             leaderHeardUntil: node.leaderHeardUntil,
             peers: node.peers,
             haltReason: haltReason
@@ -90,7 +90,7 @@ extension Replica {
             idleBackoff.noteChange(.jobs)
         }
         node.lostConnection(to: member, now: clock())
-        rearm()
+        rescheduleTimer()
     }
 
     /// Begins a change of the group's members; it is carried out when the entry of the returned index is committed.
@@ -105,16 +105,16 @@ extension Replica {
     }
 
     /// Hands leadership to another voter, as before a planned stop; returns when it is handed over or cannot be.
-    package func handOver(to heir: RaftMemberID? = nil) async {
+    package func handOver(to successor: RaftMemberID? = nil) async {
         guard node.isLeader, node.membership.voters.count > 1 else { return }
-        do throws(TransferError) { try node.transferLeadership(to: heir, now: clock()) } catch { return }
+        do throws(TransferError) { try node.transferLeadership(to: successor, now: clock()) } catch { return }
         pump()
         let deadline = clock() + node.configuration.electionTimeout * 2
         // A separate task, because sleeps return at once in a cancelled one, and the loop would starve incoming
         // messages.
-        let handing = Task(name: "replica.handover") {
+        let transferTask = Task(name: "replica.handover") {
             while node.isLeader, clock() < deadline { try? await Task.sleep(for: .milliseconds(5)) }
         }
-        await handing.value
+        await transferTask.value
     }
 }

@@ -31,18 +31,18 @@ extension Replica {
         samples: [JobSample] = [],
         in term: Term? = nil
     ) async throws -> [Outcome] {
-        assert(term != nil || !commands.contains(where: \.isOfLeadership), "the next leader may know better")
+        assert(term != nil || !commands.contains(where: \.isBoundToTerm), "the next leader may know better")
         history.add(samples)
         guard !commands.isEmpty else {
             try await history.write()
             return []
         }
-        if let source = followed?.source { return try await propose(commands, through: source) }
+        if let source = followedGroup?.source { return try await propose(commands, through: source) }
         // An older member would halt at an entry that it cannot read, so such commands are refused.
-        let objections = commands.map(state.objection(to:))
-        let admitted = zip(commands, objections).filter { $0.1 == nil }.map(\.0)
+        let refusals = commands.map(state.versionRefusal(to:))
+        let admitted = zip(commands, refusals).filter { $0.1 == nil }.map(\.0)
         var outcomes = admitted.isEmpty ? [] : try await log(admitted, in: term)[...]
-        return objections.map { $0.map(Outcome.refused) ?? outcomes.removeFirst() }
+        return refusals.map { $0.map(Outcome.refused) ?? outcomes.removeFirst() }
     }
 
     private func log(_ commands: [Command], in term: Term?) async throws -> [Outcome] {
@@ -61,14 +61,14 @@ extension Replica {
     }
 
     /// Throws a `Refusal` if the command, with room for a user's signature, is too large for a log entry.
-    package func requireRoom(for command: Command) throws { _ = try entry(of: command, number: 0, spare: 16 << 10) }
+    package func requireFitsInEntry(for command: Command) throws { _ = try entry(of: command, number: 0, reservedBytes: 16 << 10) }
 
-    private func entry(of command: Command, number: UInt64, spare: Int = 0) throws -> [UInt8] {
-        let mayPack = state.mayUse(.compressedEntries)
+    private func entry(of command: Command, number: UInt64, reservedBytes: Int = 0) throws -> [UInt8] {
+        let mayCompress = state.mayUse(.compressedEntries)
         let logged = LoggedCommand(proposer: member, number: number, command: command)
-        let bytes = try logged.encoded(mayPack: mayPack, spare: spare)
-        guard bytes.count + spare > raft.proposalByteLimit else { return bytes }
-        let limit = mayPack ? "4 MiB, and 1 MiB when compressed" : "1 MiB until all nodes are upgraded"
+        let bytes = try logged.encoded(mayCompress: mayCompress, reservedBytes: reservedBytes)
+        guard bytes.count + reservedBytes > raft.proposalByteLimit else { return bytes }
+        let limit = mayCompress ? "4 MiB, and 1 MiB when compressed" : "1 MiB until all nodes are upgraded"
         throw Refusal(
             .invalid,
             "The request is too large for one entry of the cluster's log, which holds \(limit). Put long "
@@ -88,8 +88,8 @@ extension Replica {
     ) async throws -> [Outcome] {
         var done: [Outcome] = []
         while true {
-            let rest = encoded.dropFirst(done.count).map { $0 }
-            let left = numbers.dropFirst(done.count)
+            let remainingCommands = encoded.dropFirst(done.count).map { $0 }
+            let remainingNumbers = numbers.dropFirst(done.count)
             if let haltReason { throw ReplicationError(isUnknown: false, description: haltReason) }
             if isClosed {
                 throw ReplicationError(isUnknown: false, description: "This agent has stopped; ask another one.")
@@ -110,7 +110,7 @@ extension Replica {
             }
             if node.isLeader {
                 do {
-                    return try await done + append(rest, left, deadline(of: began))
+                    return try await done + append(remainingCommands, remainingNumbers, deadline(of: began))
                 } catch let lost as LostProposal {
                     done += lost.outcomes
                 } catch let error as ProposalError {
@@ -118,10 +118,10 @@ extension Replica {
                 }
             } else if let leader = node.leader {
                 do {
-                    return try await done + forward(rest, left, to: leader, deadline(of: began))
+                    return try await done + forward(remainingCommands, remainingNumbers, to: leader, deadline(of: began))
                 } catch let lost as LostProposal {
                     done += lost.outcomes
-                } catch ForwardingError.notTaken(let reason) {
+                } catch ForwardingError.notAppended(let reason) {
                     try await waitForLeader(until: deadline(of: began), else: reason)
                 }
             } else {
@@ -143,7 +143,7 @@ extension Replica {
         let receipt = try node.propose(entries(of: encoded), now: clock())
         guard case .appended(let term, let range) = receipt else { throw LostProposal(outcomes: []) }
         return try await applied(numbers, deadline) { waiter in
-            waiter.place = LogPlace(term: term.rawValue, lastIndex: range.upperBound - 1)
+            waiter.position = LogPosition(term: term.rawValue, lastIndex: range.upperBound - 1)
             pumpUnlessWriting()
         }
     }
@@ -157,23 +157,23 @@ extension Replica {
         // Register the waiter first, because the entries may be applied here before the leader's reply arrives.
         try await applied(numbers, deadline) { waiter in
             proposals.enqueue((encoded, waiter), for: leader)
-            passOn(to: leader)
+            forwardNextBatch(to: leader)
         }
     }
 
-    private func passOn(to leader: RaftMemberID) {
+    private func forwardNextBatch(to leader: RaftMemberID) {
         let batch = proposals.takeBatch(for: leader)
         guard !batch.isEmpty else { return }
         Task(name: "replica.forward") {
             do throws(ForwardingError) {
-                let place = try await link.propose(batch.flatMap(\.encoded), to: leader)
-                for (_, waiter) in batch { waiter.place = place }
-                proposals.endLost(appliedThrough: applied)
+                let position = try await link.propose(batch.flatMap(\.encoded), to: leader)
+                for (_, waiter) in batch { waiter.position = position }
+                proposals.failOverwritten(appliedThrough: applied)
             } catch {
-                if case .notTaken = error { for (_, waiter) in batch { proposals.end(waiter, with: .failure(error)) } }
+                if case .notAppended = error { for (_, waiter) in batch { proposals.end(waiter, with: .failure(error)) } }
             }
             proposals.callEnded(leader)
-            passOn(to: leader)
+            forwardNextBatch(to: leader)
         }
     }
 
@@ -186,23 +186,23 @@ extension Replica {
         try await withCheckedThrowingContinuation { continuation in
             let waiter = ProposalWaiter(numbers, deadline: deadline, continuation)
             proposals.add(waiter)
-            rearm()
+            rescheduleTimer()
             start(waiter)
         }
     }
 
     /// Answers a forwarded proposal: appends it when this member leads.
-    package func take(_ proposals: [[UInt8]]) throws(ForwardingError) -> LogPlace {
+    package func take(_ proposals: [[UInt8]]) throws(ForwardingError) -> LogPosition {
         do {
             guard case .appended(let term, let range) = try node.propose(entries(of: proposals), now: clock()) else {
-                throw ForwardingError.notTaken("this agent does not lead")
+                throw ForwardingError.notAppended("this agent does not lead")
             }
             pumpUnlessWriting()
-            return LogPlace(term: term.rawValue, lastIndex: range.upperBound - 1)
+            return LogPosition(term: term.rawValue, lastIndex: range.upperBound - 1)
         } catch let error as ForwardingError {
             throw error
         } catch {
-            throw .notTaken("\(error)")
+            throw .notAppended("\(error)")
         }
     }
 
@@ -211,7 +211,7 @@ extension Replica {
         guard !isAlone, shutdownStart == nil else { return }
         shutdownStart = clock()
         proposals.shortenTimeouts(until: clock() + shutdownTimeout)
-        rearm()
+        rescheduleTimer()
     }
 
     /// The deadline of a proposal that started at this time.
@@ -248,5 +248,5 @@ extension Command {
     /// Whether the command is valid only in the term that decided it.
     ///
     /// In a later term it could run a job twice, because the next leader may have renewed the node's lease.
-    fileprivate var isOfLeadership: Bool { if case .node(.nodeLost) = self { true } else { false } }
+    fileprivate var isBoundToTerm: Bool { if case .node(.nodeLost) = self { true } else { false } }
 }

@@ -29,7 +29,7 @@ extension Replica {
         let deadline = clock() + limit
         while clock() < deadline, !Task.isCancelled {
             // Entries that the leader has truncated were never committed.
-            let known = max(index, node.commitIndex, min(firstLastIndex, node.lastIndex))
+            let known = max(index, node.commitIndex, min(lastIndexAtStartup, node.lastIndex))
             if leader != nil, applied >= known, isView || node.commitIndex > 0 { return true }
             try? await Task.sleep(for: .milliseconds(10))
         }

@@ -16,7 +16,7 @@ extension Replica {
     package func mayUse(_ feature: StateFeature) -> Bool { state.mayUse(feature) }
 
     /// Refuses an operation whose signature was already used, without copying the state.
-    package func requireNotReplayed(_ act: UserRequest) throws(Refusal) { try state.requireNotReplayed(act) }
+    package func requireNotReplayed(_ request: UserRequest) throws(Refusal) { try state.requireNotReplayed(request) }
 
     /// Appends another node's proposals, given the `site` and `role` from its certificate.
     ///
@@ -27,7 +27,7 @@ extension Replica {
         of other: NodeID,
         site: SiteID,
         role: NodeRole
-    ) throws(Refusal) -> LogPlace? {
+    ) throws(Refusal) -> LogPosition? {
         guard node.isLeader else { return nil }
         let isTrusted = !state.mayUse(.attributedCommands) || votes(other)
         let admitted = isTrusted ? proposals : try attributed(proposals, to: other, site, role)
@@ -47,7 +47,7 @@ extension Replica {
                 "node \(other) proposes what the leader cannot read; upgrade the older one"
             )
             guard var logged = try? LoggedCommand(decoding: bytes) else { throw unreadable }
-            if let objection = state.objection(to: logged.command) { throw objection }
+            if let refusal = state.versionRefusal(to: logged.command) { throw refusal }
             guard let record = state.node(other), record.state != .left, record.member == logged.proposer.rawValue
             else {
                 throw Refusal(
@@ -55,12 +55,12 @@ extension Replica {
                     "node \(other) is not member \(logged.proposer) of this cluster; join with --join"
                 )
             }
-            var isOwn = logged.command.mayCome(from: other)
+            var isAllowed = logged.command.mayBeSent(from: other)
             if case .node(.registerNode(let registration)) = logged.command {
-                isOwn =
-                    isOwn && (registration.member, registration.site, registration.role) == (record.member, site, role)
+                isAllowed =
+                    isAllowed && (registration.member, registration.site, registration.role) == (record.member, site, role)
             }
-            guard isOwn else {
+            guard isAllowed else {
                 throw Refusal(
                     .invalid,
                     "node \(other) may not propose this: a node may only report on itself, as its certificate "
@@ -76,13 +76,13 @@ extension Replica {
 
     /// Receives one member's messages, but accepts those of a leader or candidate only from a voter.
     ///
-    /// `isVouchedFor` means that other nodes confirm the sender as a voter, which a lagging log may not show.
+    /// `isConfirmedVoter` means that other nodes confirm the sender as a voter, which a lagging log may not show.
     ///
     /// - Returns: whether all were accepted.
-    package func receive(_ messages: [Raft.Message], isVouchedFor: Bool) -> Bool {
-        let taken = isVouchedFor ? messages : messages.filter(isTrusted)
-        receive(taken)
-        return taken.count == messages.count
+    package func receive(_ messages: [Raft.Message], isConfirmedVoter: Bool) -> Bool {
+        let acceptedMessages = isConfirmedVoter ? messages : messages.filter(isTrusted)
+        receive(acceptedMessages)
+        return acceptedMessages.count == messages.count
     }
 
     private func isTrusted(_ message: Raft.Message) -> Bool {

@@ -21,7 +21,7 @@ extension Replica {
     package func decisions(of job: JobID?, after sequence: UInt64 = 0, limit: Int) async throws -> [NumberedDecision] {
         // `write` logs its own failure. Ignore it here, so that reads still work when the disk is full.
         try? await history.write()
-        await history.settled()
+        await history.waitForWrites()
         return try await store.decisions(of: job, after: sequence, limit: limit)
     }
 
@@ -36,8 +36,8 @@ extension Replica {
 
     /// A problem message if the newest snapshot is larger than other members accept.
     package var snapshotProblem: String? {
-        guard pace.byteCount.last > raft.snapshotByteLimit else { return nil }
-        let size = ByteCount.bytes(Int64(pace.byteCount.last))
+        guard snapshotSchedule.byteCount.last > raft.snapshotByteLimit else { return nil }
+        let size = ByteCount.bytes(Int64(snapshotSchedule.byteCount.last))
         let limit = ByteCount.bytes(Int64(raft.snapshotByteLimit))
         return "The snapshot of the cluster's state takes \(size), and nodes accept at most \(limit): a new or lagging "
             + "node cannot catch up. Cancel waiting jobs, or lower limits.endedJobs."
@@ -55,45 +55,45 @@ extension Replica {
 
     /// Erases all applied entries from this node's files, keeping only the state, and records `number` in the store.
     package func eraseLog(noting number: Int) async throws {
-        forgetsThrough = applied
+        erasesThrough = applied
         await saveSnapshot()
-        guard forgetsThrough == nil else { throw StorageError(.failed, "No snapshot could be written.") }
+        guard erasesThrough == nil else { throw StorageError(.failed, "No snapshot could be written.") }
         try await store.erase(noting: number)
     }
 
     /// Starts saving a snapshot of the current state in the background, while the log keeps growing.
     func takeSnapshot() {
         wantsSnapshot = false
-        let forgotten = forgetsThrough
+        let eraseIndex = erasesThrough
         let state = state
-        guard !isView, snapshotting == nil, applied > pace.index || forgotten != nil,
+        guard !isView, snapshotting == nil, applied > snapshotSchedule.index || eraseIndex != nil,
             let metadata = node.snapshotMetadata(at: applied)
         else { return }
         snapshotting = Task(name: "replica.snapshot") {
-            await save(state, as: metadata, forgetting: forgotten)
+            await save(state, as: metadata, erasingThrough: eraseIndex)
             snapshotting = nil
         }
     }
 
-    private func save(_ state: ClusterState, as metadata: SnapshotMetadata, forgetting forgotten: LogIndex?) async {
-        let keepsNothing = isAlone || forgotten != nil
+    private func save(_ state: ClusterState, as metadata: SnapshotMetadata, erasingThrough eraseIndex: LogIndex?) async {
+        let keepsNothing = isAlone || eraseIndex != nil
         do {
             let snapshot = Raft.Snapshot(metadata: metadata, data: try await state.snapshot())
             // Wait first: a running write that fails requeues its batch.
-            await history.settled()
+            await history.waitForWrites()
             try await history.write()
             await writeRecords()
             try await store.save(ReplicaDisk.stored(snapshot), keeping: keepsNothing ? 0 : ReplicaDisk.keptEntries)
             _ = node.compact(to: snapshot, keeping: keepsNothing ? 0 : ReplicaDisk.keptBytes)
-            pace.noteSaved(snapshot)
+            snapshotSchedule.noteSaved(snapshot)
             snapshotJobCount = state.jobCount
             if let problem = snapshotProblem {
                 logger.error("state.snapshot.oversized", metadata: ["reason": "\(problem)"])
             }
-            if forgetsThrough == forgotten { forgetsThrough = nil }
+            if erasesThrough == eraseIndex { erasesThrough = nil }
         } catch {
             guard !isClosed else { return }
-            pace.noteFailure(at: applied)
+            snapshotSchedule.noteFailure(at: applied)
             logger.warning("state.snapshot.failed", metadata: ["error": "\(error)"])
         }
     }

@@ -6,20 +6,20 @@ package import Raft
 ///
 /// This usually applies to the last change before a stop, because the commit index is persisted only with later
 /// entries.
-struct UnsettledTrust {
+struct UncommittedTrustChange {
     let index: LogIndex
     let term: Term
     let command: Command
 
-    static func all(in persisted: PersistedState) -> [UnsettledTrust] {
-        persisted.entries.flatMap { entry -> [UnsettledTrust] in
+    static func all(in persisted: PersistedState) -> [UncommittedTrustChange] {
+        persisted.entries.flatMap { entry -> [UncommittedTrustChange] in
             guard entry.index > persisted.hardState.commit, case .proposal(let bytes) = entry.payload else { return [] }
             return ((try? SharedEntry.commands(in: bytes)) ?? []).compactMap { logged in
                 var command = logged.command
-                if case .attributed(.ofUser(_, let asked)) = command { command = asked }
+                if case .attributed(.ofUser(_, let innerCommand)) = command { command = innerCommand }
                 switch command {
                 case .trust(.revoke), .trust(.trust), .trust(.distrust), .user(.revokeKey), .user(.disableUser):
-                    return UnsettledTrust(index: entry.index, term: entry.term, command: command)
+                    return UncommittedTrustChange(index: entry.index, term: entry.term, command: command)
                 default: return nil
                 }
             }
@@ -46,11 +46,11 @@ extension Replica {
     /// The state that is used only to verify certificates.
     ///
     /// It includes the trust changes that were in the log at startup, until a leader commits or truncates them. Those
-    /// up to `settled` are left out, because the caller knows their outcome.
-    package func stateForTrust(settled: LogIndex = 0) -> (state: ClusterState, applied: LogIndex) {
-        unsettledTrust = unsettledTrust.filter { $0.index > applied && node.term(at: $0.index) == $0.term }
+    /// up to `resolvedThrough` are left out, because the caller knows their outcome.
+    package func stateForTrust(resolvedThrough: LogIndex = 0) -> (state: ClusterState, applied: LogIndex) {
+        uncommittedTrustChanges = uncommittedTrustChanges.filter { $0.index > applied && node.term(at: $0.index) == $0.term }
         var state = state
-        for change in unsettledTrust where change.index > settled { _ = state.apply(change.command) }
+        for change in uncommittedTrustChanges where change.index > resolvedThrough { _ = state.apply(change.command) }
         return (state, applied)
     }
 }

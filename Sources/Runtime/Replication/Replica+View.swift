@@ -47,34 +47,34 @@ struct FollowedGroup {
 // The replica of an owned node. It is not a member of the Raft group, and its state is a view that the leader sends.
 extension Replica {
     /// Whether this replica holds an owned node's view instead of the full state.
-    package var isView: Bool { followed != nil }
+    package var isView: Bool { followedGroup != nil }
 
     /// Turns this into an owned node's replica.
     ///
     /// Call it before any other use.
-    package func becomeView(of source: any ViewSource) { followed = FollowedGroup(source: source) }
+    package func becomeView(of source: any ViewSource) { followedGroup = FollowedGroup(source: source) }
 
     /// Applies an update from the leader.
     package func follow(_ update: ViewUpdate) {
         guard !isClosed else { return }
         let voters = update.voters.map { RaftMemberID(rawValue: $0) }
-        followed?.membership = Raft.Membership(voters: voters, learners: [member])
-        followed?.term = Term(rawValue: update.term)
-        followed?.leader = RaftMemberID(rawValue: update.leader)
-        followed?.contact = clock()
+        followedGroup?.membership = Raft.Membership(voters: voters, learners: [member])
+        followedGroup?.term = Term(rawValue: update.term)
+        followedGroup?.leader = RaftMemberID(rawValue: update.leader)
+        followedGroup?.contact = clock()
         applied = update.index
         if !update.changes.isEmpty { change(by: update.changes) }
         for waiter in exchange(&leaderWaiters, with: [:]).values { waiter.resume() }
     }
 
     /// Records that no more updates come.
-    package func loseLeader() { followed?.leader = nil }
+    package func loseLeader() { followedGroup?.leader = nil }
 
     /// Returns those of the given jobs that are not in the archive.
     ///
     /// The caller has already looked for them in the state.
     package func forgotten(among jobs: [JobID]) async throws -> [JobID] {
-        guard let source = followed?.source else { return try await archive().unknown(among: jobs) }
+        guard let source = followedGroup?.source else { return try await archive().unknown(among: jobs) }
         var known: Set<JobID> = []
         for start in stride(from: 0, to: jobs.count, by: 100) {
             known.formUnion(try await source.records(of: Array(jobs[start...].prefix(100))).map(\.id))
@@ -91,12 +91,12 @@ extension Replica {
             }
             let timeout = clock().duration(to: deadline(of: began))
             // An unstructured task, so that the proposal continues like any other if its proposer is cancelled.
-            let asking = Task(name: "replica.forward") { try await source.propose(commands, timeout: timeout) }
+            let proposalTask = Task(name: "replica.forward") { try await source.propose(commands, timeout: timeout) }
             do {
-                let (outcomes, index) = try await asking.value
+                let (outcomes, index) = try await proposalTask.value
                 while applied < index { try await waitForLeader(until: deadline(of: began), else: "") }
                 return outcomes
-            } catch ForwardingError.notTaken(let reason) {
+            } catch ForwardingError.notAppended(let reason) {
                 try await waitForLeader(until: deadline(of: began), else: reason)
             } catch {
                 let why = if case ForwardingError.unknown(let why) = error { why } else { "the leader fell silent" }

@@ -27,7 +27,7 @@ package actor Replica {
 
     var node: RaftNode
     /// Set only on a user-owned node, which gets its state from the leader and is not in the Raft group.
-    var followed: FollowedGroup?
+    var followedGroup: FollowedGroup?
     let store: any StateStoring
     let link: any RaftLink
     /// The Raft configuration before it is adjusted to the latency between sites.
@@ -45,14 +45,14 @@ package actor Replica {
     var historyTimer: Task<Void, Never>?
     var records = ReplicaRecords()
     var applied: LogIndex
-    var pace: SnapshotPace
+    var snapshotSchedule: SnapshotSchedule
     var wantsSnapshot = false
     /// The number of jobs in the last snapshot that this process wrote.
     var snapshotJobCount = Int.max
     /// The task that is writing a snapshot in the background, if any.
     var snapshotting: Task<Void, Never>?
     /// The index up to which the log must be compacted without keeping entries for lagging members; nil once done.
-    var forgetsThrough: LogIndex?
+    var erasesThrough: LogIndex?
     var workWaiters: [CheckedContinuation<Void, Never>] = []
 
     var proposals: OpenProposals
@@ -69,7 +69,7 @@ package actor Replica {
     package private(set) var haltReason: String?
     var isClosed = false
     private var wasLeader = false
-    private var wasResting = false
+    private var wasQuiescent = false
     private var knownLeader: RaftMemberID?
     /// The last member that was seen to lead.
     private(set) var lastLeader: RaftMemberID?
@@ -82,9 +82,9 @@ package actor Replica {
     /// Further ones are refused at once.
     let queueLimit = 10_000
     /// The last log index at startup; the previous process cannot have acted on a later entry.
-    let firstLastIndex: LogIndex
+    let lastIndexAtStartup: LogIndex
     /// Trust changes that were in the log at startup, and are neither applied nor truncated yet.
-    var unsettledTrust: [UnsettledTrust]
+    var uncommittedTrustChanges: [UncommittedTrustChange]
     /// How long a proposal may take before its outcome is reported as unknown.
     let proposalTimeout: Duration
     /// The proposal timeout while the agent is stopping.
@@ -93,13 +93,13 @@ package actor Replica {
 
     /// Loads the store, and throws if it is unreadable or was written by a newer version.
     ///
-    /// With an empty store, the replica bootstraps a new cluster if `founds` is set, and otherwise waits for a leader
+    /// With an empty store, the replica bootstraps a new cluster if `bootstraps` is set, and otherwise waits for a leader
     /// to add it. `seed` must differ at every start. `summary` encodes the fields that listings show for an archived
     /// job.
     package init(
         store: any StateStoring,
         link: any RaftLink = NoLink(),
-        founds: Bool = true,
+        bootstraps: Bool = true,
         raft: RaftConfiguration = RaftConfiguration(),
         metrics: AgentMetrics,
         logger: Logger,
@@ -109,11 +109,11 @@ package actor Replica {
         summary: @escaping @Sendable (JobRecord) -> [UInt8] = { _ in [] },
         clock: @escaping @Sendable () -> ContinuousClock.Instant = { .now }
     ) async throws {
-        let opened = try await ReplicaDisk.open(store, founds: founds)
+        let opened = try await ReplicaDisk.open(store, bootstraps: bootstraps)
         member = opened.member
         state = opened.state
         applied = opened.persisted.snapshot.metadata.index
-        pace = SnapshotPace(interval: snapshotInterval, after: opened.persisted.snapshot)
+        snapshotSchedule = SnapshotSchedule(interval: snapshotInterval, after: opened.persisted.snapshot)
         node = try RaftNode(
             id: opened.member,
             configuration: raft,
@@ -121,8 +121,8 @@ package actor Replica {
             seed: seed,
             now: clock()
         )
-        firstLastIndex = node.lastIndex
-        unsettledTrust = UnsettledTrust.all(in: opened.persisted)
+        lastIndexAtStartup = node.lastIndex
+        uncommittedTrustChanges = UncommittedTrustChange.all(in: opened.persisted)
         proposals = OpenProposals(seed: seed)
         self.store = store
         history = ReplicaHistory(store: store, logger: logger, summary: summary)
@@ -150,8 +150,8 @@ package actor Replica {
     /// Drains the Raft node's `Ready` values, and starts processing them.
     func pump() {
         guard haltReason == nil, !isClosed else { return }
-        let agreed = state.sites.electionTimeout
-        node.extendTimeouts(ownTimeout: max(agreed.longer, backedOffElectionTimeout), commonTimeout: agreed.shorter)
+        let clusterTimeout = state.sites.electionTimeout
+        node.extendTimeouts(ownTimeout: max(clusterTimeout.longer, backedOffElectionTimeout), commonTimeout: clusterTimeout.shorter)
         node.defersToOtherCandidates = state.sites.firstJoined != nil
         node.mayQuiesce = state.has(.quiescence)
         while let ready = node.ready() {
@@ -164,7 +164,7 @@ package actor Replica {
             }
         }
         noteLeadership()
-        rearm()
+        rescheduleTimer()
         guard !isWorking else { return }
         guard !work.isEmpty || wantsSnapshot else {
             if !history.isEmpty { scheduleHistory() }
@@ -181,17 +181,17 @@ package actor Replica {
 
     private func processWork() async {
         while haltReason == nil, !isClosed, !work.isEmpty || wantsSnapshot {
-            let taken = work
+            let readyValues = work
             work = []
-            var batch = ReplicaDisk.batch(of: taken)
-            if taken.contains(where: \.needsPersisting) {
-                let riding = history.take()
-                batch.add(riding)
+            var batch = ReplicaDisk.batch(of: readyValues)
+            if readyValues.contains(where: \.needsPersisting) {
+                let historyBatch = history.take()
+                batch.add(historyBatch)
                 do {
                     try await store.commit(batch)
-                    history.ended(riding, isWritten: true)
+                    history.ended(historyBatch, isWritten: true)
                 } catch {
-                    history.ended(riding, isWritten: false)
+                    history.ended(historyBatch, isWritten: false)
                     // A sole voter elects itself again at once, and would spin on a disk that stays full.
                     if lastFailure != nil { try? await Task.sleep(for: .milliseconds(100)) }
                     await reloadFromDisk(after: error)
@@ -199,10 +199,10 @@ package actor Replica {
                 }
                 lastFailure = nil
             }
-            for ready in taken { await finish(ready) }
+            for ready in readyValues { await finish(ready) }
             pump()
             if wantsSnapshot
-                || pace.isDue(at: applied, packedJobs: state.isLarge ? state.jobCount : 0, member: member.rawValue)
+                || snapshotSchedule.isDue(at: applied, packedJobs: state.isLarge ? state.jobCount : 0, member: member.rawValue)
             {
                 takeSnapshot()
             }
@@ -232,11 +232,11 @@ package actor Replica {
             applied = snapshot.metadata.index
             records.skip(to: state, at: applied)
             scheduleRecords()
-            pace.noteSaved(snapshot)
+            snapshotSchedule.noteSaved(snapshot)
             node.applied(through: applied)
             idleBackoff.noteChange(.cluster)
             listener?(state.changedJobs(since: before))
-            proposals.endLost(appliedThrough: applied)
+            proposals.failOverwritten(appliedThrough: applied)
         } catch {
             halt("The leader's snapshot cannot be read: \(error)")
         }
@@ -255,18 +255,18 @@ package actor Replica {
             }
             applied = entry.index
             records.add(accepted, after: state, at: applied)
-            pace.noteApplied(entry)
+            snapshotSchedule.noteApplied(entry)
         }
         scheduleRecords()
         node.applied(through: applied)
-        proposals.endLost(appliedThrough: applied)
+        proposals.failOverwritten(appliedThrough: applied)
     }
 
     private func apply(_ logged: LoggedCommand) -> Acceptance? {
         let outcome = state.apply(logged.command)
         if let acceptance = outcome.acceptance {
             history.add(acceptance)
-            idleBackoff.noteChange(logged.command.isOfJobs ? .jobs : .cluster)
+            idleBackoff.noteChange(logged.command.changesOnlyJobs ? .jobs : .cluster)
             listener?(acceptance.changed + acceptance.pruned)
         }
         if logged.proposer == member { proposals.applied(logged.number, outcome) }
@@ -301,16 +301,16 @@ package actor Replica {
         }
         // The outcome is unknown, because other members may have stored the entries that this one could not.
         let unknown = "It is not known whether the change was made: \(error)"
-        proposals.endAll(with: isAlone ? error : ReplicationError(isUnknown: true, description: unknown))
+        proposals.failAll(with: isAlone ? error : ReplicationError(isUnknown: true, description: unknown))
         failReads()
         noteLeadership()
-        rearm()
+        rescheduleTimer()
     }
 
     private func halt(_ reason: String) {
         haltReason = reason
         logger.critical("replica.standstill", metadata: ["reason": "\(reason)"])
-        proposals.endAll(with: ReplicationError(isUnknown: true, description: reason))
+        proposals.failAll(with: ReplicationError(isUnknown: true, description: reason))
         failReads()
         ticker?.task.cancel()
         ticker = nil
@@ -345,9 +345,9 @@ package actor Replica {
             leaderWaiters = [:]
             for waiter in waiting.values { waiter.resume() }
         }
-        if node.isQuiescent != wasResting {
-            wasResting = node.isQuiescent
-            logger.debug(wasResting ? "leader.rests" : "leader.woke")
+        if node.isQuiescent != wasQuiescent {
+            wasQuiescent = node.isQuiescent
+            logger.debug(wasQuiescent ? "leader.rests" : "leader.woke")
         }
         guard node.isLeader != wasLeader else { return }
         wasLeader = node.isLeader
@@ -358,7 +358,7 @@ package actor Replica {
     // MARK: Time
 
     /// Sets the timer for the next Raft deadline or proposal timeout; a single node needs no heartbeat.
-    func rearm() {
+    func rescheduleTimer() {
         let node = node
         if node.isLeader { ledUntil = node.lastLeaderContact }
         var next = node.isLeader && node.membership.isOnly(member) ? nil : node.deadline
@@ -380,7 +380,7 @@ package actor Replica {
         ticker = nil
         let now = clock()
         node.tick(now: now)
-        proposals.endLate(
+        proposals.failExpired(
             at: now,
             with: ReplicationError(
                 isUnknown: true,
@@ -400,7 +400,7 @@ package actor Replica {
             isUnknown: true,
             description: "It is not known whether the change was made: this agent stops. Ask another one."
         )
-        proposals.endAll(with: unknown)
+        proposals.failAll(with: unknown)
         failReads()
         ticker?.task.cancel()
         ticker = nil

@@ -17,7 +17,7 @@ enum ReplicaDisk {
     }
 
     /// Loads a store, and initialises an empty one.
-    static func open(_ store: any StateStoring, founds: Bool) async throws -> Opened {
+    static func open(_ store: any StateStoring, bootstraps: Bool) async throws -> Opened {
         var stored = try await store.load()
         let member: RaftMemberID
         if let number = stored.member {
@@ -29,8 +29,8 @@ enum ReplicaDisk {
         }
         if stored.hardState == nil {
             // The store is empty, or from a release without Raft, whose commands become the group's initial state.
-            let (state, last) = try alone(stored)
-            if founds || last > 0 {
+            let (state, last) = try replayPreRaftLog(stored)
+            if bootstraps || last > 0 {
                 let metadata = SnapshotMetadata(
                     index: last,
                     term: Term(rawValue: last == 0 ? 0 : 1),
@@ -47,7 +47,7 @@ enum ReplicaDisk {
     }
 
     /// Replays the log of a single-node release without Raft, whose entries are plain commands.
-    private static func alone(_ stored: StoredState) throws -> (ClusterState, LogIndex) {
+    private static func replayPreRaftLog(_ stored: StoredState) throws -> (ClusterState, LogIndex) {
         var state = ClusterState()
         if let snapshot = stored.snapshot { state = try StateCoding.decode(ClusterState.self, from: snapshot.state) }
         for entry in stored.entries {
@@ -59,16 +59,16 @@ enum ReplicaDisk {
 
     static func persisted(_ stored: StoredState) throws -> PersistedState {
         var persisted = PersistedState(founding: Raft.Membership())
-        if let bytes = stored.hardState { persisted.hardState = try reading { try HardState.decode(bytes.span) } }
+        if let bytes = stored.hardState { persisted.hardState = try decodeOrReportDamage { try HardState.decode(bytes.span) } }
         if let snapshot = stored.snapshot {
-            let metadata = try reading { try SnapshotMetadata.decode(snapshot.metadata.span) }
+            let metadata = try decodeOrReportDamage { try SnapshotMetadata.decode(snapshot.metadata.span) }
             persisted.snapshot = Snapshot(metadata: metadata, data: snapshot.state)
         }
-        persisted.entries = try stored.entries.map { entry in try reading { try Entry.decode(entry.command.span) } }
+        persisted.entries = try stored.entries.map { entry in try decodeOrReportDamage { try Entry.decode(entry.command.span) } }
         return persisted
     }
 
-    private static func reading<Value>(_ decode: () throws -> Value) throws -> Value {
+    private static func decodeOrReportDamage<Value>(_ decode: () throws -> Value) throws -> Value {
         do { return try decode() } catch {
             throw StorageError(
                 .damaged,
@@ -120,7 +120,7 @@ extension StateBatch {
     }
 
     /// Requeues a batch that could not be written, ahead of newer history.
-    mutating func putBack(_ other: StateBatch) {
+    mutating func requeue(_ other: StateBatch) {
         decisions = other.decisions + decisions
         samples = other.samples + samples
         archived = other.archived + archived

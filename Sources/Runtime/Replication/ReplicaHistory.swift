@@ -47,7 +47,7 @@ final class ReplicaHistory {
     /// Finishes the write of a batch from `take`; an unwritten batch is requeued ahead of newer history.
     func ended(_ taken: StateBatch, isWritten: Bool) {
         guard !taken.isEmpty else { return }
-        if isWritten { unwrittenJobCount -= taken.archived.count } else { batch.putBack(taken) }
+        if isWritten { unwrittenJobCount -= taken.archived.count } else { batch.requeue(taken) }
         writes -= 1
         guard writes == 0 else { return }
         let waiting = waiters
@@ -74,7 +74,7 @@ final class ReplicaHistory {
     /// Waits for the writes in progress.
     ///
     /// On a busy node, another write may have begun when it returns.
-    func settled() async {
+    func waitForWrites() async {
         if writes > 0 { await withCheckedContinuation { waiters.append($0) } }
     }
 }

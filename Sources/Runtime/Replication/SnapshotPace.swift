@@ -4,7 +4,7 @@ import Raft
 ///
 /// That is when the log has grown by the size of the last snapshot, up to a bound, so the cost per entry does not grow
 /// with the state.
-struct SnapshotPace {
+struct SnapshotSchedule {
     /// The minimum number of entries between snapshots, which is lowered when entries are large.
     private let interval: UInt64
     /// The log index of the newest snapshot.
@@ -15,11 +15,11 @@ struct SnapshotPace {
     private(set) var byteCount: (last: Int, since: Int)
 
     /// No snapshot is due before this entry.
-    private var retry: LogIndex = 0
+    private var retryIndex: LogIndex = 0
 
     /// Roughly the bytes of log in one default interval when each entry holds one command.
-    private static let longLog = 512 << 10
-    private static let longestLog = 8 << 20
+    private static let largeLogBytes = 512 << 10
+    private static let maximumLogBytes = 8 << 20
 
     init(interval: Int, after snapshot: Raft.Snapshot) {
         self.interval = UInt64(max(1, interval))
@@ -31,11 +31,11 @@ struct SnapshotPace {
     ///
     /// Members are staggered, because a quorum that writes snapshots at the same time cannot answer the leader.
     func isDue(at applied: LogIndex, packedJobs: Int = 0, member: UInt64 = 0) -> Bool {
-        let packed = packedJobs * (256 + Int(member % 251))
+        let packedThreshold = packedJobs * (256 + Int(member % 251))
         // Entries with many commands or tasks take long to replay, so fewer of them suffice.
-        let entries = byteCount.since >= Self.longLog ? max(interval / 32, min(interval, 32)) : interval
-        return applied >= max(index + entries, retry)
-            && byteCount.since >= max(min(byteCount.last, Self.longestLog), packed)
+        let entries = byteCount.since >= Self.largeLogBytes ? max(interval / 32, min(interval, 32)) : interval
+        return applied >= max(index + entries, retryIndex)
+            && byteCount.since >= max(min(byteCount.last, Self.maximumLogBytes), packedThreshold)
     }
 
     mutating func noteApplied(_ entry: Entry) { byteCount.since += entry.byteCount }
@@ -49,6 +49,6 @@ struct SnapshotPace {
     /// Schedules a retry after half the interval.
     mutating func noteFailure(at applied: LogIndex) {
         index = max(index, applied - min(applied, interval / 2))
-        retry = index + interval
+        retryIndex = index + interval
     }
 }

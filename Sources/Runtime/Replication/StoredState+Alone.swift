@@ -3,7 +3,7 @@ import Storage
 
 extension StoredState {
     /// Whether this is the log of a single-node cluster; false for an empty store.
-    package func isOfAgentAlone() throws -> Bool {
+    package func isSingleNodeCluster() throws -> Bool {
         // The earliest releases were single-node only, and stored no Raft terms.
         guard let member, hardState != nil else { return nextIndex > 1 }
         let persisted = try ReplicaDisk.persisted(self)

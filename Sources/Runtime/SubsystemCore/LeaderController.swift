@@ -22,7 +22,7 @@ package protocol LeaderController: Sendable {
     var pause: Duration { get }
 
     /// Whether a change to these jobs should trigger an immediate pass; false by default.
-    func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool
+    func isTriggered(by jobs: [JobID], in state: ClusterState) -> Bool
 
     /// Runs one reconcile pass.
     ///
@@ -41,7 +41,7 @@ extension LeaderController {
     package var pause: Duration { .zero }
 
     /// Only the clock starts a pass.
-    package func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool { false }
+    package func isTriggered(by jobs: [JobID], in state: ClusterState) -> Bool { false }
 
     /// Proposes the commands unchanged.
     package func propose(_ commands: [Command], to replica: Replica, in term: Term) async throws -> [Outcome] {
@@ -60,11 +60,11 @@ package struct LeaderView: Sendable {
     /// Nodes that gossip suspects.
     package var suspects: Set<NodeID>
     /// The suspects, and the nodes that have not renewed their lease for a while.
-    package var doubted: Set<NodeID>
+    package var unresponsiveNodes: Set<NodeID>
     /// Members whose certificates are about to be revoked.
-    package var shutOut: Set<RaftMemberID>
+    package var membersBeingRevoked: Set<RaftMemberID>
     /// The current time on the monotonic clock of `liveness` and `group`.
-    package var steady: ContinuousClock.Instant
+    package var monotonicNow: ContinuousClock.Instant
     package var now: Timestamp
     /// Returns the given number of random bytes for a key.
     package var secret: @Sendable (Int) throws -> [UInt8]

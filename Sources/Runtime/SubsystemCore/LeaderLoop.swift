@@ -14,7 +14,7 @@ package actor LeaderLoop: Service {
     private struct Slot {
         var controller: any LeaderController
         var isDue = true
-        var isQuiescent = false
+        var isCoolingDown = false
     }
 
     private let controllers: [any LeaderController]
@@ -28,7 +28,7 @@ package actor LeaderLoop: Service {
     private var term: Term?
     private var tickCount = 0
     private var lastTick: ContinuousClock.Instant?
-    private var isPassing = false
+    private var isPassRunning = false
 
     package init(
         _ controllers: [any LeaderController],
@@ -48,7 +48,7 @@ package actor LeaderLoop: Service {
     package nonisolated func run() async throws {
         await cancelWhenGracefulShutdown { [self] in
             await withDiscardingTaskGroup { group in
-                group.addTask(name: "leader.pass") { for await _ in self.wakes.stream { await self.passOverDue() } }
+                group.addTask(name: "leader.pass") { for await _ in self.wakes.stream { await self.runDueControllers() } }
                 group.addTask(name: "leader.urged") {
                     for await _ in self.leadership.passRequests.stream { await self.pass() }
                 }
@@ -59,8 +59,8 @@ package actor LeaderLoop: Service {
 
     /// Runs every controller, due or not, after any pass that is in progress.
     func pass() async {
-        for index in slots.indices { (slots[index].isDue, slots[index].isQuiescent) = (true, false) }
-        await passOverDue()
+        for index in slots.indices { (slots[index].isDue, slots[index].isCoolingDown) = (true, false) }
+        await runDueControllers()
     }
 
     // MARK: What is due
@@ -71,11 +71,11 @@ package actor LeaderLoop: Service {
         let isLate = lastTick.map { $0.duration(to: .now) > Self.tickPeriod * 2 } ?? false
         lastTick = .now
         wake { isLate || tickCount.isMultiple(of: max(1, Int($0.period / Self.tickPeriod))) }
-        try? await replica.idleBackoff.wait(Self.tickPeriod, minding: concern)
+        try? await replica.idleBackoff.wait(Self.tickPeriod, wakingOn: concern)
     }
 
     /// The changes that must wake the idle loop; nil if it must keep ticking for other nodes, machines or pending jobs.
-    func concern() async -> IdleBackoff.Concern? {
+    func concern() async -> IdleBackoff.WakeScope? {
         guard await replica.leadingTerm != nil else { return .cluster }
         let state = await replica.state
         guard state.isStandalone else { return nil }
@@ -87,39 +87,39 @@ package actor LeaderLoop: Service {
     private func note(_ changed: [JobID]) async {
         guard await replica.leadingTerm != nil else { return }
         let state = await replica.state
-        wake { $0.isConcerned(by: changed, in: state) }
+        wake { $0.isTriggered(by: changed, in: state) }
     }
 
     private func wake(_ isDue: (any LeaderController) -> Bool) {
         for index in slots.indices where isDue(slots[index].controller) { slots[index].isDue = true }
-        if slots.contains(where: { $0.isDue && !$0.isQuiescent }) { wakes.continuation.yield() }
+        if slots.contains(where: { $0.isDue && !$0.isCoolingDown }) { wakes.continuation.yield() }
     }
 
-    private func rest(_ index: Int) {
+    private func startCooldown(_ index: Int) {
         let pause = slots[index].controller.pause
         guard pause > .zero else { return }
-        slots[index].isQuiescent = true
+        slots[index].isCoolingDown = true
         Task(name: "leader.rest") {
             try? await Task.sleep(for: pause)
-            slots[index].isQuiescent = false
+            slots[index].isCoolingDown = false
             wake { _ in false }
         }
     }
 
     // MARK: Doing it
 
-    private func passOverDue() async {
-        guard !isPassing else { return }
-        isPassing = true
-        defer { isPassing = false }
+    private func runDueControllers() async {
+        guard !isPassRunning else { return }
+        isPassRunning = true
+        defer { isPassRunning = false }
         guard let term = await leadership.follow(), await replica.isUpToDate(isUnhurried: true) else { return }
         if term != self.term { (self.term, slots) = (term, controllers.map { Slot(controller: $0) }) }
         var view = await leadership.view(in: term)
-        for index in slots.indices where slots[index].isDue && !slots[index].isQuiescent {
-            guard let present = view else { return }
+        for index in slots.indices where slots[index].isDue && !slots[index].isCoolingDown {
+            guard let currentView = view else { return }
             slots[index].isDue = false
-            rest(index)
-            if await reconcile(index, at: present, in: term) { view = await leadership.view(in: term) }
+            startCooldown(index)
+            if await reconcile(index, at: currentView, in: term) { view = await leadership.view(in: term) }
         }
         wake { _ in false }
     }
@@ -129,7 +129,7 @@ package actor LeaderLoop: Service {
         var controller = slots[index].controller
         do {
             let steps = try controller.steps(view)
-            if !steps.isEmpty { try await carryOut(steps, of: controller, in: term) }
+            if !steps.isEmpty { try await execute(steps, of: controller, in: term) }
             slots[index].controller = controller
             return !steps.isEmpty
         } catch {
@@ -141,7 +141,7 @@ package actor LeaderLoop: Service {
         }
     }
 
-    private func carryOut(_ steps: [LeaderStep], of controller: any LeaderController, in term: Term) async throws {
+    private func execute(_ steps: [LeaderStep], of controller: any LeaderController, in term: Term) async throws {
         var proposals: [(command: Command, notice: Logger.Message?, metadata: Logger.Metadata)] = []
         for step in steps {
             switch step {

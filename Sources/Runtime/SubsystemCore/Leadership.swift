@@ -16,7 +16,7 @@ package actor Leadership {
     private let fencing: FencingConfiguration
     private let logger: Logger
     private let now: @Sendable () -> Timestamp
-    private let steady: @Sendable () -> ContinuousClock.Instant
+    private let monotonicNow: @Sendable () -> ContinuousClock.Instant
     /// Nodes that gossip suspects; nothing new is placed on them.
     private let suspects: @Sendable () async -> Set<NodeID>
 
@@ -25,7 +25,7 @@ package actor Leadership {
     /// Nodes that are being declared lost: their lease is not renewed any more.
     private var pendingLosses: Set<NodeID> = []
     /// Members whose certificates are being revoked, each with the time by which the replicated state will show it.
-    private var shutOut: [RaftMemberID: ContinuousClock.Instant] = [:]
+    private var membersBeingRevoked: [RaftMemberID: ContinuousClock.Instant] = [:]
 
     /// No new jobs are placed on a node that has been silent for this long.
     ///
@@ -46,7 +46,7 @@ package actor Leadership {
         self.suspects = suspects
         self.logger = logger
         self.now = now
-        self.steady = replica.clock
+        self.monotonicNow = replica.clock
     }
 
     // MARK: Asked by the nodes
@@ -56,36 +56,36 @@ package actor Leadership {
     /// The result is the last log index. The node uses the lease only after applying that entry, so it has seen every
     /// earlier decision about it. `pause` announces by how much its next request will be delayed.
     package func renew(_ node: NodeID, keeping revision: UInt64 = 0, pause: Duration = .zero) async -> LogIndex? {
-        let heard = steady()
+        let requestTime = monotonicNow()
         await replica.wasAsked(by: node, pause: pause)
-        if let end = await replica.lastIndexOfStalledSoleVoter, await !replica.state.isSettling {
+        if let end = await replica.lastIndexOfStalledSoleVoter, await !replica.state.awaitsOldLeases {
             // A sole voter that cannot write may still renew leases. No other member can declare the node lost, and a
             // new term restarts the node's timeout.
             guard !pendingLosses.contains(node) else { return nil }
-            liveness?.recordContact(from: node, confirmedRevision: revision, pause: pause, at: heard)
+            liveness?.recordContact(from: node, confirmedRevision: revision, pause: pause, at: requestTime)
             return end
         }
         guard await replica.isUpToDate(isUnhurried: true), let term = await replica.leadingTerm,
-            await !replica.state.isSettling
+            await !replica.state.awaitsOldLeases
         else { return nil }
         beginLeadership(term)
         // No suspension between the check and the renewal: the node cannot be declared lost until the new lease
         // expires, and every earlier decision about it is already in the log.
         guard liveness?.term == term, !pendingLosses.contains(node) else { return nil }
-        liveness?.recordContact(from: node, confirmedRevision: revision, pause: pause, at: heard)
+        liveness?.recordContact(from: node, confirmedRevision: revision, pause: pause, at: requestTime)
         return await replica.lastIndex
     }
 
     /// Nodes that get no new jobs, because gossip suspects them or they have not renewed their lease for a while.
-    package func doubted(_ state: ClusterState) async -> Set<NodeID> { await suspects().union(silent(in: state)) }
+    package func unresponsiveNodes(_ state: ClusterState) async -> Set<NodeID> { await suspects().union(overdueNodes(in: state)) }
 
-    private func silent(in state: ClusterState) -> [NodeID] {
-        state.nodes.filter { $0.state.isLive && $0.node != node && isAsking($0.node) == false }.map(\.node)
+    private func overdueNodes(in state: ClusterState) -> [NodeID] {
+        state.nodes.filter { $0.state.isLive && $0.node != node && isRenewingLease($0.node) == false }.map(\.node)
     }
 
     /// Whether a node renews its lease on time; nil if this member does not lead.
-    package func isAsking(_ node: NodeID) -> Bool? {
-        liveness.map { $0.silence(of: node, at: steady()) <= silenceLimit }
+    package func isRenewingLease(_ node: NodeID) -> Bool? {
+        liveness.map { $0.silence(of: node, at: monotonicNow()) <= silenceLimit }
     }
 
     /// When a node last asked for its lease; nil when this member does not lead.
@@ -100,7 +100,7 @@ package actor Leadership {
     private func beginLeadership(_ term: Term) {
         // A delayed caller may still pass an earlier term.
         if let liveness, liveness.term >= term { return }
-        liveness = NodeLiveness(configuration: fencing, term: term, leadingSince: steady())
+        liveness = NodeLiveness(configuration: fencing, term: term, leadingSince: monotonicNow())
         pendingLosses = []
     }
 
@@ -122,20 +122,20 @@ package actor Leadership {
         // The status is read first, so the state is at least as new as its applied index.
         let group = await replica.status
         let state = await replica.state
-        let moment = steady()
+        let moment = monotonicNow()
         // A single node sends no lease requests.
         liveness?.recordContact(from: node, confirmedRevision: group.isAlone ? state.sites.revision : 0, at: moment)
         guard group.isLeader, group.term == term, let liveness, liveness.term == term else { return nil }
-        shutOut = shutOut.filter { $0.value > moment }
+        membersBeingRevoked = membersBeingRevoked.filter { $0.value > moment }
         return LeaderView(
             node: node,
             state: state,
             group: group,
             liveness: liveness,
             suspects: suspects,
-            doubted: suspects.union(silent(in: state)),
-            shutOut: Set(shutOut.keys),
-            steady: moment,
+            unresponsiveNodes: suspects.union(overdueNodes(in: state)),
+            membersBeingRevoked: Set(membersBeingRevoked.keys),
+            monotonicNow: moment,
             now: now(),
             secret: { try SecureRandom.bytes($0) }
         )
@@ -147,10 +147,10 @@ package actor Leadership {
         let contact = lastContact(with: other)
         let state = await replica.state
         guard let record = state.node(other) else { return }
-        let timeout = state.timeout(supposedOf: record)
+        let timeout = state.partitionTimeout(assumedFor: record)
         // Nothing is awaited between this check and the verdict, so no renewal comes between them.
         guard let liveness, liveness.term == term, liveness.lastContact(with: other) == contact,
-            liveness.mayBeDeclaredLost(other, siteTimeout: timeout, at: steady())
+            liveness.mayBeDeclaredLost(other, siteTimeout: timeout, at: monotonicNow())
         else { return }
         pendingLosses.insert(other)
         defer { pendingLosses.remove(other) }
@@ -175,18 +175,18 @@ package actor Leadership {
     package func demoteVoter(of node: NodeID, within limit: Duration = .seconds(5)) async -> Bool {
         guard let record = await replica.state.node(node), record.member != replica.member.rawValue else { return true }
         let member = RaftMemberID(rawValue: record.member)
-        let begin = steady()
+        let begin = monotonicNow()
         let end = begin + limit
         // A voter that has just failed still looks responsive, so only replies from now on count.
-        while await !canDecide(without: member, heardSince: begin) {
-            guard steady() < end, !Task.isCancelled, await replica.leadingTerm != nil else { return false }
+        while await !hasQuorum(without: member, respondingSince: begin) {
+            guard monotonicNow() < end, !Task.isCancelled, await replica.leadingTerm != nil else { return false }
             try? await Task.sleep(for: .milliseconds(20))
         }
         // Exclude the member for longer than the revocation takes to replicate. After that, the state excludes it.
-        shutOut[member] = end + .seconds(10)
+        membersBeingRevoked[member] = end + .seconds(10)
         while await replica.status.membership.isVoter(member) {
-            guard steady() < end, !Task.isCancelled, await replica.leadingTerm != nil else {
-                shutOut[member] = nil
+            guard monotonicNow() < end, !Task.isCancelled, await replica.leadingTerm != nil else {
+                membersBeingRevoked[member] = nil
                 return false
             }
             requestPass()
@@ -196,11 +196,11 @@ package actor Leadership {
     }
 
     /// Whether a quorum of the other voters has answered since `moment`.
-    private func canDecide(without member: RaftMemberID, heardSince moment: ContinuousClock.Instant) async -> Bool {
+    private func hasQuorum(without member: RaftMemberID, respondingSince moment: ContinuousClock.Instant) async -> Bool {
         let status = await replica.status
         guard status.membership.isVoter(member) else { return true }
         let others = status.membership.voters.filter { $0 != member }
-        let heard = Set(status.peers.filter { $0.contact > moment }.map(\.id)).union([status.member])
-        return others.count { heard.contains($0) } > others.count / 2
+        let respondingMembers = Set(status.peers.filter { $0.contact > moment }.map(\.id)).union([status.member])
+        return others.count { respondingMembers.contains($0) } > others.count / 2
     }
 }

@@ -59,9 +59,9 @@ package func repeatUntilShutdown(every period: Duration, _ body: @escaping @Send
 package func repeatUntilShutdown(
     every period: Duration,
     unless idleBackoff: IdleBackoff,
-    _ body: @escaping @Sendable () async -> IdleBackoff.Concern?
+    _ body: @escaping @Sendable () async -> IdleBackoff.WakeScope?
 ) async {
     await cancelWhenGracefulShutdown {
-        while !Task.isCancelled { try? await idleBackoff.wait(period, minding: await body()) }
+        while !Task.isCancelled { try? await idleBackoff.wait(period, wakingOn: await body()) }
     }
 }

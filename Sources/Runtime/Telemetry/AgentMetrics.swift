@@ -101,16 +101,16 @@ package struct AgentMetrics: Sendable {
         jobs.byName.withLock { byName in
             guard byName.count < registry.seriesLimit || byName[key] != nil else { return }
             var meters = byName[key] ?? []
-            for case (let rank, let value?) in values.enumerated() {
-                if rank == meters.count {
-                    let (label, sentence) = Self.jobGauges[rank]
-                    registry.describe(label, sentence)
+            for case (let index, let value?) in values.enumerated() {
+                if index == meters.count {
+                    let (label, helpText) = Self.jobGauges[index]
+                    registry.describe(label, helpText)
                     meters.append(
                         Meter(label: label, dimensions: [("job", name), ("user", user.rawValue)], factory: registry)
                     )
                     byName[key] = meters
                 }
-                meters[rank].set(value)
+                meters[index].set(value)
             }
         }
     }
@@ -122,8 +122,8 @@ package struct AgentMetrics: Sendable {
         jobs.byName.withLock { byName in
             if byName[key]?.count != values.count {
                 for meter in byName[key] ?? [] { meter.destroy() }
-                byName[key] = Self.gpuGauges.prefix(values.count).map { label, sentence in
-                    registry.describe(label, sentence)
+                byName[key] = Self.gpuGauges.prefix(values.count).map { label, helpText in
+                    registry.describe(label, helpText)
                     return Meter(label: label, dimensions: [("job", name), ("user", user.rawValue)], factory: registry)
                 }
             }

@@ -8,7 +8,7 @@ package struct CopyMetrics: Sendable {
     package let spared: Counter
     package let copied: Counter
     package let declined: Counter
-    package let underWay: Meter
+    package let inFlight: Meter
     package let checked: Counter
     package let damaged: Counter
     package let replaced: Counter
@@ -31,7 +31,7 @@ package struct CopyMetrics: Sendable {
             "Copies of checkpoints that this node could not take, for lack of space or because every source was "
                 + "damaged."
         )
-        underWay = registry.meter(
+        inFlight = registry.meter(
             "godwit_checkpoint_copies_under_way",
             "Copies of checkpoints that are on their way here now."
         )

@@ -20,31 +20,31 @@ package final class MetricsRegistry: MetricsFactory, Sendable {
     package init(seriesLimit: Int = 4096) { self.seriesLimit = seriesLimit }
 
     /// Declares what a metric means: the `# HELP` line.
-    package func describe(_ name: String, _ sentence: String) {
-        state.withLock { $0.help[sanitized(name)] = sentence }
+    package func describe(_ name: String, _ helpText: String) {
+        state.withLock { $0.help[sanitized(name)] = helpText }
     }
 
     /// Declares a counter without labels, with its `# HELP` line.
-    package func counter(_ name: String, _ sentence: String) -> Counter {
-        describe(name, sentence)
+    package func counter(_ name: String, _ helpText: String) -> Counter {
+        describe(name, helpText)
         return Counter(label: name, dimensions: [], factory: self)
     }
 
     /// Declares a timer without labels, with its `# HELP` line.
-    func timer(_ name: String, _ sentence: String) -> Timer {
-        describe(name, sentence)
+    func timer(_ name: String, _ helpText: String) -> Timer {
+        describe(name, helpText)
         return Timer(label: name, dimensions: [], factory: self)
     }
 
     /// Declares a gauge without labels, with its `# HELP` line.
-    func meter(_ name: String, _ sentence: String) -> Meter {
-        describe(name, sentence)
+    func meter(_ name: String, _ helpText: String) -> Meter {
+        describe(name, helpText)
         return Meter(label: name, dimensions: [], factory: self)
     }
 
     /// Declares a gauge with labels and sets it, in a registry that is filled once and then rendered.
-    package func setGauge(_ name: String, _ sentence: String, labels: [(String, String)], to value: Double) {
-        describe(name, sentence)
+    package func setGauge(_ name: String, _ helpText: String, labels: [(String, String)], to value: Double) {
+        describe(name, helpText)
         series(name, labels, .gauge).set(value)
     }
 
@@ -82,13 +82,13 @@ package final class MetricsRegistry: MetricsFactory, Sendable {
         let (series, help, dropped) = state.withLock { ($0.series, $0.help, $0.droppedCount) }
         var text = ""
         var lastName = ""
-        for (key, one) in series.sorted(by: { $0.key < $1.key }) {
+        for (key, entry) in series.sorted(by: { $0.key < $1.key }) {
             if key.name != lastName {
                 lastName = key.name
-                if let sentence = help[key.name] { text += "# HELP \(key.name) \(escapedHelp(sentence))\n" }
-                text += "# TYPE \(key.name) \(one.kind.rawValue)\n"
+                if let helpText = help[key.name] { text += "# HELP \(key.name) \(escapedHelp(helpText))\n" }
+                text += "# TYPE \(key.name) \(entry.kind.rawValue)\n"
             }
-            text += one.render(name: key.name, labels: key.labels)
+            text += entry.render(name: key.name, labels: key.labels)
         }
         text += "# HELP godwit_metrics_dropped_total Series that exceeded the limit.\n"
         text += "# TYPE godwit_metrics_dropped_total counter\ngodwit_metrics_dropped_total \(dropped)\n"
@@ -102,9 +102,9 @@ package final class MetricsRegistry: MetricsFactory, Sendable {
         )
         return state.withLock { state in
             if let existing = state.series[key] { return existing }
-            let made = Series(kind: kind, key: key)
-            if state.series.count < seriesLimit { state.series[key] = made } else { state.droppedCount += 1 }
-            return made
+            let newSeries = Series(kind: kind, key: key)
+            if state.series.count < seriesLimit { state.series[key] = newSeries } else { state.droppedCount += 1 }
+            return newSeries
         }
     }
 
@@ -192,8 +192,8 @@ private func sanitized(_ name: String) -> String {
     return text.first?.isNumber == true ? "_" + text : text
 }
 
-private func escapedHelp(_ sentence: String) -> String {
-    sentence.map { $0 == "\\" ? "\\\\" : $0.isNewline ? "\\n" : String($0) }.joined()
+private func escapedHelp(_ helpText: String) -> String {
+    helpText.map { $0 == "\\" ? "\\\\" : $0.isNewline ? "\\n" : String($0) }.joined()
 }
 
 private func escaped(_ value: String) -> String {

@@ -15,7 +15,7 @@ package final class RecentLines: Sendable {
     private struct State {
         var ring: [String] = []
         /// Numbers of the lines that are kept, counted from the agent's start.
-        var kept = 0..<0
+        var retainedRange = 0..<0
         var byteCount = 0
         var readers: [Int: AsyncStream<Void>.Continuation] = [:]
         var nextReader = 0
@@ -37,18 +37,18 @@ package final class RecentLines: Sendable {
         self.byteLimit = byteLimit
     }
 
-    func append(_ whole: Substring) {
-        let start = whole.utf8.prefix(Self.lineByteLimit)
-        let line = String(decoding: start, as: UTF8.self) + (start.count < whole.utf8.count ? "..." : "")
+    func append(_ fullLine: Substring) {
+        let start = fullLine.utf8.prefix(Self.lineByteLimit)
+        let line = String(decoding: start, as: UTF8.self) + (start.count < fullLine.utf8.count ? "..." : "")
         let readers = state.withLock { state in
             state.byteCount += line.utf8.count
-            while state.kept.count == lineLimit || state.byteCount > byteLimit, let oldest = state.kept.popFirst() {
+            while state.retainedRange.count == lineLimit || state.byteCount > byteLimit, let oldest = state.retainedRange.popFirst() {
                 state.byteCount -= state.ring[oldest % lineLimit].utf8.count
                 state.ring[oldest % lineLimit] = ""
             }
             if state.ring.count < lineLimit { state.ring.append("") }
-            state.ring[state.kept.upperBound % lineLimit] = line
-            state.kept = state.kept.lowerBound..<state.kept.upperBound + 1
+            state.ring[state.retainedRange.upperBound % lineLimit] = line
+            state.retainedRange = state.retainedRange.lowerBound..<state.retainedRange.upperBound + 1
             return state.readers
         }
         for reader in readers.values { reader.yield() }
@@ -60,31 +60,31 @@ package final class RecentLines: Sendable {
         let (reader, first) = state.withLock { state in
             state.nextReader += 1
             state.readers[state.nextReader] = changed
-            return (state.nextReader, state.kept.suffix(last ?? lineLimit))
+            return (state.nextReader, state.retainedRange.suffix(last ?? lineLimit))
         }
         defer { state.withLock { $0.readers[reader] = nil } }
-        var wanted = follows ? first.lowerBound..<Int.max : first
+        var pendingRange = follows ? first.lowerBound..<Int.max : first
         changed.yield()
         for await _ in changes {
-            while let batch = take(&wanted) { try await emit(batch) }
-            if wanted.isEmpty { return }
+            while let batch = take(&pendingRange) { try await emit(batch) }
+            if pendingRange.isEmpty { return }
         }
         throw CancellationError()
     }
 
-    /// Takes lines off the front of `wanted`; nil when none of them has been written yet.
-    private func take(_ wanted: inout Range<Int>) -> Batch? {
+    /// Takes lines off the front of `pendingRange`; nil when none of them has been written yet.
+    private func take(_ pendingRange: inout Range<Int>) -> Batch? {
         state.withLock { state in
-            guard let first = wanted.first, first < state.kept.upperBound else { return nil }
-            var batch = Batch(lines: [], missedCount: wanted.clamped(to: 0..<state.kept.lowerBound).count)
+            guard let first = pendingRange.first, first < state.retainedRange.upperBound else { return nil }
+            var batch = Batch(lines: [], missedCount: pendingRange.clamped(to: 0..<state.retainedRange.lowerBound).count)
             var byteCount = 0
-            for number in wanted.clamped(to: state.kept) {
+            for number in pendingRange.clamped(to: state.retainedRange) {
                 let line = state.ring[number % lineLimit]
                 batch.lines.append(line)
                 byteCount += line.utf8.count
                 if byteCount >= Self.batchByteLimit { break }
             }
-            wanted = first + batch.missedCount + batch.lines.count..<wanted.upperBound
+            pendingRange = first + batch.missedCount + batch.lines.count..<pendingRange.upperBound
             return batch
         }
     }

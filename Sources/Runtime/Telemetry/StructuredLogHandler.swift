@@ -22,23 +22,23 @@ package struct StructuredLogHandler: LogHandler {
     private let format: Format
     private let now: @Sendable () -> String
     /// The recent output of all loggers of a process.
-    package final class Past: Sendable {
+    package final class SharedHistory: Sendable {
         let repeated = Mutex(RepeatedLines())
         package let lines = RecentLines()
 
         package init() {}
     }
-    private let past: Past
+    private let history: SharedHistory
 
-    /// Makes the handler of one logger; `now` gives the time of a line as RFC 3339, `past` is shared by all loggers.
+    /// Makes the handler of one logger; `now` gives the time of a line as RFC 3339, `history` is shared by all loggers.
     package init(
         label: String,
         level: Logger.Level,
         format: Format,
-        past: Past = Past(),
+        history: SharedHistory = SharedHistory(),
         now: @escaping @Sendable () -> String
     ) {
-        self.past = past
+        self.history = history
         self.label = label
         logLevel = level
         self.format = format
@@ -52,8 +52,8 @@ package struct StructuredLogHandler: LogHandler {
 
     package func log(event: LogEvent) {
         var fields = metadata
-        if let own = event.metadata {
-            fields.merge(own) { _, new in new }
+        if let eventMetadata = event.metadata {
+            fields.merge(eventMetadata) { _, new in new }
         }
         if let error = event.error {
             fields["error"] = "\(error)"
@@ -61,7 +61,7 @@ package struct StructuredLogHandler: LogHandler {
         var sorted = fields.sorted { $0.key < $1.key }
         if event.level >= .notice {
             let metadataText = sorted.map { "\($0.key)=\($0.value)" }.joined(separator: " ")
-            let omitted = past.repeated.withLock { $0.pass("\(label) \(event.message) \(metadataText)", now: .now) }
+            let omitted = history.repeated.withLock { $0.pass("\(label) \(event.message) \(metadataText)", now: .now) }
             guard let omitted else { return }
             if omitted > 0 { sorted.append(("omitted", "\(omitted) like this")) }
         }
@@ -70,7 +70,7 @@ package struct StructuredLogHandler: LogHandler {
             case .text: textLine(level: event.level, message: event.message.description, fields: sorted)
             case .json: jsonLine(level: event.level, message: event.message.description, fields: sorted)
             }
-        past.lines.append(line.dropLast())
+        history.lines.append(line.dropLast())
         // A failure to write the log cannot be reported anywhere.
         let bytes = Array(line.utf8)
         _ = unsafe bytes.withUnsafeBytes { unsafe write(STDERR_FILENO, $0.baseAddress, $0.count) }

@@ -47,7 +47,7 @@ package struct IterativeTraceRun: Sendable {
     }
 
     /// One node of the replay, with its controller, its jobs and their committed vCPUs.
-    fileprivate struct Site {
+    fileprivate struct Host {
         var controller: QoSController
         var node: NodeSimulator
         /// The vCPUs committed to each application: what its deadline requires, or its share under `paper`.
@@ -63,29 +63,29 @@ package struct IterativeTraceRun: Sendable {
 
     /// Results in the order of the trace, and every decision in the order of time.
     package func run() -> (results: [TraceResult], decisions: [Decision]) {
-        var sites = (0..<nodes).map { _ in
-            Site(controller: QoSController(configuration: configuration), node: NodeSimulator(capacity: capacity))
+        var hosts = (0..<nodes).map { _ in
+            Host(controller: QoSController(configuration: configuration), node: NodeSimulator(capacity: capacity))
         }
         var visited: [JobID: [Int]] = [:]
         var decisions: [Decision] = []
         for job in trace.applications.map(job) {
-            let site = least(sites, for: job.declared.id, now: nil)
-            sites[site].node.add(job, allocation: policy == .paper ? configuration.paperStart : 0)
-            sites[site].committed[job.declared.id] =
+            let host = leastCommitted(hosts, for: job.declared.id, now: nil)
+            hosts[host].node.add(job, allocation: policy == .paper ? configuration.paperStart : 0)
+            hosts[host].committed[job.declared.id] =
                 policy == .paper
                 ? configuration.paperStart : job.declared.declaredCPUSeconds / (job.declared.deadline?.seconds ?? 1)
-            visited[job.declared.id] = [site]
+            visited[job.declared.id] = [host]
         }
         var time = 0.0
         var step = Double?.none
-        while time < limit, sites.contains(where: { $0.node.residents.contains { $0.ended == nil } }) {
-            place(&sites, &visited)
-            for index in sites.indices { decisions += sites[index].decide(step: step, isCapped: isCapped) }
-            for index in sites.indices { sites[index].node.advance(1) }
+        while time < limit, hosts.contains(where: { $0.node.residents.contains { $0.ended == nil } }) {
+            place(&hosts, &visited)
+            for index in hosts.indices { decisions += hosts[index].decide(step: step, isCapped: isCapped) }
+            for index in hosts.indices { hosts[index].node.advance(1) }
             time += 1
             step = 1
         }
-        let residents = sites.flatMap(\.node.residents)
+        let residents = hosts.flatMap(\.node.residents)
         let results = trace.applications.compactMap { application -> TraceResult? in
             guard let resident = residents.first(where: { $0.job.declared.id.rawValue == application.name }) else {
                 return nil
@@ -104,34 +104,34 @@ package struct IterativeTraceRun: Sendable {
     }
 
     /// Moves the applications that are about to start another iteration.
-    private func place(_ sites: inout [Site], _ visited: inout [JobID: [Int]]) {
-        for from in sites.indices {
+    private func place(_ hosts: inout [Host], _ visited: inout [JobID: [Int]]) {
+        for from in hosts.indices {
             var index = 0
-            while index < sites[from].node.residents.count {
-                let resident = sites[from].node.residents[index]
+            while index < hosts[from].node.residents.count {
+                let resident = hosts[from].node.residents[index]
                 let id = resident.job.declared.id
                 let isStarting = resident.ended == nil && resident.iterations.count >= visited[id, default: []].count
                 guard isStarting else {
                     index += 1
                     continue
                 }
-                let target = placesEachIteration ? least(sites, for: id, now: from) : from
+                let target = placesEachIteration ? leastCommitted(hosts, for: id, now: from) : from
                 visited[id, default: []].append(target)
                 guard target != from else {
                     index += 1
                     continue
                 }
-                sites[target].node.insert(sites[from].node.remove(index))
-                sites[target].committed[id] = sites[from].committed[id]
+                hosts[target].node.insert(hosts[from].node.remove(index))
+                hosts[target].committed[id] = hosts[from].committed[id]
             }
         }
     }
 
     /// The node with the least committed to other jobs; ties go to the current node, then to the first.
-    private func least(_ sites: [Site], for job: JobID, now: Int?) -> Int {
-        sites.indices.min { left, right in
-            let a = sites[left].load(without: job)
-            let b = sites[right].load(without: job)
+    private func leastCommitted(_ hosts: [Host], for job: JobID, now: Int?) -> Int {
+        hosts.indices.min { left, right in
+            let a = hosts[left].load(without: job)
+            let b = hosts[right].load(without: job)
             return abs(a - b) > 1e-9 ? a < b : (left == now ? -1 : left) < (right == now ? -1 : right)
         } ?? 0
     }
@@ -166,12 +166,12 @@ package struct IterativeTraceRun: Sendable {
     }
 }
 
-extension IterativeTraceRun.Site {
+extension IterativeTraceRun.Host {
     /// Runs the controller once, and applies its allocations.
     fileprivate mutating func decide(step: Double?, isCapped: Bool) -> [Decision] {
         let active = node.residents.indices.filter { node.residents[$0].ended == nil }
         let allocations = controller.decide(
-            jobs: active.map { node.view($0, step: step, tellsPressure: true) },
+            jobs: active.map { node.view($0, step: step, reportsPressure: true) },
             capacity: VCPUCount(node.capacity),
             now: Timestamp(seconds: node.time)
         )

@@ -9,7 +9,7 @@ package struct JobMix: Sendable {
     package let capacity: Double
     package let jobs: [SimulatedJob]
     /// Whether the node's kernel reports CPU pressure (PSI).
-    package let tellsPressure: Bool
+    package let reportsPressure: Bool
 
     /// The parameters of the generator.
     package struct Shape: Sendable, Equatable {
@@ -45,25 +45,25 @@ package struct JobMix: Sendable {
         self.seed = seed
         capacity = shape.capacity
         var generator = SeededGenerator(seed: seed)
-        tellsPressure = generator.unit() < 0.5
-        let tightness = generator.between(shape.slack)
+        reportsPressure = generator.unit() < 0.5
+        let meanSlack = generator.between(shape.slack)
         let horizon = Double(shape.deadlineJobs) * (shape.work.lowerBound + shape.work.upperBound) / 2 / shape.capacity
-        var drawn: [SimulatedJob] = []
+        var generatedJobs: [SimulatedJob] = []
         for number in 0..<shape.deadlineJobs {
             let arrival = generator.unit() < shape.late ? (generator.unit() * 0.6 * horizon).rounded() : 0
             let isIterative = generator.unit() < shape.iterative
-            drawn.append(
+            generatedJobs.append(
                 isIterative
                     ? Self.iterative(number, arrival, shape, &generator)
                     : Self.batch(number, arrival, shape, &generator)
             )
         }
-        let ends = Self.witness(drawn, capacity: shape.capacity, &generator)
-        for index in drawn.indices {
-            let arrival = drawn[index].declared.submitted.seconds
-            let slack = tightness * (0.5 + generator.unit())
+        let ends = Self.witness(generatedJobs, capacity: shape.capacity, &generator)
+        for index in generatedJobs.indices {
+            let arrival = generatedJobs[index].declared.submitted.seconds
+            let slack = meanSlack * (0.5 + generator.unit())
             let frame = ((ends[index] - arrival) * (1 + slack)).rounded(.up) + 5
-            drawn[index].declared.objective = drawn[index].declared.objective?.within(.seconds(frame))
+            generatedJobs[index].declared.objective = generatedJobs[index].declared.objective?.within(.seconds(frame))
         }
         let neighbours = Int(generator.unit() * Double(shape.greedyNeighbours + 1))
         for number in 0..<neighbours {
@@ -72,11 +72,11 @@ package struct JobMix: Sendable {
                 submitted: Timestamp(seconds: (generator.unit() * 0.3 * horizon).rounded())
             )
             view.parallelism = VCPUCount(shape.capacity)
-            drawn.append(
+            generatedJobs.append(
                 SimulatedJob(declared: view, segments: [.compute(cpuSeconds: 1e7, width: shape.capacity)])
             )
         }
-        jobs = drawn
+        jobs = generatedJobs
     }
 
     private static func batch(
@@ -124,8 +124,8 @@ package struct JobMix: Sendable {
         let overhead = 2 + generator.unit() * 10
         var view = JobView(id: JobID(rawValue: "iterative-\(number)"), submitted: Timestamp(seconds: arrival))
         view.parallelism = VCPUCount(width)
-        let one = work / Double(count)
-        let expected = one / (1 - shape.error + 2 * shape.error * generator.unit())
+        let iterationWork = work / Double(count)
+        let expected = iterationWork / (1 - shape.error + 2 * shape.error * generator.unit())
         view.objective = .iterations(
             count: count,
             expected: .seconds(expected),
@@ -136,8 +136,8 @@ package struct JobMix: Sendable {
         for _ in 0..<count {
             segments.append(.wait(seconds: overhead * (0.6 + 0.4 * generator.unit())))
             segments.append(.iterationBegins)
-            segments.append(.compute(cpuSeconds: one * serial, width: 1))
-            segments.append(.compute(cpuSeconds: one * (1 - serial), width: width))
+            segments.append(.compute(cpuSeconds: iterationWork * serial, width: 1))
+            segments.append(.compute(cpuSeconds: iterationWork * (1 - serial), width: width))
             segments.append(.iterationEnds)
         }
         return SimulatedJob(declared: view, segments: segments)

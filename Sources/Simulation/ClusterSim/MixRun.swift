@@ -75,7 +75,7 @@ package struct MixRun: Sendable {
         let jobs = mix.jobs.map(prepared).sorted {
             ($0.declared.submitted, $0.declared.id) < ($1.declared.submitted, $1.declared.id)
         }
-        let last = jobs.compactMap { $0.declared.deadline?.seconds }.max() ?? 0
+        let lastDeadline = jobs.compactMap { $0.declared.deadline?.seconds }.max() ?? 0
         var result = MixResult(
             seed: mix.seed,
             policy: policy,
@@ -89,7 +89,7 @@ package struct MixRun: Sendable {
             decisions: 0
         )
         var isStarted = false
-        while node.time < last {
+        while node.time < lastDeadline {
             while node.residents.count < jobs.count,
                 jobs[node.residents.count].declared.submitted.seconds <= node.time
             {
@@ -101,7 +101,7 @@ package struct MixRun: Sendable {
                 break
             }
             let active = node.residents.indices.filter { node.residents[$0].ended == nil }
-            let views = active.map { node.view($0, step: isStarted ? 1 : nil, tellsPressure: mix.tellsPressure) }
+            let views = active.map { node.view($0, step: isStarted ? 1 : nil, reportsPressure: mix.reportsPressure) }
             let allocations = controller.decide(
                 jobs: views,
                 capacity: VCPUCount(mix.capacity),
@@ -121,11 +121,11 @@ package struct MixRun: Sendable {
             isStarted = true
             for (position, index) in active.enumerated() {
                 let resident = node.residents[index]
-                let lived = (resident.ended ?? node.time) - (node.time - 1)
+                let activeSeconds = (resident.ended ?? node.time) - (node.time - 1)
                 if resident.job.declared.objective == nil {
                     result.bestEffort += resident.consumed - before[position]
                 } else {
-                    result.reserved += resident.allocation * lived
+                    result.reserved += resident.allocation * activeSeconds
                     result.used += resident.consumed - before[position]
                 }
             }

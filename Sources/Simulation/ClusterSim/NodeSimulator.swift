@@ -179,7 +179,7 @@ package struct NodeSimulator: Sendable {
     }
 
     /// The policy's view of a job after a step of `step` seconds, which is nil before the first.
-    package func view(_ index: Int, step: Double?, tellsPressure: Bool) -> JobView {
+    package func view(_ index: Int, step: Double?, reportsPressure: Bool) -> JobView {
         let resident = residents[index]
         var view = resident.job.declared
         view.started = view.started ?? view.submitted
@@ -192,7 +192,7 @@ package struct NodeSimulator: Sendable {
         view.isRunning = resident.ended == nil
         if let step {
             view.recentUsage = VCPUCount(resident.stepUsage / step)
-            if tellsPressure { view.cpuPressure = resident.stepStarved / step }
+            if reportsPressure { view.cpuPressure = resident.stepStarved / step }
         }
         return view
     }

@@ -74,7 +74,7 @@ struct ClusterCommand: ParsableCommand {
         var total = ClusterStatistics()
         var failed: [UInt64] = []
         var events = 0
-        let other = twice ? try SecondRun(seeds: seeds, profile: profile, agents: agents, flows: flows) : nil
+        let secondRun = twice ? try SecondRun(seeds: seeds, profile: profile, agents: agents, flows: flows) : nil
         for seed in range {
             let report = ClusterSimulation(seed: seed, options: options, origin: ContinuousClock().systemEpoch).run()
             events += report.events
@@ -83,7 +83,7 @@ struct ClusterCommand: ParsableCommand {
                 print("\(seed) \(report.digest)")
                 continue
             }
-            if let digest = try other?.digest(of: seed), digest != report.digest {
+            if let digest = try secondRun?.digest(of: seed), digest != report.digest {
                 print("seed \(seed)  differs in a second process: \(report.digest) here, \(digest) there")
                 failed.append(seed)
                 continue
@@ -115,8 +115,8 @@ extension ClusterStatistics {
 
     /// The injected faults, counted by kind.
     fileprivate var faultSummary: String {
-        let inflicted = faults.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" }.joined(separator: ", ")
-        return "faults: \(inflicted)\n"
+        let faultCounts = faults.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" }.joined(separator: ", ")
+        return "faults: \(faultCounts)\n"
             + "network: \(messages) messages, \(lostMessages) lost, \(cut) cut off, \(repeated) doubled, \(late) late by up to 3 s\n"
             + "disks: \(stalls) stalls of 0.2 to 1.5 s, \(tornWrites) writes lost or torn by crashes\n"
             + "checks: \(leaseReads) times a lease was relied on, \(pauses) pauses announced, \(undecided) histories undecided"

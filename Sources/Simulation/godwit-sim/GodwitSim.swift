@@ -16,15 +16,15 @@ struct GodwitSim: ParsableCommand {
         subcommands: [
             ClusterCommand.self, GossipCommand.self, LeaderCommand.self, PathsCommand.self, QoSCommand.self,
             LinpackCommand.self, GangsCommand.self, GPUsCommand.self,
-            PassCommand.self, QueueCommand.self, ReplayCommand.self, RestCommand.self, TraceCommand.self,
+            PassCommand.self, QueueCommand.self, ReplayCommand.self, IdleTrafficCommand.self, TraceCommand.self,
         ]
     )
 
     static func main() {
-        let words = Array(CommandLine.arguments.dropFirst())
+        let arguments = Array(CommandLine.arguments.dropFirst())
         // `replay` is not the default subcommand, because a mistyped subcommand would then be reported as a missing
         // trace.
-        main(words.first?.hasPrefix("-") == true && words.contains("--from-cluster") ? ["replay"] + words : words)
+        main(arguments.first?.hasPrefix("-") == true && arguments.contains("--from-cluster") ? ["replay"] + arguments : arguments)
     }
 }
 

@@ -66,9 +66,9 @@ struct GossipCommand: ParsableCommand {
             shape.members = size
             shape.loss = loss
             shape.starved = starved
-            shape.isWide = wan
+            shape.usesWANSettings = wan
             shape.delay = .milliseconds(delay)
-            shape.watched = .seconds(watch)
+            shape.observationTime = .seconds(watch)
             let study = try GossipStudy.run(seeds: range, shape: shape, origin: ContinuousClock().systemEpoch)
             lines.append(
                 Line(

@@ -32,28 +32,28 @@ struct LiveCluster: ParsableArguments, ClusterSource {
         try JobTrace(of: self, last: seconds(), before: Date().timeIntervalSince1970)
     }
 
-    func answer(to words: [String]) throws -> [UInt8]? {
-        let beside = FileSystem.linkTarget("/proc/self/exe").map { FileSystem.parent(of: $0) + "/godwit" }
-        guard let program = beside.flatMap({ ProcessRunner.find($0) }) ?? ProcessRunner.find("godwit") else {
+    func answer(to arguments: [String]) throws -> [UInt8]? {
+        let siblingPath = FileSystem.linkTarget("/proc/self/exe").map { FileSystem.parent(of: $0) + "/godwit" }
+        guard let program = siblingPath.flatMap({ ProcessRunner.find($0) }) ?? ProcessRunner.find("godwit") else {
             throw InputError(description: "There is no program godwit beside godwit-sim or in PATH; put it there.")
         }
         let options = ["--output=json"] + agent.map { "--agent=\($0)" } + (identity.map { ["--identity=\($0)"] } ?? [])
         let result = try ProcessRunner.runBlocking(
-            ProgramCommand(program, words + options),
+            ProgramCommand(program, arguments + options),
             timeout: .seconds(600),
             outputLimit: Self.outputLimit
         )
         if result.isSuccess, !result.isTruncated { return result.output }
-        if result.exit == .exited(code: Self.notFound), words.count > 2, words.last != "--all" { return nil }
+        if result.exit == .exited(code: Self.notFound), arguments.count > 2, arguments.last != "--all" { return nil }
         let why =
             result.hasTimedOut
             ? "It took more than 10 min; ask an agent that is nearer, with --agent."
             : result.isTruncated
                 ? "It prints more than 1 GiB; ask an agent with a lower limits.archivedJobs."
                 : result.errorOutput.isEmpty ? "Run it to see why." : String(result.errorText.prefix(2000))
-        let remedy = words.first == "scale" ? " (with --classes it is not asked)" : ""
+        let remedy = arguments.first == "scale" ? " (with --classes it is not asked)" : ""
         throw InputError(
-            description: escapingControls("`\(program) \(words.joined(separator: " "))` failed\(remedy). \(why)")
+            description: escapingControls("`\(program) \(arguments.joined(separator: " "))` failed\(remedy). \(why)")
         )
     }
 

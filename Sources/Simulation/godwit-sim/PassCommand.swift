@@ -36,11 +36,11 @@ struct PassCommand: ParsableCommand {
         }
         var placed = 0
         let first = ContinuousClock().measure { while case let count = load.place(), count > 0 { placed += count } }
-        let settled = load
+        let placedLoad = load
         let rows = [
             ["first", "\(placed)", text(first)],
-            ["rest", "\(settled.plan())", median { _ = settled.plan() }],
-            ["voters", settled.chooseVoters() ? "0" : "1", median { _ = settled.chooseVoters() }],
+            ["rest", "\(placedLoad.plan())", median { _ = placedLoad.plan() }],
+            ["voters", placedLoad.chooseVoters() ? "0" : "1", median { _ = placedLoad.chooseVoters() }],
         ]
         printTable(["what", "commands", "time"], rows)
     }

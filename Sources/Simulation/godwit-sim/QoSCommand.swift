@@ -96,7 +96,7 @@ struct QoSCommand: ParsableCommand {
         shape.deadlineJobs = jobs
         shape.error = error
         if let slack { shape.slack = slack...slack }
-        if explain { return tell(shape) }
+        if explain { return printDecisions(shape) }
         let seeds = seed..<(seed + UInt64(mixes))
         var lines: [Line] = []
         if policy != .paper {
@@ -113,9 +113,9 @@ struct QoSCommand: ParsableCommand {
         case .table: show(lines)
         }
         if check {
-            let ours = lines[0].missRate
-            let theirs = lines[1].missRate
-            guard ours <= 0.02, ours <= theirs / 5 else { throw ExitCode.failure }
+            let deadlineMissRate = lines[0].missRate
+            let paperMissRate = lines[1].missRate
+            guard deadlineMissRate <= 0.02, deadlineMissRate <= paperMissRate / 5 else { throw ExitCode.failure }
         }
     }
 
@@ -143,7 +143,7 @@ struct QoSCommand: ParsableCommand {
         }
     }
 
-    private func tell(_ shape: JobMix.Shape) {
+    private func printDecisions(_ shape: JobMix.Shape) {
         let mix = JobMix(seed: seed, shape: shape)
         for name in policy == .both
             ? [JobSpecification.Policy.deadline, .paper] : [policy == .paper ? .paper : .deadline]

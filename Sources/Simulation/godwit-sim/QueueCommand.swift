@@ -73,11 +73,11 @@ private struct QueuePass: ParsableCommand {
         for _ in 0..<(load.runs ?? 2000) {
             try cluster.endNext()
             ends.append(time { commands = cluster.plan() })
-            try cluster.settle(commands)
+            try cluster.scheduleAll(commands)
             let (job, user, length) = cluster.randomJob(accounts: load.accounts, using: &random)
             try cluster.submit(job, by: user, runs: length)
             submissions.append(time { commands = cluster.plan() })
-            try cluster.settle(commands)
+            try cluster.scheduleAll(commands)
         }
         let whole = (1...9).map { number in
             time {
@@ -118,10 +118,10 @@ private struct QueueEstimate: ParsableCommand {
             )
             let (job, user, length) = cluster.randomJob(accounts: load.accounts, using: &random)
             try cluster.run(until: 30)
-            try cluster.settle()
-            let told = cluster.scheduler.dryRun(of: job, by: user, limit: Scheduler.submissionLimit).estimate
+            try cluster.scheduleAll()
+            let submissionEstimate = cluster.scheduler.dryRun(of: job, by: user, limit: Scheduler.submissionLimit).estimate
             try cluster.submit(job, by: user, runs: length)
-            try cluster.settle()
+            try cluster.scheduleAll()
             let forecast = Forecast(cluster.scheduler.makeSimulator())
             let origin = cluster.now.seconds - 30
             try cluster.run()
@@ -130,7 +130,7 @@ private struct QueueEstimate: ParsableCommand {
                     100 * abs((estimate?.start ?? .infinity) - origin - start.seconds) / (start.seconds - 30)
                 }
                 listed.append(error(forecast[JobID(rawValue: start.name)]))
-                if start.name == job.name { submitted.append(error(told)) }
+                if start.name == job.name { submitted.append(error(submissionEstimate)) }
             }
         }
         printTable(headings, [row("at submission", submitted, "%"), row("in the list", listed, "%")])
@@ -205,7 +205,7 @@ private struct QueueReplay: ParsableCommand {
             job.scheduling.timeLimit = .seconds(length + 60)
             if traced.nodeClass != "any" { job.constraints.labels = [.init(key: "class", value: traced.nodeClass)] }
             try cluster.submit(job, by: UserID(rawValue: "someone"), runs: length + overhead)
-            try cluster.settle()
+            try cluster.scheduleAll()
             rows[job.name] =
                 ["\(rows.count + 1)", traced.nodeClass, "\(mebibytes)"]
                 + [cpus, length, cluster.seconds].map { $0.text(decimals: 3) }

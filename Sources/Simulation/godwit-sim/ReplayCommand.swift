@@ -103,15 +103,15 @@ private struct ReplayTrace: ParsableCommand {
 
     func run() throws {
         // Validate all input before the first run begins.
-        let real = classes == nil ? try ClassTable.of(cluster) : nil
-        let variants = try ([nil] + compare).map { try variant($0, of: real?.table) }
+        let liveClasses = classes == nil ? try ClassTable.of(cluster) : nil
+        let variants = try ([nil] + compare).map { try variant($0, of: liveClasses?.table) }
         var trace = try file.map { try readFile($0) { try JobTrace(text: $0, seed: seed) } } ?? cluster.trace()
-        trace.notes += real?.notes ?? []
+        trace.notes += liveClasses?.notes ?? []
         let runs = try variants.map { name, classes, policy in
             let replay = try trace.replay(
                 on: classes,
                 policy: policy,
-                knowsLengths: !unknownLengths,
+                knowsRunTimes: !unknownLengths,
                 seed: seed
             )
             guard explain else { return NamedReport(name: name, report: try replay(nil)) }
@@ -132,10 +132,10 @@ private struct ReplayTrace: ParsableCommand {
     /// The settings of one `--compare` run, or of the baseline if `text` is nil.
     private func variant(
         _ text: String?,
-        of real: ClassTable?
+        of liveClasses: ClassTable?
     ) throws -> (name: String, classes: [SimulatedClass], policy: ScalingPolicy) {
-        let words = text?.split(separator: ",").map(String.init) ?? []
-        let path = words.last { !$0.contains("=") && ScalingPolicy(rawValue: $0) == nil }
+        let parts = text?.split(separator: ",").map(String.init) ?? []
+        let path = parts.last { !$0.contains("=") && ScalingPolicy(rawValue: $0) == nil }
         if let path, !FileManager.default.fileExists(atPath: path) {
             let policies = ScalingPolicy.allCases.map(\.rawValue).joined(separator: ", ")
             throw ValidationError(
@@ -144,13 +144,13 @@ private struct ReplayTrace: ParsableCommand {
         }
         func changed(_ table: ClassTable) throws -> [SimulatedClass] {
             var table = table
-            for change in (path == nil ? set : []) + words.filter({ $0.contains("=") }) { try table.set(change) }
+            for change in (path == nil ? set : []) + parts.filter({ $0.contains("=") }) { try table.set(change) }
             return try table.classes()
         }
         let read = try (path ?? classes).map { try readFile($0) { try changed(ClassTable(text: $0)) } }
-        let classes = try read ?? real.map(changed) ?? []
+        let classes = try read ?? liveClasses.map(changed) ?? []
         let name = escapingControls(text ?? policy.rawValue)
-        return (name, classes, words.compactMap(ScalingPolicy.init(rawValue:)).last ?? policy)
+        return (name, classes, parts.compactMap(ScalingPolicy.init(rawValue:)).last ?? policy)
     }
 
     private func clock(_ seconds: Double) -> String {

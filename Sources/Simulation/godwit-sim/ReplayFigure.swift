@@ -79,11 +79,11 @@ private struct ReplayFigure {
         func sum(_ sample: Sample, _ layers: Int) -> Int {
             chart.layers.prefix(layers).reduce(0) { $0 + $1.count(sample) }
         }
-        let most = Double(runs.flatMap(\.report.samples).map { sum($0, .max) }.reduce(1, max))
+        let maximumCount = Double(runs.flatMap(\.report.samples).map { sum($0, .max) }.reduce(1, max))
         func x(_ time: Double) -> Double { width * time / seconds }
-        func y(_ count: Double) -> Double { height * (1 - count / most) }
+        func y(_ count: Double) -> Double { height * (1 - count / maximumCount) }
         var elements: [String] = []
-        for count in stride(from: 0, through: most, by: step(for: most / 4)) {
+        for count in stride(from: 0, through: maximumCount, by: step(for: maximumCount / 4)) {
             elements.append(##"<path d="M0 \##(y(count).text(decimals: 1))H\##(width)" stroke="#d8dee4"/>"##)
             elements.append(text(count.documentText, x: -6, y: y(count) + 4, #"text-anchor="end""#))
         }
@@ -103,11 +103,11 @@ private struct ReplayFigure {
         return elements
     }
 
-    /// The smallest of 1, 2, 5, 10, 20 and so on that is at least `least`.
-    private func step(for least: Double) -> Double {
+    /// The smallest of 1, 2, 5, 10, 20 and so on that is at least `minimum`.
+    private func step(for minimum: Double) -> Double {
         var power = 1.0
-        while 5 * power < least { power *= 10 }
-        return [power, 2 * power].first { $0 >= least } ?? 5 * power
+        while 5 * power < minimum { power *= 10 }
+        return [power, 2 * power].first { $0 >= minimum } ?? 5 * power
     }
 
     private func text(_ text: String, x: Double, y: Double, _ attributes: String = "") -> String {

@@ -3,7 +3,7 @@ import JobModel
 import ClusterSim
 
 /// Measures the traffic of an idle cluster.
-struct RestCommand: ParsableCommand {
+struct IdleTrafficCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rest",
         abstract: "Count the messages that the agents of an idle cluster send.",
@@ -39,7 +39,7 @@ struct RestCommand: ParsableCommand {
 
     func run() throws {
         let studies = sizes.compactMap(\.self).map {
-            RestStudy(agents: $0, seconds: watch, seed: seed, origin: ContinuousClock().systemEpoch)
+            IdleTrafficStudy(agents: $0, seconds: watch, seed: seed, origin: ContinuousClock().systemEpoch)
         }
         switch output {
         case .json: try printJSON(studies)

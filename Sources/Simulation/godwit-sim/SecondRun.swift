@@ -5,7 +5,7 @@ import LinuxSystem
 /// Runs the same seeds in a second process, whose digests show whether the simulation is deterministic.
 final class SecondRun {
     private let output: OwnedDescriptor
-    private var rest: [UInt8] = []
+    private var unreadBytes: [UInt8] = []
 
     /// Starts this program again.
     init(seeds: String, profile: ClusterProfile.Name, agents: Int?, flows: Bool) throws {
@@ -22,17 +22,17 @@ final class SecondRun {
     /// Reads the digest of the next seed, and throws if the other process has exited or reports another seed.
     func digest(of seed: UInt64) throws -> UInt64 {
         while true {
-            if let end = rest.firstIndex(of: UInt8(ascii: "\n")) {
-                let words = String(decoding: rest[..<end], as: UTF8.self).split(separator: " ").map { UInt64($0) }
-                rest.removeFirst(end + 1)
-                guard words.count == 2, words[0] == seed, let digest = words[1] else {
+            if let end = unreadBytes.firstIndex(of: UInt8(ascii: "\n")) {
+                let fields = String(decoding: unreadBytes[..<end], as: UTF8.self).split(separator: " ").map { UInt64($0) }
+                unreadBytes.removeFirst(end + 1)
+                guard fields.count == 2, fields[0] == seed, let digest = fields[1] else {
                     throw ValidationError("The second process reported another seed than \(seed).")
                 }
                 return digest
             }
-            let more = try output.read(upTo: 4096)
-            guard !more.isEmpty else { throw ValidationError("The second process ended before seed \(seed).") }
-            rest += more
+            let chunk = try output.read(upTo: 4096)
+            guard !chunk.isEmpty else { throw ValidationError("The second process ended before seed \(seed).") }
+            unreadBytes += chunk
         }
     }
 }

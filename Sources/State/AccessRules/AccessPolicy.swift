@@ -186,13 +186,13 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     private mutating func set(_ claim: RouteClaim, isAllowed: Bool) throws(Refusal) -> String {
         try claim.check()
         let others = routeClaims.filter { $0 != claim }
-        let whom = Self.name(claim.user)
+        let userName = Self.name(claim.user)
         guard isAllowed else {
             guard others.count < routeClaims.count else {
-                throw Refusal(.notFound, "The list has no \(claim) for \(whom); `godwit access show` has the list.")
+                throw Refusal(.notFound, "The list has no \(claim) for \(userName); `godwit access show` has the list.")
             }
             claims = others.isEmpty ? nil : others
-            return "Services of \(whom) may no longer claim \(claim)."
+            return "Services of \(userName) may no longer claim \(claim)."
         }
         guard others.count < Self.entryLimit else {
             throw Refusal(
@@ -201,12 +201,12 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
             )
         }
         claims = others + [claim]
-        return "Services of \(whom) may claim \(claim)."
+        return "Services of \(userName) may claim \(claim)."
     }
 
-    private mutating func allow(_ wanted: AllowedPath) throws(Refusal) -> String {
-        let path = NodePath(wanted.path)
-        let bytes = wanted.path.utf8
+    private mutating func allow(_ entry: AllowedPath) throws(Refusal) -> String {
+        let path = NodePath(entry.path)
+        let bytes = entry.path.utf8
         guard bytes.first == UInt8(ascii: "/"), path.isDirect, bytes.count <= Self.pathLimit,
             bytes.allSatisfy({ $0 >= 0x20 })
         else {
@@ -215,13 +215,13 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
                 "Write the path from the root, without '.', '..' and control characters, in \(Self.pathLimit) bytes."
             )
         }
-        let others = paths.filter { $0.user != wanted.user || NodePath($0.path) != path }
+        let others = paths.filter { $0.user != entry.user || NodePath($0.path) != path }
         guard others.count < Self.entryLimit else {
             throw Refusal(.exhausted, "\(Self.entryLimit) paths are allowed already; allow a folder above several.")
         }
-        paths = others + [AllowedPath(path.text, isWritable: wanted.isWritable, user: wanted.user)]
+        paths = others + [AllowedPath(path.text, isWritable: entry.isWritable, user: entry.user)]
         paths.sort { ($0.path, $0.user?.rawValue ?? "") < ($1.path, $1.user?.rawValue ?? "") }
-        return "Jobs of \(Self.name(wanted.user)) may \(wanted.isWritable ? "read and write" : "read") \(path.text)."
+        return "Jobs of \(Self.name(entry.user)) may \(entry.isWritable ? "read and write" : "read") \(path.text)."
     }
 
     private mutating func withdraw(_ path: String, from user: UserID?) throws(Refusal) -> String {

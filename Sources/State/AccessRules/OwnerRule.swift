@@ -51,8 +51,8 @@ extension AccessPolicy {
             owners = others.isEmpty ? nil : others
             return "The rule is removed by which \(rule.user.map { "user \($0)" } ?? "every user") may bring nodes."
         }
-        let most = OwnerRule.totalNodeLimit
-        try require((1...most).contains(rule.nodeLimit), "Give --limit 1 to \(most).")
+        let maximum = OwnerRule.totalNodeLimit
+        try require((1...maximum).contains(rule.nodeLimit), "Give --limit 1 to \(maximum).")
         try require(rule.user != nil || rule.account == nil, "Name the user whose nodes take the account's jobs.")
         guard others.count < Self.entryLimit else {
             throw Refusal(.exhausted, "\(Self.entryLimit) users may bring nodes already; use --everyone.")

@@ -47,13 +47,13 @@ package struct SecurityContext: Sendable, Hashable {
         for (path, isWritten) in job.files.stagedNodePaths { try check(path, isWritten: isWritten) }
         for mount in job.mounts { try check(mount.source, isWritten: !mount.isReadOnly) }
         for path in job.pathsOnNode { try check(path, isWritten: false) }
-        if job.seesNode, let wanted = job.container.nonDefaultCapabilities.first {
+        if job.seesHostFiles, let wanted = job.container.nonDefaultCapabilities.first {
             throw AccessDenial(
                 "A job of \(user) with a mount or root file system of the node has no capabilities, so not \(wanted).",
                 remedy: "Leave `capabilities.add` out, or ask an administrator for the admin role."
             )
         }
-        if job.seesNode, let wanted = job.user, !["\(unixUser.uid)", "\(unixUser)"].contains(wanted) {
+        if job.seesHostFiles, let wanted = job.user, !["\(unixUser.uid)", "\(unixUser)"].contains(wanted) {
             throw AccessDenial(
                 "A job of \(user) with a mount or root file system of the node runs as \(unixUser), not as '\(wanted)'.",
                 remedy: "Leave `user` out, or ask an administrator for another Unix user or the admin role."
@@ -75,10 +75,10 @@ package struct SecurityContext: Sendable, Hashable {
     /// Refuses a path that is not allowed; this compares names only, so the node checks again after resolving links.
     package func check(_ path: String, isWritten: Bool) throws(AccessDenial) {
         let wanted = NodePath(path)
-        let covering = paths.filter { NodePath($0.path).contains(wanted) }
-        if covering.contains(where: { $0.isWritable || !isWritten }) { return }
+        let coveringPaths = paths.filter { NodePath($0.path).contains(wanted) }
+        if coveringPaths.contains(where: { $0.isWritable || !isWritten }) { return }
         let command = "`godwit access paths add \(Self.quoted(path)) --user \(user)\(isWritten ? " --writable" : "")`"
-        guard covering.isEmpty else {
+        guard coveringPaths.isEmpty else {
             throw AccessDenial(
                 "Jobs of \(user) may read \(path) but not write it.",
                 remedy: "Set `mounts.readOnly` if it is a mount, or ask an administrator for \(command)."
@@ -119,7 +119,7 @@ extension JobSpecification {
     }
 
     /// Whether the container sees host files directly, through a mount or its root folder.
-    fileprivate var seesNode: Bool {
+    fileprivate var seesHostFiles: Bool {
         if case .rootFolder = image { true } else { !mounts.isEmpty }
     }
 }
@@ -175,10 +175,10 @@ extension AccessPolicy {
             paths: paths.filter { $0.user ?? user == user }
         )
         securityContext.mayRunOnNodeFiles = scripts?.runsOnNodes == true
-        let present = self.account(of: user)
+        let currentUnixUser = self.account(of: user)
         securityContext.isOutdated =
-            present?.uid != unixUser.uid || present?.gid != unixUser.gid
-            || !Set(unixUser.groups).isSubset(of: present?.groups ?? [])
+            currentUnixUser?.uid != unixUser.uid || currentUnixUser?.gid != unixUser.gid
+            || !Set(unixUser.groups).isSubset(of: currentUnixUser?.groups ?? [])
         return securityContext
     }
 }

@@ -36,7 +36,7 @@ extension ClusterState {
     /// Why the user who made an invitation may not grant it now; nil when they may.
     ///
     /// The leader checks this before it proposes. A check in `apply` would change the effect of stored logs.
-    package func refusal(ofMakerOf invitation: Invitation) -> Refusal? {
+    package func refusal(forCreatorOf invitation: Invitation) -> Refusal? {
         let needed: UserRole = if case .ownedNodes = invitation.grant { .submit } else { .admin }
         if users.permissionLimit(of: invitation.by).allowRequests(of: needed.permissions) { return nil }
         return Refusal(
@@ -64,10 +64,10 @@ extension ClusterState {
     /// Invited users get agents of the site `home`.
     package func addresses(for grant: Invitation.Grant, home: SiteID) -> [String] {
         guard case .nodes(let site, let role) = grant else { return seeds(at: home) }
-        let own = seeds(at: site)
-        guard own.isEmpty || role == .gateway else { return own }
+        let siteSeeds = seeds(at: site)
+        guard siteSeeds.isEmpty || role == .gateway else { return siteSeeds }
         let gateways = nodes.filter { $0.state == .active && $0.role == .gateway && $0.site != site }
-        let found = (own.prefix(3) + gateways.map(\.address)).prefix(5)
+        let found = (siteSeeds.prefix(3) + gateways.map(\.address)).prefix(5)
         return found.isEmpty ? seeds(at: home) : Array(found)
     }
 

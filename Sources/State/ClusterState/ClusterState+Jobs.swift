@@ -59,8 +59,8 @@ extension ClusterState {
         _ group: JobGroup,
         beyond sortKey: JobSortKey? = nil,
         newestFirst: Bool = false,
-        while goesOn: (JobRecord) -> Bool
-    ) { jobTable.visit(group, beyond: sortKey, newestFirst: newestFirst, while: goesOn) }
+        while shouldContinue: (JobRecord) -> Bool
+    ) { jobTable.visit(group, beyond: sortKey, newestFirst: newestFirst, while: shouldContinue) }
 
     /// How many jobs a group has.
     package func count(of group: JobGroup) -> Int { jobTable.count(of: group) }
@@ -121,7 +121,7 @@ extension ClusterState {
     }
 
     /// The longest stop grace period of a job and its children; nil if none sets one.
-    package func ownGrace(of job: JobRecord) -> Duration? {
+    package func stopGracePeriod(of job: JobRecord) -> Duration? {
         // Array tasks and scheduled runs inherit the grace period of their parent.
         let steps = job.role.hasDistinctChildren ? Array(jobs(in: .children(of: job.id))) : []
         return ([job] + steps).compactMap(\.specification.container.stopGrace).max()

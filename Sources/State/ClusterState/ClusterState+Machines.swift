@@ -4,12 +4,12 @@ package import JobModel
 // drained, and a destroyed one leaves the cluster and loses its certificate.
 extension ClusterState {
     /// A copy of the state with these nodes added or replaced, to simulate placement on planned machines.
-    package func supposing(_ supposed: [(node: NodeRegistration, settings: ClassSettings)]) -> ClusterState {
+    package func withPlannedNodes(_ plannedNodes: [(node: NodeRegistration, settings: ClassSettings)]) -> ClusterState {
         var copy = self
-        let names = Set(supposed.map(\.node.node))
-        let records = nodes.filter { !names.contains($0.node) } + supposed.map { NodeRecord($0.node) }
+        let names = Set(plannedNodes.map(\.node.node))
+        let records = nodes.filter { !names.contains($0.node) } + plannedNodes.map { NodeRecord($0.node) }
         copy.nodeTable = NodeTable(records.sorted { $0.node < $1.node }, lastMember: nodeTable.lastMember)
-        for (registration, settings) in supposed { _ = copy.bind(registration.node, to: settings) }
+        for (registration, settings) in plannedNodes { _ = copy.bind(registration.node, to: settings) }
         return copy
     }
 
@@ -31,8 +31,8 @@ extension ClusterState {
         let before = machines
         switch command {
         case .setClass(let settings, let cluster, let draw, let user, let time):
-            let present = nodes.filter { $0.state != .left }.map(\.node)
-            try machines.set(settings, cluster: cluster, draw: draw, beside: present)
+            let existingNodes = nodes.filter { $0.state != .left }.map(\.node)
+            try machines.set(settings, cluster: cluster, draw: draw, beside: existingNodes)
             auditLog.add(
                 "Class \(settings.name) is set: \(settings.minimum) to \(settings.maximum) machines of provider "
                     + "\(settings.provider) at site \(settings.site), \(settings.money(settings.price)) an hour.",
@@ -46,9 +46,9 @@ extension ClusterState {
             auditLog.add(try machines.scale(verb, name, count: count, at: time), by: user.rawValue, at: time)
         case .decideMachines(let decision):
             try machines.take(decision)
-            for (index, sentence) in decision.sentences.enumerated() {
+            for (index, text) in decision.sentences.enumerated() {
                 let reason = decision.reasons?.dropFirst(index).first
-                auditLog.add(sentence, reason: reason, by: MachineTable.author, at: decision.time)
+                auditLog.add(text, reason: reason, by: MachineTable.author, at: decision.time)
             }
         case .enrol(let name, let token, let key, let time):
             guard try machines.enrol(name, token: token, key: key) else { break }
@@ -56,30 +56,30 @@ extension ClusterState {
         case .reclaim(let name, let time):
             guard machines.reclaim(name, at: time) else { break }
             auditLog.add(machine: name, machines[name]?.reason ?? "", at: time)
-        case .withdrawGuarantee(let job, let sentence, let end, let time):
-            return try jobTable.withdrawAdmission(of: job, sentence, end: end, at: time, in: context)
-        case .admitDeadline(let job, let sentence, let end, let time):
-            return try jobTable.admitDeadline(of: job, sentence, end: end, at: time, in: context)
+        case .withdrawGuarantee(let job, let text, let end, let time):
+            return try jobTable.withdrawAdmission(of: job, text, end: end, at: time, in: context)
+        case .admitDeadline(let job, let text, let end, let time):
+            return try jobTable.admitDeadline(of: job, text, end: end, at: time, in: context)
         }
         let changed = machines.changed(since: before)
         for name in changed {
-            try follow(name, from: before[name], at: command.time ?? .epoch, into: &acceptance)
+            try applyPowerChange(name, from: before[name], at: command.time ?? .epoch, into: &acceptance)
         }
         // Every agent applies several commands for each machine that starts, so these must not visit every node.
-        let concerned = before.classes == machines.classes ? changed.filter { node($0) != nil } : nodes.map(\.node)
-        acceptance.changedNodes = Set(acceptance.changedNodes + concerned.filter { bind($0) }).sorted()
-        assert(isBound, "earlier releases bind every node here, and all members must come to the same state")
+        let affectedNodes = before.classes == machines.classes ? changed.filter { node($0) != nil } : nodes.map(\.node)
+        acceptance.changedNodes = Set(acceptance.changedNodes + affectedNodes.filter { bind($0) }).sorted()
+        assert(areNodeRecordsCurrent, "earlier releases bind every node here, and all members must come to the same state")
         acceptance.changed = Set(acceptance.changed).sorted()
         return acceptance
     }
 
     /// Whether each node's record has the labels, queues and rank that it would be given now.
-    private var isBound: Bool {
+    private var areNodeRecordsCurrent: Bool {
         var copy = self
         return !nodes.contains { copy.bind($0.node) }
     }
 
-    private mutating func follow(
+    private mutating func applyPowerChange(
         _ name: NodeID,
         from old: MachineRecord?,
         at time: Timestamp,

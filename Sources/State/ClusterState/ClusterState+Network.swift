@@ -5,7 +5,7 @@ package import JobModel
 extension ClusterState {
     /// The nodes that have an address in the network, sorted by name.
     package var networkMembers: [NetworkMember] {
-        let served = Set(nodes.filter { $0.role == .gateway && $0.state != .left }.map(\.site))
+        let sitesWithGateway = Set(nodes.filter { $0.role == .gateway && $0.state != .left }.map(\.site))
         var counts: [SiteID: Int] = [:]
         return network.attachments.compactMap { attachment in
             let report = attachment.report
@@ -19,7 +19,7 @@ extension ClusterState {
             )
             member.publicAddresses = report.publicAddresses ?? []
             counts[report.site, default: 0] += 1
-            member.isGateway = served.contains(report.site) ? record?.role == .gateway : counts[report.site] ?? 0 <= 2
+            member.isGateway = sitesWithGateway.contains(report.site) ? record?.role == .gateway : counts[report.site] ?? 0 <= 2
             member.isDraining = record?.isDraining ?? false
             member.isLive = record?.state.isLive ?? true
             return member
@@ -39,18 +39,18 @@ extension ClusterState {
     }
 
     mutating func accept(_ command: NetworkCommand) throws(Refusal) -> Acceptance {
-        var concerned = nodes
+        var affectedNodes = nodes
         if case .reportNetwork(let report) = command, !nodes.isEmpty {
             guard let record = node(report.node), record.state != .left, record.site == report.site else {
                 throw Refusal(.stale, "Node \(report.node) is not of site \(report.site).")
             }
-            concerned = [record]
+            affectedNodes = [record]
         }
         let wasEnabled = network.settings != nil
         try network.apply(command, in: { [self] in networkContext }, audit: &auditLog)
         if network.settings == nil { networkPolicy.removeAllVPNClients() }
         var acceptance = Acceptance()
-        acceptance.changedNodes = concerned.map(\.node).filter { nodeTable.offer(network.offer(of: $0), on: $0) }
+        acceptance.changedNodes = affectedNodes.map(\.node).filter { nodeTable.offer(network.offer(of: $0), on: $0) }
         if !wasEnabled, network.settings != nil, has(.privacy), let time = command.time {
             isolateUnstartedJobs(at: time, into: &acceptance, where: \.specification.isIsolated)
         }
@@ -60,8 +60,8 @@ extension ClusterState {
     /// Adds the node's network to a command that starts a job, unless the node has a manually configured bridge.
     func addressed(_ command: JobCommand) -> JobCommand {
         // Replace a /32 subnet too, because every site would route that address to whichever node claimed it.
-        guard case .begin(let job, let node, let time, let named) = command,
-            named == nil || named?.isRouted == true || named?.subnet.length == 32
+        guard case .begin(let job, let node, let time, let requestedNetwork) = command,
+            requestedNetwork == nil || requestedNetwork?.isRouted == true || requestedNetwork?.subnet.length == 32
         else { return command }
         return .begin(job: job, node: node, time: time, network: network.offer(of: node))
     }

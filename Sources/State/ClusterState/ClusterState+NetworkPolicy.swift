@@ -28,25 +28,25 @@ extension ClusterState {
                 let address = job.address?.address ?? nodes[job.node]
             else { continue }
             let name = job.networkName
-            let own = try domain(job.submitter)
+            let ownerDomain = try domain(job.submitter)
             let isRouted = job.address?.isRouted ?? true
             // Resolvers append their search domain to `NAME.godwit` too, when that is not found.
-            var hidden = ["\(name).\(own)", "\(name).godwit.\(own)"]
+            var privateNames = ["\(name).\(ownerDomain)", "\(name).godwit.\(ownerDomain)"]
             if !job.specification.isIsolated {
-                shared += lines(["\(name).godwit", hidden[0]], address, isRouted: isRouted)
-                hidden = []
+                shared += lines(["\(name).godwit", privateNames[0]], address, isRouted: isRouted)
+                privateNames = []
             }
-            hidden += try namesByRules(of: job, in: plan, domain: domain)
+            privateNames += try firewallAliases(of: job, in: plan, domain: domain)
             // A reverse lookup returns the first name of an address, so that name must not reveal the job.
-            let neutral = "\(address)".replacing(".", with: "-") + ".godwit"
-            if !hidden.isEmpty { isolated += lines([neutral] + hidden, address, isRouted: isRouted) }
+            let anonymousName = "\(address)".replacing(".", with: "-") + ".godwit"
+            if !privateNames.isEmpty { isolated += lines([anonymousName] + privateNames, address, isRouted: isRouted) }
         }
         return (shared, isolated)
     }
 
     /// The job's `NAME.OWNER` aliases, one in the domain of each user whom a firewall rule allows to connect to this
     /// job.
-    private func namesByRules(
+    private func firewallAliases(
         of job: JobRecord,
         in plan: NetworkPlan,
         domain: (UserID) throws -> String

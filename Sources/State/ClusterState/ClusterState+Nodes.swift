@@ -57,19 +57,19 @@ extension ClusterState {
         var registration = try admitted(registration)
         registration.network = registration.network ?? network.offer(of: node)
         let wasLost = nodeTable[node]?.state == .lost
-        let hasOtherGPUs = nodeTable[node]?.gpuDevices != registration.gpuDevices
-        let isFurtherSite =
+        let haveGPUsChanged = nodeTable[node]?.gpuDevices != registration.gpuDevices
+        let isNewSite =
             !nodes.isEmpty && registration.owner == nil && !members.contains { $0.site == registration.site }
-        let isOlderNewcomer =
+        let isNewNodeWithoutPrivacy =
             !nodes.isEmpty && nodeTable[node] == nil && !StateFeature.privacy.exists(in: registration.speaks)
         guard try nodeTable.register(registration, version: version, audit: &auditLog) else { return Acceptance() }
         // An older node can join only before the first private job, because that job raises the state format.
-        if isOlderNewcomer { access.relaxPrivacy() }
+        if isNewNodeWithoutPrivacy { access.relaxPrivacy() }
         _ = bind(node)
-        if isFurtherSite, has(.sites) { sites.recordAdditionalSite(at: registration.time) }
+        if isNewSite, has(.sites) { sites.recordAdditionalSite(at: registration.time) }
         var acceptance = Acceptance(changing: node)
         raiseVersion()
-        if hasOtherGPUs { jobTable.gpusChanged(on: node, at: registration.time, in: context, into: &acceptance) }
+        if haveGPUsChanged { jobTable.gpusChanged(on: node, at: registration.time, in: context, into: &acceptance) }
         if wasLost { jobTable.nodeReturned(node, at: registration.time, in: context, into: &acceptance) }
         return acceptance
     }
@@ -87,7 +87,7 @@ extension ClusterState {
         let node = departure.node
         let record = try nodeTable.requireNode(node)
         guard record.state != .left else { throw Refusal(.stale, "Node \(node) has left.") }
-        guard !isUnsettled(record) else {
+        guard !mayHoldOldLease(record) else {
             throw Refusal(
                 .conflict,
                 "Node \(node) is from before this cluster was recovered, and its containers may still run. Wait until "
@@ -99,7 +99,7 @@ extension ClusterState {
         try requireVolumeAccess(after: departure)
         nodeTable.leave(departure, audit: &auditLog)
         shares.forget(node)
-        if !isSettling { sites.removeAll(except: knownSites) }
+        if !awaitsOldLeases { sites.removeAll(except: knownSites) }
         if network.settings != nil { network.forget(node, in: networkContext) }
         var acceptance = Acceptance(changing: node)
         jobTable.nodeLeft(node, at: departure.time, in: context, into: &acceptance)

@@ -78,13 +78,13 @@ extension Command {
         if case .node(.registerNode(let registration)) = self, registration.time < now - Self.clockTolerance {
             return Refusal(.invalid, "The clock of node \(node) is behind the leader's by minutes. Set it.")
         }
-        let isOwn =
+        let isAllowed =
             switch self {
             case .node(.registerNode(let registration)): registration.owner != nil && registration.site == site
             case .network, .networkPolicy, .trust, .service, .user: false
             default: true
             }
-        return isOwn && mayCome(from: node)
+        return isAllowed && mayBeSent(from: node)
             ? nil : Refusal(.invalid, "Node \(node) is owned, and may report only on itself and on its own jobs.")
     }
 }

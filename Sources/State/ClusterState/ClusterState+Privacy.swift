@@ -47,7 +47,7 @@ extension ClusterState {
             at: time,
             in: context,
             into: &acceptance,
-            addressing: { before.givesAddress(to: $0.specification, of: $0.submitter) },
+            addressing: { before.assignsAddress(to: $0.specification, of: $0.submitter) },
             where: isSelected
         )
     }
@@ -55,7 +55,7 @@ extension ClusterState {
     /// Whether an isolated job gets an address.
     ///
     /// An address would keep a portable job off its user's owned nodes, which are outside the cluster network.
-    package func givesAddress(to job: JobSpecification, of user: UserID) -> Bool {
+    package func assignsAddress(to job: JobSpecification, of user: UserID) -> Bool {
         network.settings != nil && !(job.isPortable && access.owner(user) != nil)
     }
 
@@ -96,18 +96,18 @@ extension ClusterState {
         on node: NodeID,
         localAddresses: [String]
     ) -> String? {
-        func refusal(_ rest: String) -> String { "a node may not connect to \(text) for an isolated job\(rest)" }
+        func refusal(_ suffix: String) -> String { "a node may not connect to \(text) for an isolated job\(suffix)" }
         // An IPv6 socket can connect to an IPv4 address.
         guard let address = IPAddress(String(text.trimmingPrefix("::ffff:"))) else { return refusal("") }
-        let ofCluster = network.settings.map { [IPPrefix($0.range), $0.range6] } ?? []
-        let isOfNode =
+        let clusterNetworks = network.settings.map { [IPPrefix($0.range), $0.range6] } ?? []
+        let isNodeAddress =
             localAddresses.contains { IPAddress($0) == address }
             || nodes.contains {
                 $0.address.hasPrefix("\(address):") || $0.address.hasPrefix("[\(address)]:")
                     || network.attachment(of: $0.node)?.report.underlay == address
                     || network.attachment(of: $0.node)?.report.publicAddresses?.contains(address) == true
             }
-        guard isOfNode || (Self.localNetworks + ofCluster).contains(where: { $0.contains(address) }) else { return nil }
+        guard isNodeAddress || (Self.localNetworks + clusterNetworks).contains(where: { $0.contains(address) }) else { return nil }
         guard let ipv4 = address.ipv4 else { return refusal("; use an IPv4 address") }
         if access.openAddresses.contains(where: { $0.covers(ipv4, port: port, from: node) }) { return nil }
         if jobs(in: .addressed).contains(where: { $0.address?.address == ipv4 && $0.shareAccount == account }) {

@@ -27,12 +27,12 @@ extension ClusterState {
     ///
     /// No container may start until all of them are declared lost, because the recovered log may not know where jobs
     /// run.
-    package var unsettledNodes: [NodeID] { nodes.filter(isUnsettled).map(\.node) }
+    package var nodesWithOldLeases: [NodeID] { nodes.filter(mayHoldOldLease).map(\.node) }
 
     /// Whether a node from before the recovery may still hold a lease.
-    package var isSettling: Bool { recovery != nil && nodeTable.all.contains(where: isUnsettled) }
+    package var awaitsOldLeases: Bool { recovery != nil && nodeTable.all.contains(where: mayHoldOldLease) }
 
-    func isUnsettled(_ record: NodeRecord) -> Bool {
+    func mayHoldOldLease(_ record: NodeRecord) -> Bool {
         guard let recovery, record.state.isLive, recovery.formerMembers.contains(record.member) else { return false }
         // A user-owned node has no log to discard, so it rejoins with its old member ID.
         return record.owner == nil || record.since <= recovery.time

@@ -76,7 +76,7 @@ extension ClusterState {
     package var membersWithSealingKey: Set<UInt64> { Set(sealing.recipients.map(\.member)) }
 
     /// The nodes that can decrypt a key, sorted by name.
-    package func openers(of key: CheckpointKey) -> [NodeID] {
+    package func keyHolders(of key: CheckpointKey) -> [NodeID] {
         let recipients = key.recipients
         return sealing.recipients.filter { recipients.contains($0.publicKey) }.map(\.node).sorted()
     }

@@ -28,17 +28,17 @@ extension ClusterState {
     }
 
     /// Writes a node's labels and queues into its record, and returns whether anything changed.
-    mutating func bind(_ node: NodeID, to supposed: ClassSettings? = nil) -> Bool {
-        let settings = supposed ?? machines.settings(of: node)
-        let ofClass = settings.map { $0.labels + [.init(key: MachineTable.classLabel, value: $0.name)] } ?? []
-        let user = nodeTable[node]?.owner?.user ?? supposed?.owner
-        let ofOwner = user.map { [Label(key: NodeOwner.labelKey, value: $0.rawValue)] } ?? []
-        let given = shares.labels(of: node) + ofClass + ofOwner
-        let all = given + (nodeTable[node]?.labels ?? [])
+    mutating func bind(_ node: NodeID, to plannedClass: ClassSettings? = nil) -> Bool {
+        let settings = plannedClass ?? machines.settings(of: node)
+        let classLabels = settings.map { $0.labels + [.init(key: MachineTable.classLabel, value: $0.name)] } ?? []
+        let user = nodeTable[node]?.owner?.user ?? plannedClass?.owner
+        let ownerLabels = user.map { [Label(key: NodeOwner.labelKey, value: $0.rawValue)] } ?? []
+        let assignedLabels = shares.labels(of: node) + classLabels + ownerLabels
+        let all = assignedLabels + (nodeTable[node]?.labels ?? [])
         let hasNewOwner = user.map { nodeTable.bind(node, to: owner($0)) }
         let isChanged = nodeTable.bind(
             node,
-            labels: given,
+            labels: assignedLabels,
             queues: shares.queues.filter { $0.isServed(by: all) }.map(\.name),
             rank: settings.map { machines.rank(of: node, in: $0) }
         )

@@ -10,7 +10,7 @@ extension ClusterState {
     ///
     /// Only a live, registered member gets its site's timeout, because the leader waits for no other member's
     /// confirmation before it lowers the timeout.
-    package func timeout(keptBy node: NodeID, member: UInt64, at site: SiteID) -> Duration {
+    package func partitionTimeout(usedBy node: NodeID, member: UInt64, at site: SiteID) -> Duration {
         guard let record = self.node(node), record.state.isLive, record.member == member, record.site == site else {
             return .zero
         }
@@ -21,19 +21,19 @@ extension ClusterState {
     ///
     /// A node with jobs may not, because they would stop sooner in a partition. Neither may a node outside the leader's
     /// site, because a partition would be noticed later. Older leaders would consider the node silent.
-    package func mayPause(_ node: NodeID, under leader: NodeID) -> Bool {
+    package func mayRenewLessOften(_ node: NodeID, under leader: NodeID) -> Bool {
         guard has(.quiescence), let record = self.node(node), record.state == .active else { return false }
         return record.site == self.node(leader)?.site && count(of: .on(node)) == 0
     }
 
     /// How long the leader must assume that a silent node's containers run; zero means `cluster.partitionTimeout`.
-    package func timeout(supposedOf record: NodeRecord) -> Duration {
+    package func partitionTimeout(assumedFor record: NodeRecord) -> Duration {
         // A recovered log may lack the latest timeout, and even some nodes.
-        isUnsettled(record) ? sites.longestPartitionTimeout : sites[record.site].partitionTimeout.settled
+        mayHoldOldLease(record) ? sites.longestPartitionTimeout : sites[record.site].partitionTimeout.settled
     }
 
     mutating func accept(_ command: SiteCommand) throws(Refusal) -> Acceptance {
-        if case .setSite(let change) = command, change.partitionTimeout != nil, isSettling {
+        if case .setSite(let change) = command, change.partitionTimeout != nil, awaitsOldLeases {
             throw Refusal(
                 .conflict,
                 "This cluster was recovered, and older containers may still run. Wait until their nodes are lost."

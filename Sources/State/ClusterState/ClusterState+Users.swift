@@ -10,7 +10,7 @@ extension ClusterState {
         // One pass over the jobs, however many users have lost their access.
         let table = changed.users
         if table.records != users.records || table.providers != users.providers {
-            changed.endKeys(into: &acceptance) { table[$0.user].map(table.hasAccess) == false }
+            changed.revokeKeys(into: &acceptance) { table[$0.user].map(table.hasAccess) == false }
         }
         self = changed
         return acceptance
@@ -21,17 +21,17 @@ extension ClusterState {
         case .createKey(let key):
             guard try users.add(key) else { return }
             if has(.credentialOrigins), isRevoked(key) { throw Refusal(.conflict, "Your credential has been revoked.") }
-            let what = "Created \(key.kind) \(key.id) with the role \(key.role), valid until \(key.expires)."
-            auditLog.add(what, reason: Reason(.tokenChanged), by: key.user.rawValue, at: key.created)
+            let message = "Created \(key.kind) \(key.id) with the role \(key.role), valid until \(key.expires)."
+            auditLog.add(message, reason: Reason(.tokenChanged), by: key.user.rawValue, at: key.created)
         case .revokeKey(let id, let user, let time):
             guard let key = users.revoke(id) else { return }
-            endKeys(madeWith: .token(id: id), into: &acceptance)
-            let what = "Revoked \(key.kind) \(id) of user \(key.user)."
-            auditLog.add(what, reason: Reason(.tokenChanged), by: user.rawValue, at: time)
+            revokeKeys(madeWith: .token(id: id), into: &acceptance)
+            let message = "Revoked \(key.kind) \(id) of user \(key.user)."
+            auditLog.add(message, reason: Reason(.tokenChanged), by: user.rawValue, at: time)
         case .openSession(let link, let hash, let time):
             let key = try users.openSession(link: link, keyHash: hash, at: time)
-            let what = "Opened session \(key.id) with link \(UserKey.id(of: link))."
-            auditLog.add(what, reason: Reason(.userLoggedIn), by: key.user.rawValue, at: time)
+            let message = "Opened session \(key.id) with link \(UserKey.id(of: link))."
+            auditLog.add(message, reason: Reason(.userLoggedIn), by: key.user.rawValue, at: time)
         case .setLoginProvider(let provider, let user, let time):
             try set(provider, by: user, at: time)
             try reconcileAll(by: user, at: time, into: &acceptance)
@@ -63,7 +63,7 @@ extension ClusterState {
     }
 
     /// Deletes the tokens and sessions that an accepted revocation invalidates.
-    mutating func endKeys(after command: TrustCommand, into acceptance: inout Acceptance) {
+    mutating func revokeKeys(after command: TrustCommand, into acceptance: inout Acceptance) {
         switch command {
         case .trust(let added) where added.fingerprint == users.removedAuthority?.fingerprint:
             users.removedAuthority = nil
@@ -71,12 +71,12 @@ extension ClusterState {
             if has(.credentialOrigins) {
                 users.removedAuthority = RemovedUserAuthority(fingerprint: fingerprint, at: time)
             }
-            endKeys(madeWith: .authority(fingerprint: fingerprint), into: &acceptance)
+            revokeKeys(madeWith: .authority(fingerprint: fingerprint), into: &acceptance)
         case .revoke(let revocation):
             switch revocation.subject {
-            case .certificate(let serial, _): endKeys(madeWith: UserKey.Origin(serial: serial), into: &acceptance)
+            case .certificate(let serial, _): revokeKeys(madeWith: UserKey.Origin(serial: serial), into: &acceptance)
             case .identity(let uri):
-                endKeys(into: &acceptance) { uri.hasSuffix("/user/\($0.user)") }
+                revokeKeys(into: &acceptance) { uri.hasSuffix("/user/\($0.user)") }
                 guard has(.accessLocks), let name = user(inURI: uri) else { break }
                 var record = users[name] ?? UserRecord(name: name)
                 record.revoked = max(revocation.time, record.revoked ?? .epoch)
@@ -89,7 +89,7 @@ extension ClusterState {
     /// Ends the token of a new job if a revocation was committed after an agent had checked the submitter.
     mutating func endTokenIfRevoked(into acceptance: inout Acceptance) {
         guard let id = acceptance.submitted, let token = job(id)?.token, isRevoked(token) else { return }
-        endKeys(into: &acceptance) { $0 == token }
+        revokeKeys(into: &acceptance) { $0 == token }
     }
 
     private func isRevoked(_ token: UserKey) -> Bool {
@@ -117,21 +117,21 @@ extension ClusterState {
         return clusterID == nil || clusterID?.rawValue == parts[1] ? UserID(rawValue: parts[3]) : nil
     }
 
-    private mutating func endKeys(madeWith origin: UserKey.Origin, into acceptance: inout Acceptance) {
-        endKeys(into: &acceptance) { $0.origins.contains(origin) }
+    private mutating func revokeKeys(madeWith origin: UserKey.Origin, into acceptance: inout Acceptance) {
+        revokeKeys(into: &acceptance) { $0.origins.contains(origin) }
         invitations.revoke(madeWith: origin.name)
     }
 
-    private mutating func endKeys(into acceptance: inout Acceptance, where isEnded: (UserKey) -> Bool) {
-        users.removeKeys(where: isEnded)
-        jobTable.revokeJobTokens(into: &acceptance, where: isEnded)
+    private mutating func revokeKeys(into acceptance: inout Acceptance, where shouldRevoke: (UserKey) -> Bool) {
+        users.removeKeys(where: shouldRevoke)
+        jobTable.revokeJobTokens(into: &acceptance, where: shouldRevoke)
         acceptance.changed = Set(acceptance.changed).sorted()
     }
 
     private static let leader = UserID(rawValue: "leader")
 
-    mutating func note(_ what: String, by user: UserID, at time: Timestamp) {
-        auditLog.add(what, reason: Reason(.userChanged), by: user.rawValue, at: time)
+    mutating func note(_ message: String, by user: UserID, at time: Timestamp) {
+        auditLog.add(message, reason: Reason(.userChanged), by: user.rawValue, at: time)
     }
 
     // MARK: What administrators set
@@ -149,8 +149,8 @@ extension ClusterState {
                 )
             }
             let account = mapping.account.map { " and the account \($0)" } ?? ""
-            let what = "Group '\(mapping.group)' of \(provider.name) has the role \(mapping.role)\(account)."
-            auditLog.add(what, by: user.rawValue, at: time)
+            let message = "Group '\(mapping.group)' of \(provider.name) has the role \(mapping.role)\(account)."
+            auditLog.add(message, by: user.rawValue, at: time)
         }
         for mapping in before where provider.mappings(of: [mapping.group]).isEmpty {
             auditLog.add("Group '\(mapping.group)' of \(provider.name) has no role.", by: user.rawValue, at: time)
@@ -216,8 +216,8 @@ extension ClusterState {
         // The limit on volumes must not keep anybody from logging in; the first job that mounts the home retries.
         if role.permissions.contains(.run) { try? createHome(of: record.name, at: login.time) }
         let origin = login.address.isEmpty ? "" : " from \(login.address)"
-        let what = "Logged in at \(provider.name)\(origin) with the role \(role), as \(key.kind) \(key.id)."
-        auditLog.add(what, reason: Reason(.userLoggedIn), by: record.name.rawValue, at: login.time)
+        let message = "Logged in at \(provider.name)\(origin) with the role \(role), as \(key.kind) \(key.id)."
+        auditLog.add(message, reason: Reason(.userLoggedIn), by: record.name.rawValue, at: login.time)
     }
 
     private mutating func createUser(_ login: Login, _ provider: LoginProvider) throws(Refusal) -> UserRecord {
@@ -266,8 +266,8 @@ extension ClusterState {
             )
         }
         // Takes an ID above all assigned ones, because files of a removed user may still have that user's ID.
-        let given = access.accounts.values.map(\.uid) + users.records.values.compactMap(\.assignedUID)
-        let uid = given.filter(range.contains).max().map { $0 + 1 } ?? range.lowerBound
+        let assignedUIDs = access.accounts.values.map(\.uid) + users.records.values.compactMap(\.assignedUID)
+        let uid = assignedUIDs.filter(range.contains).max().map { $0 + 1 } ?? range.lowerBound
         guard range.contains(uid) else {
             throw Refusal(.exhausted, "No Unix user ID is free. Ask an administrator to widen --unix-users.")
         }
@@ -316,11 +316,11 @@ extension ClusterState {
         guard !schedules.isEmpty else { return }
         let control = JobControl(hasAccess ? .release : .hold, by: actor, isAdministrator: true, time: time)
         // Ignore a failure to hold the schedules, which must not block revoking their owner's access.
-        guard let steered = try? jobTable.apply(.steer(control, jobs: schedules), shares: shares, in: context) else {
+        guard let controlResult = try? jobTable.apply(.steer(control, jobs: schedules), shares: shares, in: context) else {
             return
         }
-        acceptance.changed = Set(acceptance.changed + steered.changed).sorted()
-        acceptance.decisions += steered.decisions
+        acceptance.changed = Set(acceptance.changed + controlResult.changed).sorted()
+        acceptance.decisions += controlResult.decisions
     }
 
     private mutating func set(

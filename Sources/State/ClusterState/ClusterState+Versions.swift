@@ -21,10 +21,10 @@ extension ClusterState {
     ///
     /// The proposing agent checks this, because the leader may be too old to read the command. The version never falls,
     /// so a lagging replica can only refuse too much.
-    package func objection(to command: Command) -> Refusal? { objection(toVersion: command.content.safeVersion) }
+    package func versionRefusal(to command: Command) -> Refusal? { versionRefusal(toVersion: command.content.safeVersion) }
 
     /// A refusal that names the nodes to upgrade before a version can be used; nil if there are none.
-    package func objection(toVersion needed: Int) -> Refusal? {
+    package func versionRefusal(toVersion needed: Int) -> Refusal? {
         setsOwnVersion || needed <= version ? nil : upgradeNeeded(to: needed)
     }
 
@@ -42,26 +42,26 @@ extension ClusterState {
     package var versionToRegister: Int { isSingleNode ? max(version, StateVersion.initial) : Self.newestVersion }
 
     func upgradeNeeded(to needed: Int) -> Refusal {
-        let older = members.filter { $0.state.isLive && $0.speaks < needed }
-        let some = older.prefix(5).map { "\($0.node) (\($0.version))" }.joined(separator: ", ")
-        let whom =
-            switch older.count {
+        let olderNodes = members.filter { $0.state.isLive && $0.speaks < needed }
+        let listedNodes = olderNodes.prefix(5).map { "\($0.node) (\($0.version))" }.joined(separator: ", ")
+        let nodeList =
+            switch olderNodes.count {
             case 0: "all nodes"
-            case 1: "node \(some)"
-            case 2...5: "nodes \(some)"
-            default: "nodes \(some) and \(older.count - 5) more"
+            case 1: "node \(listedNodes)"
+            case 2...5: "nodes \(listedNodes)"
+            default: "nodes \(listedNodes) and \(olderNodes.count - 5) more"
             }
         return Refusal(
             .conflict,
-            "Not every node runs a version of godwitd that knows this; upgrade \(whom) first.",
-            reason: Reason(.upgradeNeeded, node: older.first?.node)
+            "Not every node runs a version of godwitd that knows this; upgrade \(nodeList) first.",
+            reason: Reason(.upgradeNeeded, node: olderNodes.first?.node)
         )
     }
 
     /// Raises the version to the lowest one among the live nodes.
     mutating func raiseVersion() {
-        let spoken = members.lazy.filter(\.state.isLive).map(\.speaks).min() ?? version
-        version = max(version, spoken)
+        let commonVersion = members.lazy.filter(\.state.isLive).map(\.speaks).min() ?? version
+        version = max(version, commonVersion)
     }
 
     /// Whether all nodes support keeping a job queued while an external problem blocks its restore.

@@ -5,8 +5,8 @@ extension ClusterState {
     /// The storages that hold files, and whose nodes have all left.
     package var strandedStorages: [VolumeStorage] { volumes.storages.filter { isStranded($0, without: nil) } }
 
-    private func isStranded(_ storage: VolumeStorage, without leaver: NodeID?) -> Bool {
-        !nodes.contains { $0.node != leaver && $0.state != .left && $0.hasStorage(of: storage.nodes) }
+    private func isStranded(_ storage: VolumeStorage, without departingNode: NodeID?) -> Bool {
+        !nodes.contains { $0.node != departingNode && $0.state != .left && $0.hasStorage(of: storage.nodes) }
             && volumes.all.contains { $0.storage == storage.name && $0.measurement != nil && $0.state != .removing }
     }
 
@@ -14,13 +14,13 @@ extension ClusterState {
     func requireVolumeAccess(after departure: NodeDeparture) throws(Refusal) {
         // Autoscaling starts another machine that has the shared folder.
         guard has(.volumeDepartureCheck), !departure.abandonsCheckpoints, machines[departure.node] == nil,
-            let leaver = node(departure.node)
+            let departingNode = node(departure.node)
         else { return }
         for storage in volumes.storages
-        where leaver.hasStorage(of: storage.nodes) && isStranded(storage, without: leaver.node) {
+        where departingNode.hasStorage(of: storage.nodes) && isStranded(storage, without: departingNode.node) {
             throw Refusal(
                 .conflict,
-                "Only node \(leaver.node) has the volumes of storage '\(storage.name)'. Copy its folder to another node "
+                "Only node \(departingNode.node) has the volumes of storage '\(storage.name)'. Copy its folder to another node "
                     + "and run `godwit volume storage set \(storage.name) --node NODE --repoint`, or give --force."
             )
         }
@@ -28,16 +28,16 @@ extension ClusterState {
 
     mutating func repoint(_ storage: VolumeStorage, by user: UserID, at time: Timestamp) throws(Refusal) -> Acceptance {
         if try volumes.existingStorage(storage.name).nodes != storage.nodes { try requireKnown(storage.nodes) }
-        let moved = volumes.all.filter { $0.storage == storage.name }
+        let movedVolumes = volumes.all.filter { $0.storage == storage.name }
         let sites = sites(of: storage)
-        for volume in moved where volume.sites.map({ sites.allSatisfy($0.contains) }) == false {
+        for volume in movedVolumes where volume.sites.map({ sites.allSatisfy($0.contains) }) == false {
             throw Refusal(
                 .conflict,
                 "Volume \(volume.id) holds data that must stay at its site. Choose nodes there, or lift the "
                     + "restriction with `godwit volume release`."
             )
         }
-        let ids = Set(moved.map(\.id))
+        let ids = Set(movedVolumes.map(\.id))
         // A running job would keep writing to the old folder.
         for job in jobs(mounting: ids) where job.role.isRunnable && job.state.mayHaveContainer || job.lease != nil {
             throw Refusal(

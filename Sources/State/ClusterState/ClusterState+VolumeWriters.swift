@@ -8,11 +8,11 @@ extension ClusterState {
         var admitted = job
         for (index, mount) in job.volumes.enumerated() where !mount.isReadOnly {
             let id = VolumeID(mount.name, of: user)
-            try requireUnclaimed(id, beside: existing)
+            try requireUnclaimed(id, except: existing)
             admitted.volumes[index].isExclusive = nil
             guard job.unsharedVolumes.contains(mount), !hasSeveralInstances(job, replacing: existing) else { continue }
             try requireNoOverlap(of: job, on: mount.name)
-            if let other = lastingWriter(of: id, beside: existing) {
+            if let other = longLivedWriter(of: id, except: existing) {
                 // Services created before state format 11 may keep sharing the volume.
                 let before = existing?.record.specification.unsharedVolumes.first { $0.name == mount.name }
                 if let before, before.isExclusive == nil { continue }
@@ -41,9 +41,9 @@ extension ClusterState {
         }
     }
 
-    private func requireUnclaimed(_ id: VolumeID, beside own: ServiceView?) throws(Refusal) {
+    private func requireUnclaimed(_ id: VolumeID, except ownService: ServiceView?) throws(Refusal) {
         guard id.name != VolumeMount.home else { return }
-        for other in jobs(in: .services) where other.submitter == id.owner && other.id != own?.record.id {
+        for other in jobs(in: .services) where other.submitter == id.owner && other.id != ownService?.record.id {
             guard other.specification.volumes.contains(where: { $0.name == id.name && $0.isExclusive == true }),
                 !isStopped(other)
             else { continue }
@@ -57,11 +57,11 @@ extension ClusterState {
     }
 
     /// Another service, a function or a schedule that writes a volume.
-    private func lastingWriter(of id: VolumeID, beside own: ServiceView?) -> JobRecord? {
+    private func longLivedWriter(of id: VolumeID, except ownService: ServiceView?) -> JobRecord? {
         guard id.name != VolumeMount.home else { return nil }
         return jobs(mounting: [id]).first { other in
             guard other.writtenVolumes.contains(id) else { return false }
-            if other.service != nil { return other.id != own?.record.id && !isStopped(other) }
+            if other.service != nil { return other.id != ownService?.record.id && !isStopped(other) }
             return other.role.startsJobsRepeatedly
         }
     }

@@ -5,14 +5,14 @@ extension ClusterState {
     /// Binds a job to the nodes that have its volumes, and to the sites that their content is restricted to.
     package func admitVolumes(of job: JobSpecification, for user: UserID) throws(Refusal) -> JobSpecification {
         guard !job.volumes.isEmpty else { return job }
-        var bound = job
+        var boundJob = job
         var sites = Set<SiteID>()
         var names = Set<NodeID>()
         for (index, mount) in job.volumes.enumerated() {
-            let place = try volumes.existingStorage(volumes.mountable(mount, by: user).storage).nodes
-            bound.volumes[index].nodes = place
-            sites.formUnion(place.sites + place.nodes.compactMap { node($0)?.site })
-            names.formUnion(place.nodes)
+            let constraints = try volumes.existingStorage(volumes.mountable(mount, by: user).storage).nodes
+            boundJob.volumes[index].nodes = constraints
+            sites.formUnion(constraints.sites + constraints.nodes.compactMap { node($0)?.site })
+            names.formUnion(constraints.nodes)
         }
         guard sites.count <= 1, names.count <= 1 else {
             throw Refusal(
@@ -20,8 +20,8 @@ extension ClusterState {
                 "No node has all the volumes of '\(job.name)'. Leave one out; `godwit volume show` says where each is."
             )
         }
-        bound.allowedSites = self.sites(of: job, withVolumesOf: user)
-        return bound
+        boundJob.allowedSites = self.sites(of: job, withVolumesOf: user)
+        return boundJob
     }
 
     /// The live jobs, schedules, services and functions that name one of these volumes.
@@ -46,8 +46,8 @@ extension ClusterState {
     /// The node that should delete a removed volume's files, preferably the one that measured them last.
     package func deleter(of volume: Volume) -> NodeID? {
         guard let storage = volumes.storage(volume.storage) else { return nil }
-        let able = nodes.filter { $0.state == .active && $0.hasStorage(of: storage.nodes) }
-        return (able.first { $0.node == volume.measurement?.node } ?? able.first(where: \.takesJobs) ?? able.first)?
+        let candidates = nodes.filter { $0.state == .active && $0.hasStorage(of: storage.nodes) }
+        return (candidates.first { $0.node == volume.measurement?.node } ?? candidates.first(where: \.takesJobs) ?? candidates.first)?
             .node
     }
 
@@ -143,16 +143,16 @@ extension ClusterState {
         return acceptance
     }
 
-    func requireKnown(_ place: JobSpecification.Constraints) throws(Refusal) {
-        let own = nodes.filter { $0.state != .left && $0.owner == nil }
-        for name in place.nodes where !own.contains(where: { $0.node == name }) || machines[name] != nil {
+    func requireKnown(_ constraints: JobSpecification.Constraints) throws(Refusal) {
+        let clusterNodes = nodes.filter { $0.state != .left && $0.owner == nil }
+        for name in constraints.nodes where !clusterNodes.contains(where: { $0.node == name }) || machines[name] != nil {
             throw Refusal(
                 .notFound,
                 "The cluster has no permanent node '\(name.rawValue.prefix(70))'. Choose one from `godwit node list` "
                     + "that is neither owned nor autoscaled."
             )
         }
-        for site in place.sites where !own.contains(where: { $0.site == site }) {
+        for site in constraints.sites where !clusterNodes.contains(where: { $0.site == site }) {
             let name = site.rawValue.prefix(70)
             throw Refusal(.notFound, "The cluster has no node of its own at site '\(name)'. See `godwit site list`.")
         }
@@ -174,12 +174,12 @@ extension ClusterState {
     }
 
     private mutating func audit(created volume: Volume, by user: UserID) {
-        let what = "Volume \(volume.id) is created on storage \(volume.storage), with a quota of \(volume.quota)."
-        auditVolumes(what, by: user, at: volume.created)
+        let message = "Volume \(volume.id) is created on storage \(volume.storage), with a quota of \(volume.quota)."
+        auditVolumes(message, by: user, at: volume.created)
     }
 
-    mutating func auditVolumes(_ what: String, by user: UserID, at time: Timestamp) {
-        auditLog.add(what, reason: Reason(.volumeChanged), by: user.rawValue, at: time)
+    mutating func auditVolumes(_ message: String, by user: UserID, at time: Timestamp) {
+        auditLog.add(message, reason: Reason(.volumeChanged), by: user.rawValue, at: time)
     }
 }
 
@@ -194,9 +194,9 @@ extension NodeRecord {
     /// Whether this node matches a storage's constraints.
     ///
     /// A user-owned node never does.
-    package func hasStorage(of place: JobSpecification.Constraints) -> Bool {
-        guard owner == nil, place.sites.contains(site) || place.nodes.contains(node) else { return false }
-        return place.labels.allSatisfy { wanted in allLabels.first { $0.key == wanted.key } == wanted }
+    package func hasStorage(of constraints: JobSpecification.Constraints) -> Bool {
+        guard owner == nil, constraints.sites.contains(site) || constraints.nodes.contains(node) else { return false }
+        return constraints.labels.allSatisfy { wanted in allLabels.first { $0.key == wanted.key } == wanted }
     }
 }
 

@@ -119,7 +119,7 @@ package struct ClusterState: Sendable, Equatable {
             neededKeys: { [jobTable, secrets] in jobTable.neededKeys().union(secrets.all.map(\.key)) },
             audit: &auditLog
         )
-        endKeys(after: command, into: &acceptance)
+        revokeKeys(after: command, into: &acceptance)
         return acceptance
     }
 

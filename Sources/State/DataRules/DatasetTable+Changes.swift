@@ -5,11 +5,11 @@ package import StateCore
 package struct DatasetEvent: Sendable {
     package let reason: Reason
     /// The message of the audit entry.
-    package let sentence: String
+    package let message: String
 
-    package init(_ code: Reason.Code, _ dataset: DatasetID, _ sentence: String) {
+    package init(_ code: Reason.Code, _ dataset: DatasetID, _ message: String) {
         reason = Reason(code, names: ["dataset": dataset.rawValue])
-        self.sentence = sentence
+        self.message = message
     }
 }
 
@@ -34,8 +34,8 @@ extension DatasetTable {
         }
         update(dataset.name) { $0.grants = others + [grant] }
         let until = grant.until.map { " until \($0.secondsText)" } ?? ""
-        let sentence = "Granted \(grant.grantee) \(grant.access) access to data set \(dataset.name)\(until)."
-        return [DatasetEvent(.datasetGrantChanged, dataset.name, sentence)]
+        let message = "Granted \(grant.grantee) \(grant.access) access to data set \(dataset.name)\(until)."
+        return [DatasetEvent(.datasetGrantChanged, dataset.name, message)]
     }
 
     /// Deletes a grant.
@@ -57,8 +57,8 @@ extension DatasetTable {
         for dataset in all where dataset.grants.contains(where: hasEnded) {
             update(dataset.name) { $0.grants.removeAll(where: hasEnded) }
             for grant in dataset.grants where hasEnded(grant) {
-                let sentence = "The grant of data set \(dataset.name) to \(grant.grantee) \(cause)."
-                events.append(DatasetEvent(.datasetGrantChanged, dataset.name, sentence))
+                let message = "The grant of data set \(dataset.name) to \(grant.grantee) \(cause)."
+                events.append(DatasetEvent(.datasetGrantChanged, dataset.name, message))
             }
         }
         return events
@@ -92,8 +92,8 @@ extension DatasetTable {
         }
         update(version.id) { $0.restrictions.removeAll(where: lifted.contains) }
         let sources = lifted.map { $0.source?.rawValue ?? "its job" }.joined(separator: ", ")
-        let sentence = "Released data set \(version.id) from the site restriction of \(sources)."
-        return [DatasetEvent(.datasetChanged, version.id.name, sentence)]
+        let message = "Released data set \(version.id) from the site restriction of \(sources)."
+        return [DatasetEvent(.datasetChanged, version.id.name, message)]
     }
 
     /// Withdraws versions, and marks all versions derived from them as invalid.
@@ -102,7 +102,7 @@ extension DatasetTable {
     package mutating func withdraw(_ roots: [DatasetVersionID], by user: UserID, at time: Timestamp) -> [DatasetEvent] {
         var sources = Dictionary(roots.map { ($0, $0) }) { first, _ in first }
         var events: [DatasetEvent] = []
-        for version in descent(of: roots) {
+        for version in descendants(of: roots) {
             let id = version.id
             // The order is breadth first, so one of its inputs has been seen.
             guard let source = sources[id] ?? version.inputs.compactMap({ sources[$0] }).first else { continue }
@@ -114,7 +114,7 @@ extension DatasetTable {
                     $0.holders = []
                     $0.wantedHolders = []
                 }
-                events.append(DatasetEvent(.datasetWithdrawn, id.name, $0.withdrawalSentence ?? ""))
+                events.append(DatasetEvent(.datasetWithdrawn, id.name, $0.withdrawalMessage ?? ""))
             }
         }
         return events

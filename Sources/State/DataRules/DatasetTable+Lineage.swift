@@ -5,7 +5,7 @@ extension DatasetTable {
     package func ancestry(of roots: [DatasetVersionID]) -> [DatasetVersion] { reachable(from: roots) { $0.inputs } }
 
     /// The roots and every version that is derived from them, nearest first.
-    package func descent(of roots: [DatasetVersionID]) -> [DatasetVersion] {
+    package func descendants(of roots: [DatasetVersionID]) -> [DatasetVersion] {
         var derived: [DatasetVersionID: [DatasetVersionID]] = [:]
         for version in all.lazy.flatMap(\.versions) {
             for input in version.inputs { derived[input, default: []].append(version.id) }

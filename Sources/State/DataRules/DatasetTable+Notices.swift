@@ -19,12 +19,12 @@ extension DatasetTable {
         var found: [(time: Timestamp, text: String)] = []
         for dataset in all {
             for version in dataset.versions {
-                guard let withdrawal = version.withdrawal, dataset.concernedUsers(of: version).contains(user) else {
+                guard let withdrawal = version.withdrawal, dataset.usersToNotify(of: version).contains(user) else {
                     continue
                 }
                 let isKept = dataset.owner == user && version.keepsFiles
                 guard isKept || time < withdrawal.time + Self.noticePeriod else { continue }
-                var text = version.withdrawalSentence ?? ""
+                var text = version.withdrawalMessage ?? ""
                 if version.readers.contains(user) {
                     text += " Your copies and results are invalid; see `godwit dataset lineage \(version.id) --down`."
                 }
@@ -32,10 +32,10 @@ extension DatasetTable {
                 found.append((withdrawal.time, text))
             }
         }
-        let rest = found.count - Self.noticeLimit
+        let omittedCount = found.count - Self.noticeLimit
         let newest: [String] = found.sorted { $0.time > $1.time }.prefix(Self.noticeLimit).map(\.text)
-        return rest > 0
-            ? newest + ["Withdrawals concern \(rest) more of the versions that you own or have read."] : newest
+        return omittedCount > 0
+            ? newest + ["Withdrawals concern \(omittedCount) more of the versions that you own or have read."] : newest
     }
 
     /// Queues a mail for each user affected by a withdrawal.
@@ -43,7 +43,7 @@ extension DatasetTable {
         var users: Set<UserID> = []
         for dataset in all {
             for version in dataset.versions where version.withdrawal?.time == time {
-                users.formUnion(dataset.concernedUsers(of: version))
+                users.formUnion(dataset.usersToNotify(of: version))
             }
         }
         pendingMails.removeAll { users.contains($0.user) }
@@ -55,7 +55,7 @@ extension Dataset {
     /// The users to notify of a withdrawal.
     ///
     /// The owner and creator are left out if the owner withdrew the version, or it is removed.
-    fileprivate func concernedUsers(of version: DatasetVersion) -> [UserID] {
+    fileprivate func usersToNotify(of version: DatasetVersion) -> [UserID] {
         let isKnown = version.isWithdrawn && version.withdrawal?.by == owner || version.removed != nil
         return version.readers + (isKnown ? [] : [owner, version.creator])
     }

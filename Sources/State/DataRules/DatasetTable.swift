@@ -187,21 +187,21 @@ extension Dataset {
             throw refusal(.notFound, .datasetUnavailable, "Data set '\(name)' has no version yet.")
         }
         let version = try existingVersion(number)
-        if let sentence = version.withdrawalSentence { throw refusal(.conflict, .datasetWithdrawn, sentence) }
+        if let message = version.withdrawalMessage { throw refusal(.conflict, .datasetWithdrawn, message) }
         guard version.removed == nil else {
             throw refusal(.notFound, .datasetUnavailable, "Data set \(version.id) was removed.")
         }
         return version
     }
 
-    private func refusal(_ code: Refusal.Code, _ reason: Reason.Code, _ sentence: String) -> Refusal {
-        Refusal(code, reason, dataset: name, "\(sentence) `godwit dataset show \(name)` lists its versions.")
+    private func refusal(_ code: Refusal.Code, _ reason: Reason.Code, _ message: String) -> Refusal {
+        Refusal(code, reason, dataset: name, "\(message) `godwit dataset show \(name)` lists its versions.")
     }
 }
 
 extension DatasetVersion {
     /// A message saying that the version is withdrawn or invalid; nil if it is neither.
-    package var withdrawalSentence: String? {
+    package var withdrawalMessage: String? {
         withdrawal.map {
             isWithdrawn
                 ? "Data set \(id) was withdrawn by \($0.by)."

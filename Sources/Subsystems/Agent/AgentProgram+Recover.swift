@@ -66,7 +66,7 @@ extension AgentProgram {
     /// The first write of the new cluster, with a new lineage, member number and gossip key.
     static func initialBatch(of recovery: ClusterRecovery) throws -> StateBatch {
         var generator = SystemRandomNumberGenerator()
-        return try recovery.beginning(
+        return try recovery.initialBatch(
             lineage: .random(in: 1 ... .max, using: &generator),
             member: .random(using: &generator),
             keyring: .random(),

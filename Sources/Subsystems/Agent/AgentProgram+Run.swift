@@ -45,7 +45,7 @@ extension AgentProgram {
             }
         }
         let registry = MetricsRegistry()
-        let past = StructuredLogHandler.Past()
+        let past = StructuredLogHandler.SharedHistory()
         let logger = bootstrap(configuration, registry: registry, past: past)
         try UserFolders.prepare(configuration)
         try prepareFolders(configuration)
@@ -123,7 +123,7 @@ extension AgentProgram {
             try await store.close()
             throw Failure(message, exitCode: 78)
         }
-        if let copy = try await store.upgrade(to: ClusterState.newestVersion, keepsCopy: stored.isOfAgentAlone()) {
+        if let copy = try await store.upgrade(to: ClusterState.newestVersion, keepsCopy: stored.isSingleNodeCluster()) {
             logger.notice("state.copied", metadata: ["folder": "\(copy)"])
         }
         return store
@@ -149,12 +149,12 @@ extension AgentProgram {
     private static func bootstrap(
         _ configuration: AgentConfiguration,
         registry: MetricsRegistry,
-        past: StructuredLogHandler.Past
+        past: StructuredLogHandler.SharedHistory
     ) -> Logger {
         let level = Logger.Level(rawValue: configuration.log.level.rawValue) ?? .info
         let format: StructuredLogHandler.Format = configuration.log.format == .json ? .json : .text
         LoggingSystem.bootstrap { label in
-            StructuredLogHandler(label: label, level: level, format: format, past: past) {
+            StructuredLogHandler(label: label, level: level, format: format, history: past) {
                 WallClock.now().description
             }
         }

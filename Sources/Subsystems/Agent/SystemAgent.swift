@@ -77,7 +77,7 @@ struct SystemAgent: Sendable {
             directory: base.directory,
             software: "godwitd \(productVersion)",
             group: group,
-            ways: relay,
+            routes: relay,
             generator: SeededGenerator(seed: .random(in: .min ... .max)),
             tls: { tls.client },
             observe: { event in

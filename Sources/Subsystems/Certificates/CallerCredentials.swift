@@ -35,7 +35,7 @@ package struct CallerCredentials: Sendable {
 
     /// The certificate that the caller has signed the request with, and the CA that issued it.
     package func certificate(of call: RPCCall) throws -> (own: Certificate, authority: Certificate?) {
-        guard let signed = SignedRequest(call.request), (try? signed.signer(judgedBy: signer)) == call.peer,
+        guard let signed = SignedRequest(call.request), (try? signed.signer(verifiedBy: signer)) == call.peer,
             let found = signed.signature.certificate(among: authorities)
         else { throw RPCFailure(.forbidden, "this request must be signed with the caller's own key") }
         return found

@@ -84,7 +84,7 @@ package struct Certifier: Sendable {
             return try await requestSignature(signingRequest, near: site)
         case .invitee(_, let id):
             // The ID is not secret, so the forwarding agent's assertion is not enough.
-            guard (try? SignedRequest(call.request)?.signer(judgedBy: signer)) == call.peer else {
+            guard (try? SignedRequest(call.request)?.signer(verifiedBy: signer)) == call.peer else {
                 throw RPCFailure(.forbidden, "the request is not signed with a known invitation", wasNotBegun: true)
             }
             let use = Invitation.Use(
@@ -97,7 +97,7 @@ package struct Certifier: Sendable {
             guard let invitation, invitation.uri(of: use.name) == uri else {
                 throw RPCFailure(.conflict, "invitation \(id) is not for \(quoted(uri)); ask for a new one")
             }
-            if let refusal = await replica.state.refusal(ofMakerOf: invitation) { throw refusal }
+            if let refusal = await replica.state.refusal(forCreatorOf: invitation) { throw refusal }
             try await commitIfNew(.invitation(.redeemInvitation(id: id, use: use))) {
                 $0.invitations[id]?.use(by: use.name, key: use.key) != nil
             }

@@ -112,7 +112,7 @@ struct InvitationHandler: Sendable {
             try requireNew(name, invitedBy: user, in: dryRunState)
         }
         if let refusal = dryRunState.apply(.invitation(.createInvitation(invitation))).refusal { throw refusal }
-        if let refusal = dryRunState.refusal(ofMakerOf: invitation) { throw refusal }
+        if let refusal = dryRunState.refusal(forCreatorOf: invitation) { throw refusal }
         invitation.authority = try await authority(for: invitation)
         return invitation
     }

@@ -71,7 +71,7 @@ package actor TrustService: Service {
             group.addTask(name: "trust.ask") {
                 for attempt in 0... {
                     await self.ask(attempt: attempt)
-                    do { try await self.replica.idleBackoff.wait(self.period, minding: .cluster) } catch { return }
+                    do { try await self.replica.idleBackoff.wait(self.period, wakingOn: .cluster) } catch { return }
                 }
             }
             // Changed files and expiry send no event, so they are polled.
@@ -88,7 +88,7 @@ package actor TrustService: Service {
             }
             while !Task.isCancelled {
                 await reconcile()
-                try? await replica.idleBackoff.wait(period, minding: .cluster)
+                try? await replica.idleBackoff.wait(period, wakingOn: .cluster)
             }
         }
     }
@@ -135,7 +135,7 @@ package actor TrustService: Service {
 
     /// Applies changes, and closes the connections that would now be refused.
     package func reconcile() async {
-        let (state, applied) = await replica.stateForTrust(settled: fetchedTrust?.index ?? 0)
+        let (state, applied) = await replica.stateForTrust(resolvedThrough: fetchedTrust?.index ?? 0)
         // Of two concurrent passes, the older must not overwrite the newer.
         guard applied >= self.applied else { return }
         self.applied = applied
@@ -176,7 +176,7 @@ package actor TrustService: Service {
     /// Fetches the trusted CAs and revocations from another agent, if this agent has no contact with a leader.
     func ask(attempt: Int) async {
         let status = await replica.status
-        guard !status.hearsLeader(at: replica.clock()),
+        guard !status.hasLeaderContact(at: replica.clock()),
             let reply = await sources?.ask(attempt: attempt, after: max(status.applied, fetchedTrust?.index ?? 0), status)
         else { return }
         fetchedTrust = (Trust(reply), reply.index, isFromSeed: !status.membership.contains(status.member))

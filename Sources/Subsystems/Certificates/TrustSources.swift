@@ -50,7 +50,7 @@ package struct TrustSources: Sendable {
     /// Answers other agents' requests, from committed state only.
     static func route(_ replica: Replica) -> Route {
         Route(.trustFetch) { request, _ in
-            let (state, applied) = await replica.stateForTrust(settled: .max)
+            let (state, applied) = await replica.stateForTrust(resolvedThrough: .max)
             guard applied > request.index else { return WireTrustFetchReply() }
             var reply = Trust(state).wire
             reply.index = applied

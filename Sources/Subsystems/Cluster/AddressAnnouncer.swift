@@ -24,8 +24,8 @@ struct AddressAnnouncer: Sendable {
     /// Runs until it is cancelled.
     func run() async {
         var delay = Duration.zero
-        while (try? await replica.idleBackoff.wait(.seconds(1), minding: .cluster)) != nil {
-            if await replica.status.hearsLeader(at: replica.clock()) {
+        while (try? await replica.idleBackoff.wait(.seconds(1), wakingOn: .cluster)) != nil {
+            if await replica.status.hasLeaderContact(at: replica.clock()) {
                 delay = .zero
                 continue
             }

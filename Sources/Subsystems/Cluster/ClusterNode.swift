@@ -175,7 +175,7 @@ package final class ClusterNode: CallRouting, Service {
         guard let leader = status.leader.flatMap(directory.node(of:)) else { return nil }
         if let end = try? await peers.renewLease(from: leader, timeout: .seconds(2)) { return end }
         // After a recovery no leases are granted for a while.
-        guard await replica.state.isSettling else { return nil }
+        guard await replica.state.awaitsOldLeases else { return nil }
         return try? await peers.ping(leader, timeout: .seconds(2)).applied
     }
 
@@ -228,7 +228,7 @@ package final class ClusterNode: CallRouting, Service {
         defer { announcing.cancel() }
         for await messages in inbox {
             guard let sender = messages.first?.from else { continue }
-            if await !replica.receive(messages, isVouchedFor: voterVerifier.isConfirmed(sender)) {
+            if await !replica.receive(messages, isConfirmedVoter: voterVerifier.isConfirmed(sender)) {
                 voterVerifier.verify(sender)
             }
         }
@@ -261,7 +261,7 @@ package final class ClusterNode: CallRouting, Service {
         let status = await replica.status
         await updateDirectory()
         await cacheStatus(status)
-        guard await !replica.state.isSettling else {
+        guard await !replica.state.awaitsOldLeases else {
             // A node from before a recovery may still run our jobs, so no lease is valid until its lease has expired.
             fence.note(isAlone: false, applied: status.applied)
             return false
@@ -312,7 +312,7 @@ package final class ClusterNode: CallRouting, Service {
     private func pause(under leader: NodeID?) async -> Duration {
         let idleBackoff = replica.idleBackoff
         let state = await replica.state
-        guard let leader, idleBackoff.isIdle(minding: .jobs), state.mayPause(facts.node, under: leader) else {
+        guard let leader, idleBackoff.isIdle(wakingOn: .jobs), state.mayRenewLessOften(facts.node, under: leader) else {
             return .zero
         }
         return fence.configuration.pause(renewingEvery: idleBackoff.period)
@@ -321,7 +321,7 @@ package final class ClusterNode: CallRouting, Service {
     /// Gives the fence this site's partition timeout; returns the revision to confirm to the leader, or 0.
     private func applySiteTimeout() async -> UInt64 {
         let state = await replica.state
-        let timeout = state.timeout(keptBy: facts.node, member: replica.member.rawValue, at: facts.site)
+        let timeout = state.partitionTimeout(usedBy: facts.node, member: replica.member.rawValue, at: facts.site)
         return fence.applySiteTimeout(timeout) ? state.sites.revision : 0
     }
 
@@ -478,14 +478,14 @@ package final class ClusterNode: CallRouting, Service {
     package func leaderlessTime() async -> Duration? {
         guard await replica.leader != replica.member else { return nil }
         let status = await replica.status
-        guard !status.isAlone, !status.hearsLeader(at: replica.clock()) else { return nil }
+        guard !status.isAlone, !status.hasLeaderContact(at: replica.clock()) else { return nil }
         return (status.lastLeaderContact ?? facts.startedAt).duration(to: replica.clock())
     }
 
     package func isUpToDate() async -> Bool { await replica.isUpToDate() }
 
     package func require(version: Int) async throws {
-        if let refusal = await replica.state.objection(toVersion: version) { throw RPCFailure(refusal) }
+        if let refusal = await replica.state.versionRefusal(toVersion: version) { throw RPCFailure(refusal) }
     }
 
     package func isCutOff(_ node: NodeID) async -> Bool {

@@ -26,8 +26,8 @@ struct LossController: LeaderController {
                 $0.state.isLive && $0.node != view.node
                     && view.liveness.mayBeDeclaredLost(
                         $0.node,
-                        siteTimeout: view.state.timeout(supposedOf: $0),
-                        at: view.steady
+                        siteTimeout: view.state.partitionTimeout(assumedFor: $0),
+                        at: view.monotonicNow
                     )
             }
             .map { .declareLost($0.node) }

@@ -24,7 +24,7 @@ struct SiteController: LeaderController {
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
         let voters = view.group.membership.voters.map(\.rawValue)
-        return plan.commands(view.state, liveness: view.liveness, voters: voters, at: view.steady, now: view.now)
+        return plan.commands(view.state, liveness: view.liveness, voters: voters, at: view.monotonicNow, now: view.now)
             .map { .propose($0) }
     }
 }

@@ -15,7 +15,7 @@ extension Subsystem {
     ) -> Subsystem {
         Subsystem(
             "cluster",
-            routes: GroupRoutes(delegate: node, directory: node.directory) { node.peers.heard(from: $0) }.routes,
+            routes: GroupRoutes(delegate: node, directory: node.directory) { node.peers.noteContact(from: $0) }.routes,
             controllers: [
                 AnnouncementController(), LossController(),
                 VoterController(cluster: node.facts.cluster, plan: voters, keys: keys, raft: node.replica.raft),

@@ -104,7 +104,7 @@ package final class ViewFollower: ViewSource {
             }
             reply = try await link.call(.viewPropose, request, on: leader(), timeout: timeout)
         } catch {
-            throw (error as? RPCFailure)?.wasNotBegun == true ? .notTaken("\(error)") : .unknown("\(error)")
+            throw (error as? RPCFailure)?.wasNotBegun == true ? .notAppended("\(error)") : .unknown("\(error)")
         }
         guard reply.outcomes.count == commands.count else { throw .unknown("the leader's reply has the wrong number of outcomes") }
         let outcomes = reply.outcomes.map { outcome -> Outcome in

@@ -168,7 +168,7 @@ package final class ViewServer: Sendable {
             throw Refusal(.invalid, "Node \(node) sent a number that is out of range.")
         }
         var state = await replica.state
-        if let refusal = command.refusal(fromOwned: node, at: site, now: now()) ?? state.objection(to: command) {
+        if let refusal = command.refusal(fromOwned: node, at: site, now: now()) ?? state.versionRefusal(to: command) {
             throw refusal
         }
         if case .node(.registerNode) = command {

@@ -34,7 +34,7 @@ struct VoterController: LeaderController {
     mutating func steps(_ view: LeaderView) throws -> [LeaderStep] {
         let status = view.group
         let state = view.state
-        let moment = view.steady
+        let moment = view.monotonicNow
         guard !status.membership.isJoint, status.applied >= status.committed else { return [] }
         let departedMembers = Set(state.members.filter { $0.state == .left }.map(\.member))
         let records = Dictionary(state.members.filter { $0.state != .left }.map { ($0.member, $0) }) { first, _ in first
@@ -119,11 +119,11 @@ struct VoterController: LeaderController {
         record: NodeRecord?,
         in view: LeaderView
     ) -> VoterMember.Health {
-        let moment = view.steady
+        let moment = view.monotonicNow
         // The leader itself counts as stable, as if it had been responsive for a day.
         if member == view.group.member { return .live(.seconds(86_400)) }
         if hasLeft { return .left }
-        if view.shutOut.contains(member) { return .revoked }
+        if view.membersBeingRevoked.contains(member) { return .revoked }
         guard let peer else { return .silent(.zero) }
         let silence = peer.heardUntil.duration(to: moment)
         guard silence < responseTimeout else {

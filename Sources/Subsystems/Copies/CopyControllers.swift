@@ -13,7 +13,7 @@ struct CopyController: LeaderController {
     let pause = Duration.milliseconds(100)
     private let plan = CopyPlan()
 
-    func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool { state.hasCheckpoints(ofAny: jobs) }
+    func isTriggered(by jobs: [JobID], in state: ClusterState) -> Bool { state.hasCheckpoints(ofAny: jobs) }
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
         // Suspected nodes are avoided for new copies, but suspicion alone does not cause a new copy.

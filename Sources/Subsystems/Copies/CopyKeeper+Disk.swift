@@ -85,7 +85,7 @@ extension CopyKeeper {
         guard settings.scrubPeriod != nil else { return }
         while !Task.isCancelled {
             let hasCheckpoints = await replica.state.count(of: .checkpointed) > 0
-            try? await replica.idleBackoff.wait(.seconds(1), minding: hasCheckpoints ? nil : .cluster)
+            try? await replica.idleBackoff.wait(.seconds(1), wakingOn: hasCheckpoints ? nil : .cluster)
             await scrubOnce()
         }
     }

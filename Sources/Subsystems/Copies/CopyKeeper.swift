@@ -70,7 +70,7 @@ package actor CopyKeeper: CopySource, Service {
     let now: @Sendable () -> Timestamp
 
     var fetches: [Key: (fetch: CopyFetch, isUrgent: Bool)] = [:] {
-        didSet { metrics?.underWay.set(fetches.count) }
+        didSet { metrics?.inFlight.set(fetches.count) }
     }
     private var retries: CopyRetries
     /// Damaged copies that are about to be deleted; they must not satisfy a new request meanwhile.
@@ -140,7 +140,7 @@ package actor CopyKeeper: CopySource, Service {
             } regularly: {
                 await self.reconcile()
                 let mayFetch = await self.replica.state.hasActiveJobsAndCheckpoints
-                try? await self.replica.idleBackoff.wait(.seconds(1), minding: mayFetch ? nil : .jobs)
+                try? await self.replica.idleBackoff.wait(.seconds(1), wakingOn: mayFetch ? nil : .jobs)
             }
             _ = await (scrubbing, sweeping)
             await end()

@@ -220,7 +220,7 @@ extension FileService {
         }
         defer { busyOutputs.withLock { $0.subtract(ids) } }
         // The operation itself does not change the replicated state, so it needs its own audit entry.
-        if let operation = AuditedOperation.present, let first = reply.outputs.first {
+        if let operation = AuditedOperation.currentRequest, let first = reply.outputs.first {
             let subject = AuditSubject.job(
                 id: JobID(rawValue: first.job),
                 name: first.name,

@@ -72,7 +72,7 @@ package final class FileService: Service {
         await cancelWhenGracefulShutdown { [self] in
             var nextCollection = ContinuousClock.now + .seconds(60)
             var watch = UploadWatch()
-            while (try? await replica.idleBackoff.wait(.seconds(2), minding: .jobs)) != nil {
+            while (try? await replica.idleBackoff.wait(.seconds(2), wakingOn: .jobs)) != nil {
                 let state = await replica.state
                 let isDue = nextCollection <= .now
                 let isVoter = await replica.votes(node) || state.isSingleNode

@@ -56,7 +56,7 @@ package actor FunctionService: Service {
             }
             await hub.follow("functions", changed: { await self.handleChanges($0) }) {
                 await self.followLeadership()
-                try? await self.dependencies.replica.idleBackoff.wait(.milliseconds(500), minding: .cluster)
+                try? await self.dependencies.replica.idleBackoff.wait(.milliseconds(500), wakingOn: .cluster)
             }
             await reconciling
         }

@@ -134,7 +134,7 @@ package final class GossipService: Service, GossipStreams {
                 // With several sites, keep polling even when idle, since only gossip shows that a gateway is missing.
                 let records = await self.replica.state.members
                 let isOneSite = oneSite.value(of: records) { $0.allSatisfy { $0.site == self.facts.site } }
-                try? await self.replica.idleBackoff.wait(.milliseconds(500), minding: isOneSite ? .jobs : nil)
+                try? await self.replica.idleBackoff.wait(.milliseconds(500), wakingOn: isOneSite ? .jobs : nil)
             }
         }
         await leave()

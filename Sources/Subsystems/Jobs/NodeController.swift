@@ -195,7 +195,7 @@ package import Waiting
             let next = Ticker.next(settings.period, after: .now + settings.period / 2)
             await tick()
             if await isIdle() {
-                try? await replica.idleBackoff.wait(settings.period, minding: .jobs)
+                try? await replica.idleBackoff.wait(settings.period, wakingOn: .jobs)
             } else {
                 try? await Task.sleep(until: next, clock: .continuous)
             }
@@ -221,7 +221,7 @@ package import Waiting
             await enforceLease()
             for runner in runners.values { runner.killIfOverdue() }
             let period = min(settings.period, .milliseconds(fence.isUnlimited ? 1000 : 500))
-            try? await replica.idleBackoff.wait(period, minding: await isIdle() ? .jobs : nil)
+            try? await replica.idleBackoff.wait(period, wakingOn: await isIdle() ? .jobs : nil)
         }
     }
 
@@ -229,7 +229,7 @@ package import Waiting
     private func collectUntilCancelled() async {
         while !Task.isCancelled {
             let isDone = await newestState.retiringCheckpoints.isEmpty
-            try? await replica.idleBackoff.wait(settings.period, minding: isDone ? .jobs : nil)
+            try? await replica.idleBackoff.wait(settings.period, wakingOn: isDone ? .jobs : nil)
             deletionRequests.continuation.yield()
         }
     }

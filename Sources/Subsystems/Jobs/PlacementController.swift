@@ -23,14 +23,14 @@ struct PlacementController: LeaderController {
 
     init(controller: NodeController? = nil) { self.controller = controller }
 
-    func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool { state.jobCount(in: .queued) > 0 }
+    func isTriggered(by jobs: [JobID], in state: ClusterState) -> Bool { state.jobCount(in: .queued) > 0 }
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
         guard view.state.jobCount(in: .queued) > 0 else { return [] }
         let schedulerBox = schedulerBox ?? SchedulerBox()
         self.schedulerBox = schedulerBox
         return schedulerBox.scheduler.withLock {
-            $0.sync(to: view.state, suspects: view.doubted, now: view.now)
+            $0.sync(to: view.state, suspects: view.unresponsiveNodes, now: view.now)
             return $0.plan()
         }.map { .propose($0) }
     }
@@ -47,7 +47,7 @@ struct ReservationController: LeaderController {
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
         guard !view.state.shares.reservations.isEmpty else { return [] }
-        return ReservationPlan.commands(view.state, suspects: view.doubted, now: view.now).map { .propose($0) }
+        return ReservationPlan.commands(view.state, suspects: view.unresponsiveNodes, now: view.now).map { .propose($0) }
     }
 }
 

@@ -81,7 +81,7 @@ final class PortService: Sendable {
     }
 
     private func currentUserRequest() throws -> UserRequest {
-        guard let userRequest = AuditedOperation.present else {
+        guard let userRequest = AuditedOperation.currentRequest else {
             throw RPCFailure(.unavailable, "the cluster was just upgraded; try again", wasNotBegun: true)
         }
         return userRequest

@@ -68,7 +68,7 @@ actor ProviderOperationService: Service {
                 if await reconcile() {
                     try? await Ticker.wait(.milliseconds(200))
                 } else {
-                    try? await dependencies.replica.idleBackoff.wait(.seconds(1), minding: .cluster)
+                    try? await dependencies.replica.idleBackoff.wait(.seconds(1), wakingOn: .cluster)
                 }
             }
         }

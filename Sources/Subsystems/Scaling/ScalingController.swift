@@ -44,16 +44,16 @@ struct ScalingController: LeaderController {
     mutating func steps(_ view: LeaderView) throws -> [LeaderStep] {
         let state = view.state
         let began = ContinuousClock.now
-        guard !state.machines.owner.isEmpty, !state.isSettling, nextPass ?? began <= began else { return [] }
+        guard !state.machines.owner.isEmpty, !state.awaitsOldLeases, nextPass ?? began <= began else { return [] }
         defer { nextPass = began + began.duration(to: .now) * 10 }
         var observation = MachineObservation()
-        observation.suspects = view.doubted
+        observation.suspects = view.unresponsiveNodes
         for record in state.nodes {
             if view.group.membership.isVoter(RaftMemberID(rawValue: record.member)) {
                 observation.voters.insert(record.node)
             }
             guard view.liveness.hasRequestedLease(record.node) else { continue }
-            observation.silences[record.node] = view.liveness.silence(of: record.node, at: view.steady)
+            observation.silences[record.node] = view.liveness.silence(of: record.node, at: view.monotonicNow)
         }
         let commands = try shared.with(view.group.term) { termState in
             observation.reports = termState.reports

@@ -83,7 +83,7 @@ package struct OwnKeys: Sendable {
 
     /// The advice to show when no voter can decrypt a key.
     static func remedy(for key: CheckpointKey, in state: ClusterState) -> String {
-        let names = state.openers(of: key).map(\.rawValue).joined(separator: " or ")
+        let names = state.keyHolders(of: key).map(\.rawValue).joined(separator: " or ")
         return
             "decryption needs the file \(fileName) of \(names.isEmpty ? "an earlier voter" : "node \(names)"). Copy it from "
             + "its disk or backup into the leader's state folder as sealing-old.key, and restart that agent; "

@@ -69,7 +69,7 @@ extension SecretKeeper {
     private func recordBackup(by user: String, at time: Timestamp) async throws {
         let what = "Asked for a backup of the cluster's state and keys."
         let command: Command =
-            if let act = AuditedOperation.present {
+            if let act = AuditedOperation.currentRequest {
                 .attributed(.handedOn(act: act, subject: .node(name: node), what: what))
             } else {
                 .trust(.auditEntry(by: user, what: what, time: time))

@@ -14,7 +14,7 @@ struct ServiceController: LeaderController {
 
     init(loads: ServiceLoads) { self.loads = loads }
 
-    func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool {
+    func isTriggered(by jobs: [JobID], in state: ClusterState) -> Bool {
         jobs.contains { state.job($0).map { $0.service != nil || $0.instance != nil } ?? false }
     }
 
@@ -31,8 +31,8 @@ struct ServiceController: LeaderController {
         {
             return [.propose(raise)]
         }
-        let commands = planner.commands(view.state, load: load, suspects: view.doubted, now: view.now)
+        let commands = planner.commands(view.state, load: load, suspects: view.unresponsiveNodes, now: view.now)
         guard commands.isEmpty else { return commands.map { .propose(.service($0)) } }
-        return spread.command(view.state, suspects: view.doubted, now: view.now).map { [.propose($0)] } ?? []
+        return spread.command(view.state, suspects: view.unresponsiveNodes, now: view.now).map { [.propose($0)] } ?? []
     }
 }

@@ -139,7 +139,7 @@ extension SiteService {
 
     func problems() async -> [String] {
         // These come from the state, so all agents use the same words and `godwit status` prints them once.
-        let records = await replica.status.hearsLeader(at: replica.clock()) ? await replica.state.sites.records : []
+        let records = await replica.status.hasLeaderContact(at: replica.clock()) ? await replica.state.sites.records : []
         let partitionProblems = records.compactMap { record -> String? in
             guard let since = record.cutOffSince, record.site != own.site else { return nil }
             let times = fencing.raised(to: record.partitionTimeout.settled)
@@ -163,7 +163,7 @@ extension SiteService {
         let lost = await list().sites.filter { $0.state == Self.cutOff }
         var lines = await relay.unreachableReasons(to: lost.map { SiteID(rawValue: $0.site) })
         // If there is a leader, it reports which sites are cut off.
-        if let since = lost.map(\.cutOffSinceUnixSeconds).max(), await !replica.status.hearsLeader(at: replica.clock()),
+        if let since = lost.map(\.cutOffSinceUnixSeconds).max(), await !replica.status.hasLeaderContact(at: replica.clock()),
             gateways.allSatisfy({ own.node < $0.node })
         {
             let time = await replica.state.sites.partitionTimeout(of: own.site, atLeast: fencing.partitionTimeout)

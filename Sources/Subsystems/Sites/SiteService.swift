@@ -52,7 +52,7 @@ package struct SiteService: Sendable {
                 }
             }
             roster.sites = await replica.state.sites
-            roster.isLeaderless = !status.hearsLeader(at: replica.clock())
+            roster.isLeaderless = !status.hasLeaderContact(at: replica.clock())
             let isBusy = await relay.follow(roster)
             if isBusy {
                 // Connect to the other voters in advance, so that an election does not wait for streams to open.
@@ -63,7 +63,7 @@ package struct SiteService: Sendable {
             }
             try? await replica.idleBackoff.wait(
                 isBusy ? .milliseconds(250) : .seconds(1),
-                minding: isBusy ? nil : .cluster
+                wakingOn: isBusy ? nil : .cluster
             )
         }
     }

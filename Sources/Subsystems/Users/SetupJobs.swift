@@ -72,7 +72,7 @@ struct SetupJobs: Sendable {
         _ request: Request,
         as owner: UserID
     ) async throws -> Reply {
-        let held = HeldReply()
+        let held = BufferedReply()
         let number = method.facts.number
         let peer = PeerIdentity.user(cluster: cluster, user: owner, right: .admin)
         let request = RPCRequest(method: number, payload: ByteBuffer(message: request), peer: peer)

@@ -95,7 +95,7 @@ final class RandomCluster {
     /// Attributes a command as the leader does, and says whether it was accepted.
     @discardableResult
     func propose(_ command: Command, from node: NodeID? = nil) throws -> Bool {
-        guard state.objection(to: command) == nil else { return false }
+        guard state.versionRefusal(to: command) == nil else { return false }
         if let node { return try apply(.attributed(.ofNode(node: node, command: command))) }
         return try apply(command.isUserRequest ? .attributed(.ofUser(act: act(), command: command)) : command)
     }

@@ -164,7 +164,7 @@ struct MachineInventory {
             }
             return (node, settings)
         }
-        return state.supposing(hypothetical)
+        return state.withPlannedNodes(hypothetical)
     }
 
     /// The class's most recently joined node, as a template for new machines.

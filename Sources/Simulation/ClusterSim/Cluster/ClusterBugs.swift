@@ -53,17 +53,17 @@ package struct ClusterBugs: OptionSet, Sendable {
     /// A leader gives the jobs of a silent node to others without waiting.
     package static let takesJobsOfSilentNode = ClusterBugs(rawValue: 1 << 32)
     /// A deposed leader forwards its uncommitted decisions to the next leader.
-    package static let handsDecisionsOn = ClusterBugs(rawValue: 1 << 33)
+    package static let forwardsStaleDecisions = ClusterBugs(rawValue: 1 << 33)
     /// An agent without a lease thaws a container because its possibly stale state still assigns the job to it.
     package static let thawsWithoutLease = ClusterBugs(rawValue: 1 << 38)
     /// A leader counts a node's announced pause in lease renewals as silence.
-    package static let takesPauseForSilence = ClusterBugs(rawValue: 1 << 37)
+    package static let countsPauseAsSilence = ClusterBugs(rawValue: 1 << 37)
 
     // Sites.
     /// A leader waits for the cluster's partition timeout instead of the site's.
-    package static let ignoresTimeOfSite = ClusterBugs(rawValue: 1 << 34)
+    package static let ignoresSiteTimeout = ClusterBugs(rawValue: 1 << 34)
     /// A leader relies on a lowered partition timeout before the site's nodes have confirmed it.
-    package static let lowersAtOnce = ClusterBugs(rawValue: 1 << 35)
+    package static let lowersTimeoutUnconfirmed = ClusterBugs(rawValue: 1 << 35)
     /// A node confirms a lowered timeout without shortening the leases that its supervisors hold.
     package static let keepsLongLease = ClusterBugs(rawValue: 1 << 36)
 
@@ -77,7 +77,7 @@ package struct ClusterBugs: OptionSet, Sendable {
     /// A new leader computes a schedule's next run from the current time.
     package static let countsRunsFromElection = ClusterBugs(rawValue: 1 << 48)
     /// A new leader forgets an array's progress.
-    package static let beginsArraysAnew = ClusterBugs(rawValue: 1 << 49)
+    package static let restartsArrays = ClusterBugs(rawValue: 1 << 49)
     /// A new leader treats the tasks that its predecessor assigned as done.
-    package static let takesBegunTasksForDone = ClusterBugs(rawValue: 1 << 50)
+    package static let treatsStartedTasksAsDone = ClusterBugs(rawValue: 1 << 50)
 }

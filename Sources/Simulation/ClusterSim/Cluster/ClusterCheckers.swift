@@ -6,12 +6,12 @@ import Raft
 struct ClusterCheckers {
     private(set) var violations: [String] = []
     private var leaders: [Term: RaftMemberID] = [:]
-    private struct Place: Hashable {
+    private struct EntryID: Hashable {
         let index: LogIndex
         let term: Term
     }
     /// Every entry ever appended to any log, with its predecessor's term unless that was compacted.
-    private var placed: [Place: (previous: Term?, payload: Entry.Payload)] = [:]
+    private var appendedEntries: [EntryID: (previous: Term?, payload: Entry.Payload)] = [:]
     /// The last committed membership.
     private var membership: Membership
     /// The entries as first applied by any agent, from index 1; their outcomes and states are stored alongside.
@@ -26,7 +26,7 @@ struct ClusterCheckers {
     }
     private var running: [JobID: Running] = [:]
     /// Whether running a job twice is a violation; it is not if clocks drift more than fencing tolerates.
-    var forbidsTwoAtOnce = true
+    var forbidsDuplicateRuns = true
     var flows = FlowChecker()
     /// The clients' operations in request order, by idempotency key.
     var histories: [String: [RegisterOperation]] = [:]
@@ -72,14 +72,14 @@ struct ClusterCheckers {
         // The term of the preceding entry, if known.
         var previous = term(first.index - 1)
         for entry in new {
-            let place = Place(index: entry.index, term: entry.term)
-            if let known = placed[place] {
+            let entryID = EntryID(index: entry.index, term: entry.term)
+            if let known = appendedEntries[entryID] {
                 let differs = known.previous.flatMap { one in previous.map { $0 != one } } ?? false
                 if known.payload != entry.payload || differs {
                     report("log matching: entry \(entry.index) of term \(entry.term) differs at \(id)")
                 }
             } else {
-                placed[place] = (previous, entry.payload)
+                appendedEntries[entryID] = (previous, entry.payload)
             }
             previous = entry.term
         }
@@ -172,7 +172,7 @@ struct ClusterCheckers {
 
     mutating func noteRunning(_ job: JobID, _ incarnation: Incarnation, on agent: Int, container: UInt64, at now: Int64)
     {
-        if let other = running[job], forbidsTwoAtOnce {
+        if let other = running[job], forbidsDuplicateRuns {
             report(
                 "two at once: job \(job) runs as incarnation \(incarnation) on agent \(agent) at \(now / 1_000_000) ms while incarnation"
                     + " \(other.incarnation) runs on agent \(other.agent)"

@@ -29,7 +29,7 @@ struct SimulatedClient {
         let key: String
         let operation: RegisterOperation.Kind
         /// The operation's index in its job's history.
-        let place: Int
+        let historyIndex: Int
         var attempts = 0
     }
 
@@ -41,7 +41,7 @@ struct SimulatedClient {
 extension ClusterSimulation {
     static let user = UserID(rawValue: "ada")
     /// Longer histories find no more bugs, and are slower to check.
-    private static let operationsOnOneJob = 56
+    private static let operationLimitPerJob = 56
 
     func clientStep(_ number: Int) {
         guard clients[number].pending == nil, now < faultsEnd else { return }
@@ -50,11 +50,11 @@ extension ClusterSimulation {
             submitted.append("job-\(submitted.count + 1)")
             return begin(.submit, on: submitted[submitted.count - 1], by: number)
         }
-        guard !submitted.isEmpty else { return rest(number) }
+        guard !submitted.isEmpty else { return scheduleNextRequest(number) }
         // Pick one of the newest jobs, which are still changing.
         let key = submitted[max(0, submitted.count - 1 - draw(0..<4))]
-        guard checkers.histories[key, default: []].count < Self.operationsOnOneJob else {
-            return rest(number)
+        guard checkers.histories[key, default: []].count < Self.operationLimitPerJob else {
+            return scheduleNextRequest(number)
         }
         lastValue += 1
         switch draw(0..<12) {
@@ -66,15 +66,15 @@ extension ClusterSimulation {
         }
     }
 
-    private func rest(_ number: Int) {
+    private func scheduleNextRequest(_ number: Int) {
         schedule(.client(number), after: Int64.random(in: profile.clientPause, using: &generator))
     }
 
     private func begin(_ kind: RegisterOperation.Kind, on key: String, by number: Int) {
         let operation = RegisterOperation(kind: kind, start: now, end: nil, result: nil)
         checkers.histories[key, default: []].append(operation)
-        let place = checkers.histories[key, default: []].count - 1
-        clients[number].pending = SimulatedClient.Pending(key: key, operation: kind, place: place)
+        let historyIndex = checkers.histories[key, default: []].count - 1
+        clients[number].pending = SimulatedClient.Pending(key: key, operation: kind, historyIndex: historyIndex)
         attempt(number)
     }
 
@@ -103,8 +103,8 @@ extension ClusterSimulation {
         switch (pending.operation, job) {
         case (.read, _): return agent.requestRead(for: .reader(number, attempt: attempt, key: pending.key))
         case (.submit, _):
-            let isMarked = pending.attempts == 1 || !options.bugs.contains(.dropsIdempotencyKey)
-            let job = submission(of: pending.key, time: time, isMarked: isMarked)
+            let hasIdempotencyKey = pending.attempts == 1 || !options.bugs.contains(.dropsIdempotencyKey)
+            let job = submission(of: pending.key, time: time, hasIdempotencyKey: hasIdempotencyKey)
             command = options.hasFlows ? workflow(job) : .job(.submit(job))
         case (.write(let value), let job?):
             let pin = Resize.Allocation.pin(VCPUCount(Double(value) / 100))
@@ -117,7 +117,7 @@ extension ClusterSimulation {
     }
 
     /// Each attempt generates a new job ID, as a real agent would.
-    private func submission(of key: String, time: Timestamp, isMarked: Bool) -> Submission {
+    private func submission(of key: String, time: Timestamp, hasIdempotencyKey: Bool) -> Submission {
         var specification = JobSpecification(name: key, kind: .batch, image: .rootFolder(path: "/r"))
         specification.command = ["work"]
         specification.retries.limit = 2
@@ -126,7 +126,7 @@ extension ClusterSimulation {
             specification: specification,
             submitter: Self.user,
             time: time,
-            idempotencyKey: isMarked ? key : nil
+            idempotencyKey: hasIdempotencyKey ? key : nil
         )
     }
 
@@ -172,23 +172,23 @@ extension ClusterSimulation {
         case .submit, .read:
             // Wait before retrying, or the clients of a leaderless cluster would dominate the run.
             clients[number].attempt = 0
-            schedule(.again(number), after: Int64.random(in: 50_000_000...300_000_000, using: &generator))
+            schedule(.resend(number), after: Int64.random(in: 50_000_000...300_000_000, using: &generator))
         case .write, .cancel:
             clients[number].pending = nil
-            rest(number)
+            scheduleNextRequest(number)
         }
     }
 
-    func again(_ number: Int) {
+    func resend(_ number: Int) {
         if clients[number].pending != nil, clients[number].attempt == 0 { attempt(number) }
     }
 
     private func finish(_ number: Int, _ pending: SimulatedClient.Pending, _ result: RegisterOperation.Result) {
-        checkers.histories[pending.key]?[pending.place].end = now
-        checkers.histories[pending.key]?[pending.place].result = result
+        checkers.histories[pending.key]?[pending.historyIndex].end = now
+        checkers.histories[pending.key]?[pending.historyIndex].result = result
         clients[number].pending = nil
-        mix(UInt64(pending.place) &+ 77)
+        addToDigest(UInt64(pending.historyIndex) &+ 77)
         if pending.operation == .read { statistics.reads += 1 }
-        rest(number)
+        scheduleNextRequest(number)
     }
 }

@@ -39,7 +39,7 @@ package struct ClusterProfile: Sendable {
     package let voterCount: Int
     /// Lost messages per thousand.
     var lossPermille: Int
-    var repeatPermille: Int
+    var duplicatePermille: Int
     var latePermille: Int
     var delay: ClosedRange<Int64>
     var diskLatency: ClosedRange<Int64>
@@ -58,7 +58,7 @@ package struct ClusterProfile: Sendable {
     /// The number of sites over which the agents are distributed.
     var siteCount = 1
     /// The extra one-way latency between sites, in nanoseconds.
-    var lineDelay: Int64 = 0
+    var interSiteDelay: Int64 = 0
 
     /// A fault to inject.
     enum Fault: String, CaseIterable {
@@ -86,10 +86,10 @@ package struct ClusterProfile: Sendable {
     }
 
     /// Whether clock drift stays within what leases and fencing tolerate.
-    var hasSoundClocks: Bool { name != .clocks }
+    var hasTolerableDrift: Bool { name != .clocks }
 
     /// The factor by which faults and jobs are lengthened to suit the default timeouts.
-    var slowness: Int64 { name == .rest ? 25 : 1 }
+    var timeScale: Int64 { name == .rest ? 25 : 1 }
 
     /// The delay between two requests of one client, in nanoseconds.
     var clientPause: ClosedRange<Int64> { 20_000_000...(name == .rest ? 120_000_000_000 : 500_000_000) }
@@ -100,7 +100,7 @@ package struct ClusterProfile: Sendable {
         agentCount = count
         voterCount = voters
         lossPermille = 0
-        repeatPermille = 0
+        duplicatePermille = 0
         latePermille = 0
         stallPermille = 0
         delay = 400_000...600_000
@@ -121,13 +121,13 @@ package struct ClusterProfile: Sendable {
         let count = agents ?? [3, 3, 3, 4, 5, 5, 7, 9][draw(0...7)]
         agentCount = count
         voterCount = min(count, count >= 5 && draw(0...1) == 0 ? 5 : 3)
-        let isBad = name == .lossy || name == .storm
+        let hasLossyNetwork = name == .lossy || name == .storm
         // A single lost or late heartbeat ends quiescence.
-        let isSound = name == .calm || name == .rest
-        lossPermille = isBad ? draw(1...150) : draw(0...3) == 0 && !isSound ? draw(1...30) : 0
-        repeatPermille = isBad ? draw(0...100) : 0
-        latePermille = isBad ? draw(0...30) : isSound ? 0 : draw(0...5)
-        delay = 100_000...(Int64(draw(1...(isBad ? 40 : 5))) * millisecond)
+        let hasReliableNetwork = name == .calm || name == .rest
+        lossPermille = hasLossyNetwork ? draw(1...150) : draw(0...3) == 0 && !hasReliableNetwork ? draw(1...30) : 0
+        duplicatePermille = hasLossyNetwork ? draw(0...100) : 0
+        latePermille = hasLossyNetwork ? draw(0...30) : hasReliableNetwork ? 0 : draw(0...5)
+        delay = 100_000...(Int64(draw(1...(hasLossyNetwork ? 40 : 5))) * millisecond)
         let latency = name == .disks ? draw(20...150) : name == .storm ? draw(1...60) : draw(1...8)
         diskLatency = 50_000...(Int64(latency) * millisecond)
         stallPermille = name == .disks ? draw(1...20) : 0
@@ -138,7 +138,7 @@ package struct ClusterProfile: Sendable {
         driftPPM = name == .clocks ? 200_000 : draw(0...(name == .rest ? 1000 : ClusterSimulation.clockDriftPPM))
         if name == .sites {
             siteCount = min(count, count <= 9 ? 3 : 100)
-            lineDelay = Int64(draw(5...70)) * millisecond
+            interSiteDelay = Int64(draw(5...70)) * millisecond
         }
         faults =
             switch name {

@@ -7,32 +7,32 @@ import Raft
 extension ClusterSimulation {
     private var millisecond: Int64 { 1_000_000 }
 
-    private func someLeader() -> Int? {
+    private func randomLeader() -> Int? {
         let leaders = agents.indices.filter { agents[$0].raft?.isLeader == true }
         return leaders.isEmpty ? nil : leaders[draw(0..<leaders.count)]
     }
 
-    private func someAgent() -> Int { draw(0..<agents.count) }
+    private func randomAgent() -> Int { draw(0..<agents.count) }
 
     /// An agent whose node runs a container.
-    private func someBusy() -> Int {
+    private func randomBusyAgent() -> Int {
         let busy = agents.indices.filter { agents[$0].containers.contains { !$0.isGone } }
-        return busy.isEmpty ? someAgent() : busy[draw(0..<busy.count)]
+        return busy.isEmpty ? randomAgent() : busy[draw(0..<busy.count)]
     }
 
     func injectFault() {
         guard now >= quietUntil else { return }
         // A group with a partitioned voter never becomes quiescent.
-        let awaitsRest = profile.name == .rest && !agents.contains { $0.raft?.isQuiescent == true }
-        let fault = awaitsRest ? .mend : profile.faults[draw(0..<profile.faults.count)]
+        let awaitsQuiescence = profile.name == .rest && !agents.contains { $0.raft?.isQuiescent == true }
+        let fault = awaitsQuiescence ? .mend : profile.faults[draw(0..<profile.faults.count)]
         statistics.faults[fault.rawValue, default: 0] += 1
         // About half of the partitions last long enough for a node to be declared lost.
-        if profile.name == .rest, !awaitsRest { quietUntil = now + Int64(draw(0..<80_000)) * millisecond }
+        if profile.name == .rest, !awaitsQuiescence { quietUntil = now + Int64(draw(0..<80_000)) * millisecond }
         switch fault {
         case .killAgent:
-            crash(draw(0..<2) == 0 ? someLeader() ?? someAgent() : someBusy(), losesPower: false, down: 1..<6000)
+            crash(draw(0..<2) == 0 ? randomLeader() ?? randomAgent() : randomBusyAgent(), losesPower: false, down: 1..<6000)
         case .crashMachine:
-            crash(draw(0..<2) == 0 ? someLeader() ?? someAgent() : someBusy(), losesPower: true, down: 50..<6000)
+            crash(draw(0..<2) == 0 ? randomLeader() ?? randomAgent() : randomBusyAgent(), losesPower: true, down: 50..<6000)
         case .powerFailure:
             // Occasionally hit all agents at once.
             guard draw(0..<4) == 0 else { return }
@@ -41,21 +41,21 @@ extension ClusterSimulation {
             let side = agents.indices.map { _ in draw(0..<2) }
             cut(isSymmetric: draw(0..<3) > 0) { side[$0] == 0 && side[$1] == 1 }
         case .cutOne:
-            let alone = someAgent()
-            cut(isSymmetric: draw(0..<3) > 0) { from, _ in from == alone }
+            let isolatedAgent = randomAgent()
+            cut(isSymmetric: draw(0..<3) > 0) { from, _ in from == isolatedAgent }
         case .cutBusyNode:
-            let alone = someBusy()
+            let isolatedAgent = randomBusyAgent()
             switch draw(0..<3) {
-            case 0: cut(isSymmetric: false) { from, _ in from == alone }
-            case 1: cut(isSymmetric: false) { _, to in to == alone }
-            default: cut(isSymmetric: true) { from, _ in from == alone }
+            case 0: cut(isSymmetric: false) { from, _ in from == isolatedAgent }
+            case 1: cut(isSymmetric: false) { _, to in to == isolatedAgent }
+            default: cut(isSymmetric: true) { from, _ in from == isolatedAgent }
             }
         case .isolateLeader:
-            guard let leader = someLeader() else { return }
+            guard let leader = randomLeader() else { return }
             // Often leave one follower connected to the leader.
-            let friend = draw(0..<2) == 0 ? someAgent() : leader
+            let companion = draw(0..<2) == 0 ? randomAgent() : leader
             cut(isSymmetric: draw(0..<2) == 0) { from, to in
-                (from == leader || from == friend) && to != leader && to != friend
+                (from == leader || from == companion) && to != leader && to != companion
             }
         case .cutLinks:
             cut = []
@@ -63,33 +63,33 @@ extension ClusterSimulation {
                 for to in agents.indices where from != to && draw(0..<4) == 0 { cut.insert([from, to]) }
             }
         case .mend: cut = []
-        case .pauseAgent: pause(draw(0..<2) == 0 ? someLeader() ?? someAgent() : someAgent(), for: 50..<1500)
-        case .pauseBusyNode: pause(someBusy(), for: 1500..<7000)
+        case .pauseAgent: pause(draw(0..<2) == 0 ? randomLeader() ?? randomAgent() : randomAgent(), for: 50..<1500)
+        case .pauseBusyNode: pause(randomBusyAgent(), for: 1500..<7000)
         case .pauseLeader:
-            guard let leader = someLeader() else { return }
+            guard let leader = randomLeader() else { return }
             // Usually partition it too, so that only its clock has changed when it resumes.
             if draw(0..<4) > 0 { cut(isSymmetric: true) { from, _ in from == leader } }
             pause(leader, for: 800..<1900)
             quietUntil = now + 2000 * millisecond
         case .pauseLeaderWithFriend:
-            guard let leader = someLeader() else { return }
-            let friend = someBusy()
+            guard let leader = randomLeader() else { return }
+            let companion = randomBusyAgent()
             cut(isSymmetric: true) { from, to in
-                (from == leader || from == friend) && to != leader && to != friend
+                (from == leader || from == companion) && to != leader && to != companion
             }
             pause(leader, for: 1400..<1950)
             quietUntil = now + 3500 * millisecond
-        case .pauseAndMute: trap = .pauseAndMute(someBusy())
-        case .crashAtCreation: trap = .crashAtCreation
-        case .pauseLong: pause(someLeader() ?? someAgent(), for: 1500..<7000)
+        case .pauseAndMute: armedFault = .pauseAndMute(randomBusyAgent())
+        case .crashAtCreation: armedFault = .crashAtCreation
+        case .pauseLong: pause(randomLeader() ?? randomAgent(), for: 1500..<7000)
         case .transfer:
-            guard let leader = someLeader(), agents[leader].busyUntil <= now else { return }
-            let target = agents[someAgent()].member
+            guard let leader = randomLeader(), agents[leader].busyUntil <= now else { return }
+            let target = agents[randomAgent()].member
             try? agents[leader].raft?.transferLeadership(to: target, now: agents[leader].now)
             agents[leader].drain()
         case .changeVoters: changeVoters()
         case .starveAgent:
-            let number = draw(0..<2) == 0 ? someLeader() ?? someAgent() : someAgent()
+            let number = draw(0..<2) == 0 ? randomLeader() ?? randomAgent() : randomAgent()
             let period = Int64(draw(50..<600)) * millisecond
             agents[number].starvation = SimulatedAgent.Starvation(
                 until: now + Int64(draw(500..<6000)) * millisecond,
@@ -101,26 +101,26 @@ extension ClusterSimulation {
             let count = draw(2..<4)
             let group = (0..<profile.siteCount).map { _ in draw(0..<count) }
             cut(isSymmetric: draw(0..<4) > 0) { group[$0 % group.count] < group[$1 % group.count] }
-        case .cutBusySite: cutSite(of: someBusy())
-        case .cutLeadersSite: cutSite(of: someLeader() ?? someAgent())
+        case .cutBusySite: cutSite(of: randomBusyAgent())
+        case .cutLeadersSite: cutSite(of: randomLeader() ?? randomAgent())
         case .raiseTimes:
             cut = []
             for site in Set(agents.filter { !$0.containers.isEmpty }.map(\.site)).sorted() {
-                setTime(of: site, to: .seconds(draw(4..<12)))
+                setPartitionTimeout(of: site, to: .seconds(draw(4..<12)))
             }
             quietUntil = now + 2000 * millisecond
         case .lowerAndCut:
-            let number = someBusy()
-            setTime(of: agents[number].site, to: .zero)
+            let number = randomBusyAgent()
+            setPartitionTimeout(of: agents[number].site, to: .zero)
             schedule(.cutSite(of: number), after: Int64(draw(0..<2) * draw(0..<1500)) * millisecond)
             quietUntil = now + 1500 * millisecond
         case .deposeAtLoss:
-            guard let leader = someLeader() else { return }
+            guard let leader = randomLeader() else { return }
             let busy = agents.indices.filter { $0 != leader && agents[$0].containers.contains { !$0.isGone } }
             guard !busy.isEmpty else { return }
-            let alone = busy[draw(0..<busy.count)]
-            cut(isSymmetric: true) { from, _ in from == alone }
-            trap = .deposeAtLoss(alone)
+            let isolatedAgent = busy[draw(0..<busy.count)]
+            cut(isSymmetric: true) { from, _ in from == isolatedAgent }
+            armedFault = .deposeAtLoss(isolatedAgent)
             quietUntil = now + fencing.lossDelay.nanoseconds + 1000 * millisecond
         }
     }
@@ -132,8 +132,8 @@ extension ClusterSimulation {
         quietUntil = now + Int64(draw(2000..<6000)) * millisecond
     }
 
-    private func setTime(of site: SiteID, to timeout: Duration) {
-        guard let leader = someLeader().map({ agents[$0] }), leader.busyUntil <= now else { return }
+    private func setPartitionTimeout(of site: SiteID, to timeout: Duration) {
+        guard let leader = randomLeader().map({ agents[$0] }), leader.busyUntil <= now else { return }
         let change = SiteChange(site: site, partitionTimeout: timeout, by: Self.user, time: leader.wall)
         leader.propose(.site(.setSite(change)), as: "set \(site)")
         leader.drain()
@@ -142,17 +142,17 @@ extension ClusterSimulation {
     /// Revokes at most one node per run, and only in a cluster of four or more.
     private func revokeNode() {
         guard revoked == nil, agents.count >= 4 else { return }
-        revoked = draw(0..<3) == 0 ? someLeader() ?? someBusy() : someBusy()
+        revoked = draw(0..<3) == 0 ? randomLeader() ?? randomBusyAgent() : randomBusyAgent()
     }
 
     /// Revokes a node as an administrator would: waits until the quorum can spare it, and retries at the leader.
-    func shutOut(at agent: SimulatedAgent) {
+    func proposeRevocation(at agent: SimulatedAgent) {
         guard let revoked, let raft = agent.raft, raft.isLeader, let liveness = agent.liveness,
             liveness.term == raft.term, !agent.machine.state.isRevoked(agents[revoked].identity)
         else { return }
         let others = raft.membership.voters.filter { id in
             let other = agents[Int(id.rawValue) - 1]
-            let isSilent = liveness.silence(of: other.node, at: agent.now) > freshness
+            let isSilent = liveness.silence(of: other.node, at: agent.now) > silenceLimit
             return other.number != revoked && (other.number == agent.number || !isSilent)
         }
         guard !raft.membership.isJoint, others.count > raft.membership.voters.count / 2 else { return }
@@ -169,9 +169,9 @@ extension ClusterSimulation {
     }
 
     /// Called when an agent has just requested a lease.
-    func noteAsked(_ number: Int) {
-        guard trap == .pauseAndMute(number), now < faultsEnd else { return }
-        trap = nil
+    func noteLeaseRequested(_ number: Int) {
+        guard armedFault == .pauseAndMute(number), now < faultsEnd else { return }
+        armedFault = nil
         cut(isSymmetric: false) { from, _ in from == number }
         pause(number, for: 600..<1950)
         quietUntil = now + 3500 * millisecond
@@ -179,25 +179,25 @@ extension ClusterSimulation {
 
     /// Called when an agent has just created a container.
     func noteCreated(on number: Int) {
-        guard trap == .crashAtCreation, now < faultsEnd else { return }
-        trap = nil
+        guard armedFault == .crashAtCreation, now < faultsEnd else { return }
+        armedFault = nil
         schedule(.powerLoss(number), after: Int64(draw(0..<40)) * millisecond)
     }
 
     /// Called just before a leader proposes that a node is lost.
     func noteDeclaringLost(_ node: NodeID, by leader: Int) {
-        guard case .deposeAtLoss(let alone) = trap, agents[alone].node == node, now < faultsEnd else { return }
-        trap = nil
+        guard case .deposeAtLoss(let isolatedAgent) = armedFault, agents[isolatedAgent].node == node, now < faultsEnd else { return }
+        armedFault = nil
         // One member may still receive the proposal, and become the next leader.
-        let successor = someAgent()
+        let successor = randomAgent()
         cut(isSymmetric: true) { from, _ in from == leader }
         if draw(0..<2) == 0 { cut.remove([leader, successor]) }
         // Allow time for an election, and for the node to start a job under the new leader.
-        schedule(.reunion(stopping: alone), after: Int64(draw(1000..<2600)) * millisecond)
+        schedule(.healAndPause(stopping: isolatedAgent), after: Int64(draw(1000..<2600)) * millisecond)
         quietUntil = now + 5000 * millisecond
     }
 
-    func reunite(stopping number: Int) {
+    func healAndPause(stopping number: Int) {
         cut = []
         pause(number, for: 600..<1900)
     }
@@ -221,7 +221,7 @@ extension ClusterSimulation {
 
     /// A learner becomes a voter, or a voter a learner, or both.
     private func changeVoters() {
-        guard let number = someLeader(), agents[number].busyUntil <= now, let raft = agents[number].raft,
+        guard let number = randomLeader(), agents[number].busyUntil <= now, let raft = agents[number].raft,
             agents.count > 3
         else { return }
         let membership = raft.membership
@@ -241,7 +241,7 @@ extension ClusterSimulation {
 
     func heal() {
         cut = []
-        trap = nil
+        armedFault = nil
         for agent in agents {
             agent.busyUntil = min(agent.busyUntil, now + millisecond)
             agent.starvation = nil
@@ -250,7 +250,7 @@ extension ClusterSimulation {
     }
 
     /// Whether all jobs have ended, no container is left, all agents have caught up, and the voter count is right.
-    var isSettled: Bool {
+    var hasConverged: Bool {
         let leaders = agents.filter { $0.raft?.isLeader == true && $0.number != revoked }
         guard leaders.count == 1, let leader = leaders.first, let commit = leader.raft?.commitIndex,
             clients.allSatisfy({ $0.pending == nil }), leader.machine.state.liveJobCount == 0
@@ -265,13 +265,13 @@ extension ClusterSimulation {
         else { return false }
         return agents.allSatisfy { agent in
             if agent.number == revoked {
-                return agent.containers.allSatisfy(\.isStill) && !membership.isVoter(agent.member)
+                return agent.containers.allSatisfy(\.isGoneOrFrozen) && !membership.isVoter(agent.member)
             }
             return agent.isUp && agent.containers.isEmpty && agent.machine.applied == commit
         }
     }
 
-    var standstill: String {
+    var stateSummary: String {
         let lines = agents.map { agent in
             guard let raft = agent.raft else { return "\(agent.number): down" }
             return

@@ -30,26 +30,26 @@ package final class ClusterSimulation {
 
     enum Event {
         case packet(Packet, from: Int, to: Int)
-        case tick(Int, life: Int)
-        case synced(Int, life: Int)
-        case beat(Int, life: Int)
+        case tick(Int, generation: Int)
+        case synced(Int, generation: Int)
+        case periodicPass(Int, generation: Int)
         case container(Int, UInt64, ContainerStep)
         case client(Int)
         case request(Int, attempt: UInt64, agent: Int)
         case response(Int, attempt: UInt64, ClientResponse)
         case timeout(Int, attempt: UInt64)
-        case again(Int)
+        case resend(Int)
         case fault
         case restart(Int)
         case powerLoss(Int)
         case cutSite(of: Int)
         /// Heals all partitions, and pauses this agent.
-        case reunion(stopping: Int)
+        case healAndPause(stopping: Int)
         case heal
     }
 
     /// A fault that waits for a trigger, because random timing would rarely hit that moment.
-    enum Trap: Equatable {
+    enum ArmedFault: Equatable {
         case pauseAndMute(Int)
         case crashAtCreation
         case deposeAtLoss(Int)
@@ -64,10 +64,10 @@ package final class ClusterSimulation {
     let raftConfiguration: RaftConfiguration
     let fencing: FencingConfiguration
     let voterPlan: VoterPlan
-    let beatInterval: Int64
+    let periodicInterval: Int64
     /// A node gets jobs only if the leader has heard from it within this time.
-    let freshness: Duration
-    let rests: Bool
+    let silenceLimit: Duration
+    let allowsQuiescence: Bool
     var generator: SeededGenerator
     private(set) var agents: [SimulatedAgent] = []
     var clients: [SimulatedClient] = []
@@ -80,7 +80,7 @@ package final class ClusterSimulation {
     private(set) var now: Int64 = 0
     var queue = EventQueue<Event>()
     /// The armed fault, if any.
-    var trap: Trap?
+    var armedFault: ArmedFault?
     /// No new fault is injected before this time, so that the current one can take effect.
     var quietUntil: Int64 = 0
     /// The agent that was revoked.
@@ -103,7 +103,7 @@ package final class ClusterSimulation {
     package convenience init(seed: UInt64, options: Options = Options(), origin: ContinuousClock.Instant) {
         var generator = SeededGenerator(seed: seed)
         let profile = ClusterProfile(using: &generator, name: options.profile, agents: options.agents)
-        self.init(seed, options, profile, profile.name == .rest ? .shipped : .quick, generator, origin: origin)
+        self.init(seed, options, profile, profile.name == .rest ? .defaults : .quick, generator, origin: origin)
     }
 
     /// The agents' intervals and timeouts.
@@ -111,19 +111,19 @@ package final class ClusterSimulation {
         var raft: RaftConfiguration
         var fencing: FencingConfiguration
         var voterPlan: VoterPlan
-        var beatInterval: Int64
-        var freshness: Duration
+        var periodicInterval: Int64
+        var silenceLimit: Duration
         /// Whether idle groups become quiescent and idle nodes back off; both need the default timeouts.
-        var rests = false
+        var allowsQuiescence = false
 
         /// The product's defaults.
-        static let shipped = Times(
+        static let defaults = Times(
             raft: RaftConfiguration(),
             fencing: FencingConfiguration(),
             voterPlan: VoterPlan(),
-            beatInterval: 250_000_000,
-            freshness: .seconds(4),
-            rests: true
+            periodicInterval: 250_000_000,
+            silenceLimit: .seconds(4),
+            allowsQuiescence: true
         )
 
         /// Short timeouts and small limits, so that much happens in a short run.
@@ -145,8 +145,8 @@ package final class ClusterSimulation {
                     clockDriftPPM: Int64(ClusterSimulation.clockDriftPPM)
                 ),
                 voterPlan: VoterPlan(stabilizationTime: .seconds(2), replaceAfter: .seconds(4)),
-                beatInterval: 100_000_000,
-                freshness: .milliseconds(1000)
+                periodicInterval: 100_000_000,
+                silenceLimit: .milliseconds(1000)
             )
         }
     }
@@ -166,12 +166,12 @@ package final class ClusterSimulation {
         raftConfiguration = times.raft
         fencing = times.fencing
         voterPlan = times.voterPlan
-        beatInterval = times.beatInterval
-        freshness = times.freshness
-        rests = times.rests
+        periodicInterval = times.periodicInterval
+        silenceLimit = times.silenceLimit
+        allowsQuiescence = times.allowsQuiescence
         if profile.hasStreams { streamEnds = [Int64](repeating: 0, count: profile.agentCount * profile.agentCount) }
         // The `sites` profile runs longer, because a timeout must be raised before lowering it can do harm.
-        faultsEnd = options.faultTime.nanoseconds * (profile.name == .sites ? 2 : profile.slowness)
+        faultsEnd = options.faultTime.nanoseconds * (profile.name == .sites ? 2 : profile.timeScale)
         sent = [Int](repeating: 0, count: profile.agentCount)
         let members = (1...profile.agentCount).map { RaftMemberID(rawValue: UInt64($0)) }
         let membership = Membership(
@@ -190,7 +190,7 @@ package final class ClusterSimulation {
             agents.append(SimulatedAgent(number: number, membership: membership, clock: clock, world: self))
         }
         clients = (0..<4).map { _ in SimulatedClient() }
-        checkers.forbidsTwoAtOnce = profile.hasSoundClocks
+        checkers.forbidsDuplicateRuns = profile.hasTolerableDrift
     }
 
     // MARK: Time
@@ -199,7 +199,7 @@ package final class ClusterSimulation {
 
     func draw(_ range: Range<Int>) -> Int { Int.random(in: range, using: &generator) }
 
-    func mix(_ value: UInt64) { trace = (trace ^ value) &* 0x100_0000_01b3 }
+    func addToDigest(_ value: UInt64) { trace = (trace ^ value) &* 0x100_0000_01b3 }
 
     /// Runs the simulation to its end and returns the report.
     package func run() -> ClusterRunReport {
@@ -212,14 +212,14 @@ package final class ClusterSimulation {
         while now < limit, checkers.violations.isEmpty, !hasEnded, let (time, event) = queue.pop() {
             now = time
             eventCount += 1
-            mix(UInt64(bitPattern: time))
+            addToDigest(UInt64(bitPattern: time))
             perform(event)
-            if now > faultsEnd, eventCount % 64 == 0 { hasEnded = isSettled }
+            if now > faultsEnd, eventCount % 64 == 0 { hasEnded = hasConverged }
             if eventCount > 400_000 * (1 + agents.count / 10) {
-                checkers.report("events: no end of them at \(now / 1_000_000) ms: \(standstill)")
+                checkers.report("events: no end of them at \(now / 1_000_000) ms: \(stateSummary)")
             }
         }
-        if checkers.violations.isEmpty, !hasEnded { checkers.report("progress: \(standstill)") }
+        if checkers.violations.isEmpty, !hasEnded { checkers.report("progress: \(stateSummary)") }
         if let machine = agents.first(where: { $0.isUp && $0.number != revoked })?.machine {
             for agent in agents where agent.isUp && hasEnded && agent.number != revoked {
                 checkers.compare(agent.machine.state, at: agent.machine.applied, of: agent.number)
@@ -234,9 +234,9 @@ package final class ClusterSimulation {
         statistics.jobs = checkers.acknowledged.count
         statistics.undecided = checkers.undecided
         statistics.milliseconds = Int(now / 1_000_000)
-        mix(UInt64(eventCount))
-        mix(UInt64(checkers.committed.count))
-        mix(agents[0].machine.state.lastDecision)
+        addToDigest(UInt64(eventCount))
+        addToDigest(UInt64(checkers.committed.count))
+        addToDigest(agents[0].machine.state.lastDecision)
         return ClusterRunReport(
             seed: seed,
             profile: profile.name,
@@ -254,15 +254,15 @@ package final class ClusterSimulation {
         case .packet(let packet, let from, let to):
             guard let agent = ready(to, for: event) else { return }
             agent.receive(packet, from: from)
-        case .tick(let number, let life):
-            guard agents[number].life == life, let agent = ready(number, for: event) else { return }
+        case .tick(let number, let generation):
+            guard agents[number].generation == generation, let agent = ready(number, for: event) else { return }
             agent.tick()
-        case .synced(let number, let life):
-            guard agents[number].life == life, agents[number].isUp else { return }
+        case .synced(let number, let generation):
+            guard agents[number].generation == generation, agents[number].isUp else { return }
             agents[number].synced()
-        case .beat(let number, let life):
-            guard agents[number].life == life, let agent = ready(number, for: event) else { return }
-            agent.beat()
+        case .periodicPass(let number, let generation):
+            guard agents[number].generation == generation, let agent = ready(number, for: event) else { return }
+            agent.periodicPass()
         case .container(let number, let container, let step): agents[number].step(step, of: container)
         case .client(let number): clientStep(number)
         case .request(let client, let attempt, let number):
@@ -271,14 +271,14 @@ package final class ClusterSimulation {
             agent.drain()
         case .response(let client, let attempt, let response): take(response, client: client, attempt: attempt)
         case .timeout(let client, let attempt): timedOut(client: client, attempt: attempt)
-        case .again(let client): again(client)
+        case .resend(let client): resend(client)
         case .fault:
             guard now < faultsEnd else { return }
             injectFault()
             schedule(.fault, after: Int64.random(in: 1...(2 * profile.faultInterval), using: &generator))
         case .restart(let number): agents[number].start()
         case .powerLoss(let number): if now < faultsEnd { losePower(number) }
-        case .reunion(let number): if now < faultsEnd { reunite(stopping: number) }
+        case .healAndPause(let number): if now < faultsEnd { healAndPause(stopping: number) }
         case .cutSite(let number): if now < faultsEnd { cutSite(of: number) }
         case .heal: heal()
         }
@@ -318,11 +318,11 @@ package final class ClusterSimulation {
             return
         }
         // Requests model TCP connections: they can be lost, but are never duplicated.
-        let copies = packet.mayBeRepeated && draw(0..<1000) < profile.repeatPermille ? 2 : 1
+        let copies = packet.mayBeDuplicated && draw(0..<1000) < profile.duplicatePermille ? 2 : 1
         statistics.repeated += copies - 1
         for _ in 0..<copies {
             var delay = Int64.random(in: profile.delay, using: &generator)
-            if from % profile.siteCount != to % profile.siteCount { delay += profile.lineDelay }
+            if from % profile.siteCount != to % profile.siteCount { delay += profile.interSiteDelay }
             // Now and then a message is very late.
             if draw(0..<1000) < profile.latePermille {
                 delay += Int64(draw(20..<3000)) * 1_000_000
@@ -377,7 +377,7 @@ package final class ClusterSimulation {
     /// Most jobs are short; some outlast every timeout, and among sites all outlast the faults.
     func runTime() -> Int64 {
         if profile.name == .sites, now < faultsEnd { return faultsEnd - now + Int64(draw(0..<2000)) * 1_000_000 }
-        return Int64(draw(0..<3) == 0 ? draw(2000..<9000) : draw(20..<1500)) * 1_000_000 * profile.slowness
+        return Int64(draw(0..<3) == 0 ? draw(2000..<9000) : draw(20..<1500)) * 1_000_000 * profile.timeScale
     }
 
     func exit() -> ContainerExit { draw(0..<8) == 0 ? .exited(code: 1) : .exited(code: 0) }

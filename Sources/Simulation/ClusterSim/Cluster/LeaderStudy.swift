@@ -62,10 +62,10 @@ package struct LeaderStudy: Sendable, Encodable {
         let hasSites = measure == .siteLoss || measure == .farSiteLoss
         // With sites, start from one voter and let the plans choose the others and the election timeout.
         var profile = ClusterProfile(quiet: agents, voters: hasSites ? 1 : voters)
-        var times = ClusterSimulation.Times.shipped
+        var times = ClusterSimulation.Times.defaults
         if hasSites {
             profile.siteCount = 3
-            profile.lineDelay = measure == .siteLoss ? 20_000_000 : 150_000_000
+            profile.interSiteDelay = measure == .siteLoss ? 20_000_000 : 150_000_000
             times.voterPlan.stabilizationTime = .seconds(3)
         }
         if measure == .spurious || measure == .spuriousOnStreams {
@@ -89,8 +89,8 @@ extension ClusterSimulation {
     fileprivate func measure(_ measure: LeaderStudy.Measure, minutes: Int) -> Double? {
         for agent in agents { agent.start() }
         // Wait for an election and all registrations, plus a random offset to avoid aligning with any timer.
-        let settled = (profile.siteCount > 1 ? 10 : 5) * second + Int64(draw(0..<1000)) * 1_000_000
-        _ = write(until: settled) { false }
+        let warmUpEnd = (profile.siteCount > 1 ? 10 : 5) * second + Int64(draw(0..<1000)) * 1_000_000
+        _ = write(until: warmUpEnd) { false }
         guard let leader = agents.first(where: { $0.raft?.isLeader == true }), let term = leader.raft?.term else {
             return nil
         }
@@ -105,10 +105,10 @@ extension ClusterSimulation {
             return time(since: start, write(until: limit) { self.hasCommitted(after: term) })
         case .diskStall:
             leader.diskStalledUntil = now + 5 * second
-            let took = time(since: start, write(until: limit) { self.leads(after: term) })
+            let elapsed = time(since: start, write(until: limit) { self.leads(after: term) })
             // Keep checking until the old leader's disk has recovered.
             _ = write(until: start + 8 * second) { false }
-            return took
+            return elapsed
         case .handOver:
             try? leader.raft?.transferLeadership(now: leader.now)
             leader.drain()
@@ -122,7 +122,7 @@ extension ClusterSimulation {
             let elected = now
             return time(
                 since: elected,
-                write(until: limit) { self.everyNodeIsAnswered(except: leader, since: elected) }
+                write(until: limit) { self.allLeasesRenewed(except: leader, since: elected) }
             )
         case .spurious, .spuriousOnStreams:
             let termsBefore = statistics.terms
@@ -162,9 +162,9 @@ extension ClusterSimulation {
     }
 
     /// Whether every node has been granted a lease since `moment`, and has applied the grant's log index.
-    private func everyNodeIsAnswered(except gone: SimulatedAgent, since moment: Int64) -> Bool {
+    private func allLeasesRenewed(except crashedAgent: SimulatedAgent, since moment: Int64) -> Bool {
         agents.allSatisfy { agent in
-            guard agent.number != gone.number else { return true }
+            guard agent.number != crashedAgent.number else { return true }
             return agent.lease.deadline.map { $0 >= agent.clock.local(at: moment) + fencing.partitionTimeout }
                 ?? false
         }

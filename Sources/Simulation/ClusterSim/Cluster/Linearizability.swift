@@ -27,25 +27,25 @@ struct LinearizabilityChecker<Operation: RecordedOperation> {
         case unknown
     }
 
-    private struct Place: Hashable {
+    private struct SearchState: Hashable {
         let done: [UInt64]
         let state: Operation.State
     }
 
     private let operations: [Operation]
     private let searchLimit: Int
-    private var visited: Set<Place> = []
+    private var visited: Set<SearchState> = []
     private var done: [UInt64]
-    private var finished = 0
+    private var linearizedCount = 0
     /// The number of operations that returned a result, all of which the search must place.
-    private let answered: Int
+    private let answeredCount: Int
     private var hasGivenUp = false
 
     private init(_ operations: [Operation], searchLimit: Int) {
         self.operations = operations.filter { !$0.isVoid }.sorted { $0.start < $1.start }
         self.searchLimit = searchLimit
         done = [UInt64](repeating: 0, count: (self.operations.count + 63) / 64)
-        answered = self.operations.count { $0.end != nil }
+        answeredCount = self.operations.count { $0.end != nil }
     }
 
     /// Checks the operations on one object, given in any order, visiting at most `searchLimit` search states.
@@ -59,12 +59,12 @@ struct LinearizabilityChecker<Operation: RecordedOperation> {
 
     /// Tries every order from here on; all operations before `first` are done.
     private mutating func search(from first: Int, _ state: Operation.State) -> Bool {
-        if finished == answered { return true }
+        if linearizedCount == answeredCount { return true }
         guard visited.count < searchLimit else {
             hasGivenUp = true
             return false
         }
-        guard visited.insert(Place(done: done, state: state)).inserted else { return false }
+        guard visited.insert(SearchState(done: done, state: state)).inserted else { return false }
         var number = first
         var firstEnd = Int64.max
         // An operation cannot precede one that ended before it began. The operations are sorted by start.
@@ -76,12 +76,12 @@ struct LinearizabilityChecker<Operation: RecordedOperation> {
         var next = first
         while next < candidates, isDone(next) { next += 1 }
         for number in next..<candidates where !isDone(number) && operations[number].start <= firstEnd {
-            let counts = operations[number].end == nil ? 0 : 1
+            let increment = operations[number].end == nil ? 0 : 1
             done[number / 64] |= 1 << UInt64(number % 64)
-            finished += counts
+            linearizedCount += increment
             for after in operations[number].successors(of: state) where search(from: next, after) { return true }
             done[number / 64] &= ~(1 << UInt64(number % 64))
-            finished -= counts
+            linearizedCount -= increment
             if hasGivenUp { return false }
         }
         return false

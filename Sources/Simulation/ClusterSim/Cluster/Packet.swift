@@ -14,7 +14,7 @@ enum Packet {
     case reply(number: UInt64, ClusterReply)
 
     /// Whether the network may duplicate the message.
-    var mayBeRepeated: Bool {
+    var mayBeDuplicated: Bool {
         switch self {
         case .raft, .ping, .grant: true
         case .request, .reply, .hangUp: false

@@ -5,7 +5,7 @@ import Raft
 /// Measures the messages that an idle cluster sends with the default timeouts, excluding gossip.
 ///
 /// The cluster has one site, five voters and no jobs. All invariants are checked as in ``ClusterSimulation``.
-package struct RestStudy: Sendable, Encodable {
+package struct IdleTrafficStudy: Sendable, Encodable {
     /// The number of agents.
     package let agents: Int
     /// Raft and lease messages per second, averaged over all agents.
@@ -27,33 +27,33 @@ package struct RestStudy: Sendable, Encodable {
         var options = ClusterSimulation.Options()
         options.bugs = bugs
         let profile = ClusterProfile(quiet: agents, voters: 5)
-        let world = ClusterSimulation(seed, options, profile, .shipped, SeededGenerator(seed: seed), origin: origin)
+        let world = ClusterSimulation(seed, options, profile, .defaults, SeededGenerator(seed: seed), origin: origin)
         // Register the nodes in the initial state; through the log, the work would be quadratic.
         for agent in world.agents { _ = world.values.founding.apply(.node(.registerNode(agent.registration))) }
         for agent in world.agents { agent.start() }
         // Allow time for an election, and for two idle periods.
         _ = world.advance(to: (.seconds(5) + SimulatedIdleBackoff.delay + SimulatedIdleBackoff.period * 2).nanoseconds)
-        if let leading = world.agents.first(where: { $0.raft?.isLeader == true }) {
-            watch(world, under: leading, for: seconds)
+        if let leaderAgent = world.agents.first(where: { $0.raft?.isLeader == true }) {
+            watch(world, under: leaderAgent, for: seconds)
         } else {
             world.checkers.report("rest: nobody leads")
         }
         violations = world.checkers.violations
     }
 
-    private mutating func watch(_ world: ClusterSimulation, under leading: SimulatedAgent, for seconds: Int) {
+    private mutating func watch(_ world: ClusterSimulation, under leaderAgent: SimulatedAgent, for seconds: Int) {
         let before = world.sent
         let end = world.now + Duration.seconds(seconds).nanoseconds
         while world.now < end, world.checkers.violations.isEmpty {
-            _ = world.advance(to: world.now + world.beatInterval)
-            if let trouble = Self.trouble(in: world, under: leading) { world.checkers.report("rest: \(trouble)") }
+            _ = world.advance(to: world.now + world.periodicInterval)
+            if let violation = Self.violation(in: world, under: leaderAgent) { world.checkers.report("rest: \(violation)") }
         }
         for agent in world.agents {
             let rate = Double(world.sent[agent.number] - before[agent.number]) / Double(seconds)
             mean += rate / Double(agents)
-            if agent === leading {
+            if agent === leaderAgent {
                 leader = rate
-            } else if leading.raft?.membership.isVoter(agent.member) == true {
+            } else if leaderAgent.raft?.membership.isVoter(agent.member) == true {
                 voter = max(voter, rate)
             } else {
                 learner = max(learner, rate)
@@ -62,10 +62,10 @@ package struct RestStudy: Sendable, Encodable {
     }
 
     /// Describes any harm that the reduced traffic has caused, or returns nil.
-    private static func trouble(in world: ClusterSimulation, under leading: SimulatedAgent) -> String? {
-        guard leading.raft?.isQuiescent == true, let liveness = leading.liveness else { return "the leader is awake" }
-        if let node = leading.suspects(by: liveness).min() { return "the leader doubts \(node)" }
-        return world.agents.first { !$0.mayRun || $0.raft?.leader != leading.member }
+    private static func violation(in world: ClusterSimulation, under leaderAgent: SimulatedAgent) -> String? {
+        guard leaderAgent.raft?.isQuiescent == true, let liveness = leaderAgent.liveness else { return "the leader is awake" }
+        if let node = leaderAgent.suspects(by: liveness).min() { return "the leader doubts \(node)" }
+        return world.agents.first { !$0.mayRun || $0.raft?.leader != leaderAgent.member }
             .map { "\($0.node) has lost its leader or its right to run" }
     }
 }

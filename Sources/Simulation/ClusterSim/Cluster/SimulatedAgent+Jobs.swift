@@ -27,7 +27,7 @@ struct SimulatedContainer {
 
     var isGone: Bool { if case .gone = phase { true } else { false } }
     /// Whether it is gone or frozen; a revoked node never learns that it may kill a frozen one.
-    var isStill: Bool { if case .frozen = phase { true } else { isGone } }
+    var isGoneOrFrozen: Bool { if case .frozen = phase { true } else { isGone } }
     var exit: ContainerExit? { if case .gone(let exit) = phase { exit } else { nil } }
 }
 
@@ -40,28 +40,28 @@ enum ContainerStep {
 
 extension SimulatedAgent {
     /// The agent's periodic work.
-    func beat() {
-        if world.now % (4 * world.beatInterval) < world.beatInterval || lease.deadline == nil { requestLease() }
+    func periodicPass() {
+        if world.now % (4 * world.periodicInterval) < world.periodicInterval || lease.deadline == nil { requestLease() }
         register()
         control()
         lead()
-        proposeAgain()
-        world.shutOut(at: self)
+        forwardStaleDecisions()
+        world.proposeRevocation(at: self)
         drain()
-        world.schedule(.beat(number, life: life), after: world.beatInterval)
+        world.schedule(.periodicPass(number, generation: generation), after: world.periodicInterval)
     }
 
-    /// Proposes a command, unless one with the key `what` was proposed within the last `pause`.
+    /// Proposes a command, unless one with the key `key` was proposed within the last `pause`.
     func propose(
         _ command: Command,
-        as what: String,
+        as key: String,
         every pause: Duration = .milliseconds(700),
-        isHandedOn: Bool = false
+        isForwardedIfStale: Bool = false
     ) {
-        if let until = cooldowns[what], now < until { return }
-        cooldowns[what] = now + pause
+        if let until = cooldowns[key], now < until { return }
+        cooldowns[key] = now + pause
         let bytes = world.values.proposal(of: command, padding: 0)
-        propose(bytes, for: isHandedOn ? .decision(bytes, until: now + .seconds(3)) : .nobody)
+        propose(bytes, for: isForwardedIfStale ? .decision(bytes, until: now + .seconds(3)) : .nobody)
     }
 
     var wall: Timestamp { clock.wall(at: world.now) }
@@ -108,8 +108,8 @@ extension SimulatedAgent {
     }
 
     private func carryOut(_ job: JobRecord) {
-        let own = containers.last { $0.job == job.id && $0.incarnation == job.incarnation && !$0.isForgotten }
-        let what = "\(job.id) \(job.incarnation) "
+        let ownContainer = containers.last { $0.job == job.id && $0.incarnation == job.incarnation && !$0.isForgotten }
+        let key = "\(job.id) \(job.incarnation) "
         switch job.task {
         // These agents do not migrate jobs; `MigrationSimulation` covers that.
         case .none, .receive: break
@@ -118,13 +118,13 @@ extension SimulatedAgent {
             guard job.assignedNode == node, mayRun, until.map({ $0 <= wall }) ?? true,
                 !containers.contains(where: { $0.job == job.id && !$0.isGone && !$0.isForgotten })
             else { return }
-            propose(.job(.begin(job: job.id, node: node, time: wall)), as: what + "begin")
+            propose(.job(.begin(job: job.id, node: node, time: wall)), as: key + "begin")
         case .start, .restore:
             guard job.node == node else { return }
-            if let own {
-                if own.phase == .running {
-                    propose(.job(.started(job: job.id, incarnation: job.incarnation, time: wall)), as: what + "started")
-                } else if let exit = own.exit {
+            if let ownContainer {
+                if ownContainer.phase == .running {
+                    propose(.job(.started(job: job.id, incarnation: job.incarnation, time: wall)), as: key + "started")
+                } else if let exit = ownContainer.exit {
                     report(exit, of: job)
                 }
             } else if mayRun {
@@ -134,14 +134,14 @@ extension SimulatedAgent {
             }
         case .run, .checkpoint:
             guard job.node == node else { return }
-            if let own {
-                if let exit = own.exit { report(exit, of: job) }
+            if let ownContainer {
+                if let exit = ownContainer.exit { report(exit, of: job) }
             } else {
                 report(.lost, of: job)
             }
         case .stop:
             guard job.node == node else { return }
-            if let own, !own.isGone { kill(own.number) } else { report(own?.exit ?? .lost, of: job) }
+            if let ownContainer, !ownContainer.isGone { kill(ownContainer.number) } else { report(ownContainer?.exit ?? .lost, of: job) }
         }
     }
 
@@ -239,7 +239,7 @@ extension SimulatedAgent {
                 container: container,
                 at: world.now
             )
-            world.mix(container)
+            world.addToDigest(container)
             world.schedule(.container(number, container, .done), after: world.runTime())
         case .done:
             if case .frozen = containers[index].phase { containers[index].phase = .frozen(isDone: true) }
@@ -268,7 +268,7 @@ extension SimulatedAgent {
     private func end(_ index: Int, _ exit: ContainerExit) {
         containers[index].phase = .gone(exit)
         world.checkers.noteStopped(containers[index].job, container: containers[index].number)
-        world.mix(containers[index].number << 1)
+        world.addToDigest(containers[index].number << 1)
     }
 
     /// Models a power loss: running containers vanish, and recorded exits survive.

@@ -12,7 +12,7 @@ extension SimulatedAgent {
             // As in the real agent, act only on a state that includes every committed timeout.
             guard machine.applied >= raft.commitIndex, raft.snapshotMetadata(at: machine.applied)?.term == raft.term
             else { return }
-            lookAtSites(liveness, voters: raft.membership.voters)
+            reconcileSites(liveness, voters: raft.membership.voters)
         }
         let suspects = suspects(by: liveness)
         for record in machine.state.nodes where record.state.isLive && mayDeclareLost(record, by: liveness) {
@@ -26,7 +26,7 @@ extension SimulatedAgent {
         if world.options.hasFlows {
             let isNewLeadership = world.flowTerm.map { $0 < raft.term } ?? true
             if isNewLeadership { world.flowTerm = raft.term }
-            for (what, command) in flowCommands(isNewLeadership: isNewLeadership) { proposeHere(command, as: what) }
+            for (key, command) in flowCommands(isNewLeadership: isNewLeadership) { proposeHere(command, as: key) }
         }
         if bugs.contains(.takesJobsOfSilentNode) { takeJobs(of: suspects) }
         for command in Placement.plan(machine.state, suspects: suspects, now: wall) {
@@ -42,7 +42,7 @@ extension SimulatedAgent {
 
     /// Nodes that have not been heard from for a moment: nothing new is placed there.
     func suspects(by liveness: NodeLiveness) -> Set<NodeID> {
-        Set(machine.state.nodes.map(\.node).filter { liveness.silence(of: $0, at: now) > world.freshness })
+        Set(machine.state.nodes.map(\.node).filter { liveness.silence(of: $0, at: now) > world.silenceLimit })
     }
 
     private func takeJobs(of silent: Set<NodeID>) {
@@ -60,7 +60,7 @@ extension SimulatedAgent {
         }
     }
 
-    private func lookAtSites(_ liveness: NodeLiveness, voters: [RaftMemberID]) {
+    private func reconcileSites(_ liveness: NodeLiveness, voters: [RaftMemberID]) {
         let voters = voters.map(\.rawValue)
         for command in sitePlan.commands(machine.state, liveness: liveness, voters: voters, at: now, now: wall) {
             switch command {
@@ -78,8 +78,8 @@ extension SimulatedAgent {
 
     private func mayDeclareLost(_ record: NodeRecord, by liveness: NodeLiveness) -> Bool {
         let node = record.node
-        var timeout = bugs.contains(.ignoresTimeOfSite) ? .zero : machine.state.timeout(supposedOf: record)
-        if bugs.contains(.lowersAtOnce) { timeout = machine.state.sites[record.site].partitionTimeout.shorter }
+        var timeout = bugs.contains(.ignoresSiteTimeout) ? .zero : machine.state.partitionTimeout(assumedFor: record)
+        if bugs.contains(.lowersTimeoutUnconfirmed) { timeout = machine.state.sites[record.site].partitionTimeout.shorter }
         if bugs.contains(.declaresLostEarly) {
             return now - world.fencing.partitionTimeout / 2 >= liveness.lastContact(with: node)
         }
@@ -87,13 +87,13 @@ extension SimulatedAgent {
     }
 
     /// Proposes to the local log only, because a leader's decisions are valid only in its own term.
-    private func proposeHere(_ command: Command, as what: String) {
+    private func proposeHere(_ command: Command, as key: String) {
         guard raft?.isLeader == true else { return }
-        propose(command, as: what, isHandedOn: bugs.contains(.handsDecisionsOn))
+        propose(command, as: key, isForwardedIfStale: bugs.contains(.forwardsStaleDecisions))
     }
 
-    /// Forwards the decisions that were not appended, which is the bug ``ClusterBugs/handsDecisionsOn``.
-    func proposeAgain() {
+    /// Forwards the decisions that were not appended, which is the bug ``ClusterBugs/forwardsStaleDecisions``.
+    func forwardStaleDecisions() {
         let decisions = staleDecisions
         staleDecisions = []
         for decision in decisions where now < decision.until {
@@ -106,7 +106,7 @@ extension SimulatedAgent {
     /// Records a node's lease request, so that the voter plan knows how long it has been responding.
     func noteAnswering(_ node: NodeID) {
         let silence = liveness?.silence(of: node, at: now) ?? .zero
-        if answeringSince[node] == nil || silence > world.freshness { answeringSince[node] = now }
+        if answeringSince[node] == nil || silence > world.silenceLimit { answeringSince[node] = now }
     }
 
     private func adjustVoters(_ liveness: NodeLiveness) {
@@ -117,12 +117,12 @@ extension SimulatedAgent {
         let members = membership.members.map { id in
             let other = world.agents[Int(id.rawValue) - 1]
             let silence = liveness.silence(of: other.node, at: now)
-            let isShutOut = id == excluded || machine.state.isRevoked(other.identity)
-            if silence > world.freshness || isShutOut, id != member { silent.insert(id) }
-            let standing: VoterMember.Health =
-                isShutOut
+            let isBeingRevoked = id == excluded || machine.state.isRevoked(other.identity)
+            if silence > world.silenceLimit || isBeingRevoked, id != member { silent.insert(id) }
+            let observedHealth: VoterMember.Health =
+                isBeingRevoked
                 ? .revoked
-                : silence > world.freshness
+                : silence > world.silenceLimit
                     ? .silent(silence) : .live((answeringSince[other.node] ?? now).duration(to: now))
             return VoterMember(
                 node: other.node,
@@ -130,13 +130,13 @@ extension SimulatedAgent {
                 site: other.site,
                 role: .worker,
                 isVoter: membership.isVoter(id),
-                health: bugs.contains(.choosesVotersBlindly) ? .live(.seconds(60)) : standing,
+                health: bugs.contains(.choosesVotersBlindly) ? .live(.seconds(60)) : observedHealth,
                 isCaughtUp: matches[id].map { $0 + 20 >= raft.lastIndex } ?? true
             )
         }
         let step = world.voterPlan.next(members, leader: member.rawValue).step
-        let far = TimingPlan.remoteVoters(members, from: member.rawValue, after: step)
-        let roundTrips = far.isEmpty ? [] : raft.peers.filter { far.contains($0.id.rawValue) }.map(\.roundTrip)
+        let distantMembers = TimingPlan.remoteVoters(members, from: member.rawValue, after: step)
+        let roundTrips = distantMembers.isEmpty ? [] : raft.peers.filter { distantMembers.contains($0.id.rawValue) }.map(\.roundTrip)
         if let command = timing.command(machine.state, roundTrips: roundTrips, at: now, now: wall) {
             return proposeHere(command, as: "timing")
         }

@@ -41,10 +41,10 @@ extension SimulatedAgent {
         else {
             return
         }
-        let isKept = containers.compactMap(\.fence).allSatisfy { lease.allows($0, at: now) }
-        let revision = isKept || bugs.contains(.keepsLongLease) ? machine.state.sites.revision : 0
+        let areFencesWithinLease = containers.compactMap(\.fence).allSatisfy { lease.allows($0, at: now) }
+        let revision = areFencesWithinLease || bugs.contains(.keepsLongLease) ? machine.state.sites.revision : 0
         var renewal = Renewal(sent: now, pause: .zero)
-        if world.rests, idleBackoff.isIdle(at: now), machine.state.mayPause(node, under: leader.node) {
+        if world.allowsQuiescence, idleBackoff.isIdle(at: now), machine.state.mayRenewLessOften(node, under: leader.node) {
             renewal.pause = world.fencing.pause(renewingEvery: SimulatedIdleBackoff.period)
             world.statistics.pauses += 1
         }
@@ -52,14 +52,14 @@ extension SimulatedAgent {
             grant(renewal, to: number, revision: revision)
         } else {
             world.send(.ping(renewal, revision: revision), from: number, to: leader.number)
-            world.noteAsked(number)
+            world.noteLeaseRequested(number)
         }
     }
 
     func grant(_ renewal: Renewal, to other: Int, revision: UInt64) {
         guard raft?.isLeader == true, liveness?.term == raft?.term else { return }
         let requester = world.agents[other]
-        let pause = bugs.contains(.takesPauseForSilence) ? .zero : renewal.pause
+        let pause = bugs.contains(.countsPauseAsSilence) ? .zero : renewal.pause
         raft?.recordRequest(from: requester.member, pause: pause, now: now)
         noteAnswering(requester.node)
         liveness?.recordContact(from: requester.node, confirmedRevision: revision, pause: pause, at: now)
@@ -73,7 +73,7 @@ extension SimulatedAgent {
             at: now
         )
         renewFences()
-        guard world.rests else { return }
+        guard world.allowsQuiescence else { return }
         raft?.recordReply(from: world.agents[leader].member, pause: renewal.pause, now: now)
         // End the pause between two regular renewal times, so that clock drift skips none.
         idleBackoff.nextRenewal = renewal.sent + renewal.pause + world.fencing.period / 2

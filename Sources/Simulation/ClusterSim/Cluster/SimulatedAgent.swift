@@ -25,7 +25,7 @@ final class SimulatedAgent {
     // The process.
     var raft: RaftNode?
     /// The number of process starts; events from an earlier process are ignored.
-    var life = 0
+    var generation = 0
     /// The process is paused or blocked on its disk until this time.
     var busyUntil: Int64 = 0
     /// Set while the process is starved of CPU.
@@ -91,7 +91,7 @@ final class SimulatedAgent {
 
     func start() {
         guard raft == nil else { return }
-        life += 1
+        generation += 1
         let durable = disk.durable
         do throws(RestartError) {
             var node = try RaftNode(
@@ -122,8 +122,8 @@ final class SimulatedAgent {
             for index in containers.indices { containers[index].isForgotten = true }
         }
         world.schedule(
-            .beat(number, life: life),
-            after: Int64.random(in: 0...world.beatInterval, using: &world.generator)
+            .periodicPass(number, generation: generation),
+            after: Int64.random(in: 0...world.periodicInterval, using: &world.generator)
         )
         drain()
     }
@@ -132,7 +132,7 @@ final class SimulatedAgent {
     func crash(losesPower: Bool) {
         guard raft != nil else { return }
         raft = nil
-        life += 1
+        generation += 1
         world.statistics.tornWrites += disk.crash(using: &world.generator)
         starvation = nil
         work = []
@@ -144,7 +144,7 @@ final class SimulatedAgent {
         staleDecisions = []
         if losesPower {
             loseContainers()
-        } else if world.rests {
+        } else if world.allowsQuiescence {
             for other in world.agents.indices where other != number { world.send(.hangUp, from: number, to: other) }
         }
     }
@@ -153,7 +153,7 @@ final class SimulatedAgent {
 
     func tick() {
         // Quiescence moves the deadline back and forth, and each superseded tick would start its own chain of ticks.
-        if world.rests, world.now < nextTick { return }
+        if world.allowsQuiescence, world.now < nextTick { return }
         nextTick = .max
         raft?.tick(now: now)
         drain()
@@ -177,7 +177,7 @@ final class SimulatedAgent {
         let due = max(world.now, clock.global(deadline))
         if due < nextTick {
             nextTick = due
-            world.queue.push(.tick(number, life: life), at: due)
+            world.queue.push(.tick(number, generation: generation), at: due)
         }
     }
 
@@ -205,13 +205,13 @@ final class SimulatedAgent {
     private func carryOut() {
         while let ready = work.first {
             guard ready.needsPersisting, !bugs.contains(.forgetsSync) else {
-                if ready.needsPersisting { world.schedule(.synced(number, life: life), after: world.syncTime()) }
+                if ready.needsPersisting { world.schedule(.synced(number, generation: generation), after: world.syncTime()) }
                 finishOldest()
                 continue
             }
             let time = max(world.syncTime(), diskStalledUntil - world.now)
             if world.profile.blocksOnDisk { busyUntil = max(busyUntil, world.now + time) }
-            return world.schedule(.synced(number, life: life), after: time)
+            return world.schedule(.synced(number, generation: generation), after: time)
         }
     }
 
@@ -279,7 +279,7 @@ final class SimulatedAgent {
                 if case .node(.nodeLost(node, _, _)) = command, outcome?.acceptance != nil { lease.withdraw() }
             }
             world.checkers.noteApplied(entry, outcome: outcome, state: machine.state, by: number)
-            world.mix(entry.index &+ machine.state.lastDecision << 32)
+            world.addToDigest(entry.index &+ machine.state.lastDecision << 32)
             store(outcome?.acceptance?.decisions ?? [])
             guard let waiter = waiting.removeValue(forKey: entry.index) else { continue }
             if waiter.term == entry.term, let outcome {
@@ -297,11 +297,11 @@ final class SimulatedAgent {
 
     private func followState() {
         idleBackoff.noteActivity(at: now)
-        raft?.mayQuiesce = world.rests
+        raft?.mayQuiesce = world.allowsQuiescence
         let election = machine.state.sites.electionTimeout
         raft?.extendTimeouts(ownTimeout: election.longer, commonTimeout: election.shorter)
         raft?.defersToOtherCandidates = machine.state.sites.firstJoined != nil
-        lease.applySiteTimeout(machine.state.timeout(keptBy: node, member: member.rawValue, at: site), at: now)
+        lease.applySiteTimeout(machine.state.partitionTimeout(usedBy: node, member: member.rawValue, at: site), at: now)
         lease.applied(through: machine.applied)
     }
 
@@ -339,8 +339,8 @@ final class SimulatedAgent {
     /// Puts a command into the log, here or through the leader.
     func propose(_ bytes: [UInt8], for requester: Requester) {
         guard isUp else { return }
-        if let objection = world.values.command(bytes).flatMap(machine.state.objection) {
-            return answer(requester, .outcome(.refused(objection)))
+        if let refusal = world.values.command(bytes).flatMap(machine.state.versionRefusal) {
+            return answer(requester, .outcome(.refused(refusal)))
         }
         if raft?.isLeader == true {
             guard let receipt = try? self.raft?.propose([bytes], now: now),
@@ -367,7 +367,7 @@ final class SimulatedAgent {
         guard let leader = raft?.leader, leader != member else { return answer(requester, .unavailable) }
         lastNumber += 1
         // Include the process number, so that request IDs are unique across restarts.
-        let number = UInt64(life) << 32 | lastNumber
+        let number = UInt64(generation) << 32 | lastNumber
         forwarded[number] = requester
         world.send(.request(number: number, request), from: self.number, to: Int(leader.rawValue) - 1)
     }
@@ -389,8 +389,8 @@ final class SimulatedAgent {
             lastNumber += 1
             let context = lastNumber
             reads[context] = requester
-            var mode: ReadMode = world.profile.hasSoundClocks && context % 4 != 0 ? .lease : .quorum
-            if world.rests, requester.isNode { mode = .nextHeartbeat }
+            var mode: ReadMode = world.profile.hasTolerableDrift && context % 4 != 0 ? .lease : .quorum
+            if world.allowsQuiescence, requester.isNode { mode = .nextHeartbeat }
             if mode == .lease { world.statistics.leaseReads += 1 }
             do throws(ReadError) { try self.raft?.requestRead(context, mode: mode, now: now) } catch {
                 reads[context] = nil

@@ -18,7 +18,7 @@ extension ClusterSimulation {
         }
         let array = job("array") { $0.specification.array = .init(indices: .init(count: 8), atOnce: draw(2..<7)) }
         let schedule = job("schedule") {
-            var schedule = JobSpecification.Schedule(when: "R\(FlowChecker.turnCount)//PT1S")
+            var schedule = JobSpecification.Schedule(when: "R\(FlowChecker.runCount)//PT1S")
             schedule.missed = .all
             schedule.overlap = draw(0..<2) == 0 ? .wait : .allow
             $0.specification.schedule = schedule
@@ -54,17 +54,17 @@ extension SimulatedAgent {
             commands.append(("\(job) \(due)", .flow(.processDueRun(job: job, due: due, next: next, time: time))))
         }
         for job in isNewLeadership ? machine.state.liveJobs : [] {
-            if bugs.contains(.beginsArraysAnew), job.tasks != nil {
-                let again = FlowCommand.restartTasks(
+            if bugs.contains(.restartsArrays), job.tasks != nil {
+                let restart = FlowCommand.restartTasks(
                     job: job.id,
                     index: nil,
                     onlyFailed: false,
                     by: job.submitter,
                     time: wall
                 )
-                commands.append(("\(job.id) anew", .flow(again)))
+                commands.append(("\(job.id) anew", .flow(restart)))
             }
-            if bugs.contains(.takesBegunTasksForDone), job.role.isTask, job.state.mayHaveContainer {
+            if bugs.contains(.treatsStartedTasksAsDone), job.role.isTask, job.state.mayHaveContainer {
                 let done = JobCommand.exited(
                     job: job.id,
                     incarnation: job.incarnation,
@@ -82,7 +82,7 @@ extension SimulatedAgent {
 /// Checks that no task or scheduled run is lost, skipped or started twice, from container exits rather than parents'
 /// counters.
 struct FlowChecker {
-    static let turnCount = 5
+    static let runCount = 5
 
     /// The job for each unit of work, keyed by time for a scheduled run and otherwise by name.
     private var jobs: [String: JobID] = [:]
@@ -120,8 +120,8 @@ struct FlowChecker {
         let name = parent.specification.name
         var expected = parent.flow?.steps?.map(\.name) ?? []
         for index in 0..<(parent.specification.array?.indices.count ?? 0) { expected.append("\(name)[\(index)]") }
-        for turn in 0..<Self.turnCount where parent.specification.schedule != nil {
-            let due = parent.submitted + Duration.seconds(turn)
+        for run in 0..<Self.runCount where parent.specification.schedule != nil {
+            let due = parent.submitted + Duration.seconds(run)
             expected.append("\(name) at \(due.secondsText)")
         }
         let children = expected.map { jobs[$0].flatMap(state.job) }

@@ -4,53 +4,53 @@ import JobModel
 ///
 /// The heap holds indices, because events are large.
 struct EventQueue<Event> {
-    private struct Place {
+    private struct HeapEntry {
         let time: Int64
         let number: UInt64
         let slot: Int
     }
 
-    private var heap: [Place] = []
+    private var heap: [HeapEntry] = []
     private var events: [Event?] = []
-    private var free: [Int] = []
-    private var pushed: UInt64 = 0
+    private var freeSlots: [Int] = []
+    private var pushCount: UInt64 = 0
 
     /// When the next event is due.
     var firstTime: Int64? { heap.first?.time }
 
     mutating func push(_ event: Event, at time: Int64) {
-        pushed += 1
+        pushCount += 1
         let slot: Int
-        if let last = free.popLast() {
+        if let last = freeSlots.popLast() {
             slot = last
             events[slot] = event
         } else {
             slot = events.count
             events.append(event)
         }
-        let place = Place(time: time, number: pushed, slot: slot)
-        heap.append(place)
+        let entry = HeapEntry(time: time, number: pushCount, slot: slot)
+        heap.append(entry)
         var child = heap.count - 1
         while child > 0 {
             let parent = (child - 1) / 2
             let above = heap[parent]
-            guard Self.isBefore(place, above) else { break }
+            guard Self.isBefore(entry, above) else { break }
             heap[child] = above
             child = parent
         }
-        heap[child] = place
+        heap[child] = entry
     }
 
     mutating func pop() -> (time: Int64, event: Event)? {
         guard let first = heap.first, let event = events[first.slot], let last = heap.popLast() else { return nil }
         events[first.slot] = nil
-        free.append(first.slot)
-        if !heap.isEmpty { sink(last) }
+        freeSlots.append(first.slot)
+        if !heap.isEmpty { siftDown(last) }
         return (first.time, event)
     }
 
     /// Sifts an element down from the root.
-    private mutating func sink(_ place: Place) {
+    private mutating func siftDown(_ entry: HeapEntry) {
         let count = heap.count
         var parent = 0
         while true {
@@ -58,14 +58,14 @@ struct EventQueue<Event> {
             guard child < count else { break }
             if child + 1 < count, Self.isBefore(heap[child + 1], heap[child]) { child += 1 }
             let below = heap[child]
-            guard Self.isBefore(below, place) else { break }
+            guard Self.isBefore(below, entry) else { break }
             heap[parent] = below
             parent = child
         }
-        heap[parent] = place
+        heap[parent] = entry
     }
 
-    private static func isBefore(_ left: Place, _ right: Place) -> Bool {
+    private static func isBefore(_ left: HeapEntry, _ right: HeapEntry) -> Bool {
         left.time != right.time ? left.time < right.time : left.number < right.number
     }
 }

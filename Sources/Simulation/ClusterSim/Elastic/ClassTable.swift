@@ -72,22 +72,22 @@ package struct ClassTable: Sendable {
     /// Changes one cell: `CLASS.COLUMN=VALUE`; `*` is every class, and `+2` adds to a count.
     package mutating func set(_ change: String) throws(TableProblem) {
         let sides = change.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-        let words = sides[0].split(separator: ".").map(String.init)
-        guard sides.count == 2, words.count == 2 else {
+        let keyParts = sides[0].split(separator: ".").map(String.init)
+        guard sides.count == 2, keyParts.count == 2 else {
             throw TableProblem("'\(change)' is no change; write it like large.maximum=4.")
         }
-        try Self.require(words[1])
-        let chosen = rows.indices.filter { words[0] == "*" || rows[$0]["class"] == words[0] }
-        guard !chosen.isEmpty else {
+        try Self.require(keyParts[1])
+        let matchingRows = rows.indices.filter { keyParts[0] == "*" || rows[$0]["class"] == keyParts[0] }
+        guard !matchingRows.isEmpty else {
             let names = rows.compactMap { $0["class"] }.joined(separator: ", ")
             throw TableProblem("'\(change)' names no class; there are \(names).")
         }
-        for row in chosen {
+        for row in matchingRows {
             var text = String(sides[1])
-            if text.hasPrefix("+"), let more = Double(text), let old = Double(rows[row][words[1]] ?? "0") {
-                text = (old + more).documentText
+            if text.hasPrefix("+"), let increment = Double(text), let old = Double(rows[row][keyParts[1]] ?? "0") {
+                text = (old + increment).documentText
             }
-            rows[row].columns[words[1]] = rows[row].cells.count
+            rows[row].columns[keyParts[1]] = rows[row].cells.count
             rows[row].cells.append(text)
             rows[row].place += " with \(change)"
         }
@@ -128,8 +128,8 @@ package struct ClassTable: Sendable {
         guard let cpus = try row.number("cpus", in: 0.001...1e6) else { throw row.missing("cpus") }
         guard let maximum = try row.count("maximum", limit: machineLimit) else { throw row.missing("maximum") }
         guard let boot = try row.seconds("boot") else { throw row.missing("boot") }
-        if let bare = row["memory"], Double(bare).map({ $0 < 0x1p20 }) == true {
-            throw row.problem("memory", "'\(bare)' has no unit; write \(bare)GiB or \(bare)MiB")
+        if let memoryText = row["memory"], Double(memoryText).map({ $0 < 0x1p20 }) == true {
+            throw row.problem("memory", "'\(memoryText)' has no unit; write \(memoryText)GiB or \(memoryText)MiB")
         }
         let bytes = try row.number("memory", in: 1...0x1p44) { Double(try ByteCount(text: $0).rawValue) } ?? 0x1p44
         let capacity = ResourceVector(
@@ -147,9 +147,9 @@ package struct ClassTable: Sendable {
         settings.spareMilliCPUs = Int64(try row.number("spare_cpus", in: 0...1e9).map { $0 * 1000 } ?? 0)
         settings.idle = try row.seconds("idle")
         settings.wake = try row.seconds("wake")
-        settings.bootLimit = try row.seconds("boot_limit", least: 1)
-        settings.shutdownLimit = try row.seconds("shutdown_limit", least: 1) ?? settings.shutdownLimit
-        settings.pause = try row.seconds("pause", least: 1) ?? settings.pause
+        settings.bootLimit = try row.seconds("boot_limit", minimum: 1)
+        settings.shutdownLimit = try row.seconds("shutdown_limit", minimum: 1) ?? settings.shutdownLimit
+        settings.pause = try row.seconds("pause", minimum: 1) ?? settings.pause
         settings.price = try row.number("price", in: 0...1e9) ?? 0
         for (column, days) in [("budget_day", 1.0), ("budget_month", 30)] {
             guard let amount = try row.number(column, in: 0...1e12) else { continue }
@@ -166,7 +166,7 @@ package struct ClassTable: Sendable {
         simulated.shutdown = try row.seconds("shutdown") ?? 0
         simulated.quota = try row.count("quota", limit: machineLimit) ?? .max
         simulated.failureRate = try row.number("failures", in: 0...0.99) ?? 0
-        simulated.lifetime = try row.seconds("lifetime", least: 1)
+        simulated.lifetime = try row.seconds("lifetime", minimum: 1)
         return simulated
     }
 }

@@ -14,8 +14,8 @@ package struct ElasticReplay {
 
     /// The times of the last or next occurrence of recurring events.
     private struct Times {
-        var charged = 0.0
-        var looked = -Double.infinity
+        var lastUsageUpdate = 0.0
+        var lastPass = -Double.infinity
         var nextPass = Double.infinity
         /// When a job last ended.
         var progress = 0.0
@@ -24,7 +24,7 @@ package struct ElasticReplay {
 
     private let policy: ScalingPolicy
     private let setup: Double
-    private let longestRun: Double
+    private let maximumRunTime: Double
     private let poolsOfClass: [[Int]]
     private let jobs: [ReplayJobs.Job]
     private var fleet: Fleet
@@ -52,21 +52,21 @@ package struct ElasticReplay {
     private var onCount = 0
     private var times = Times()
 
-    /// Prepares a replay; jobs declare their run time only with `knowsLengths`, and `seed` drives the provider.
+    /// Prepares a replay; jobs declare their run time only with `knowsRunTimes`, and `seed` drives the provider.
     package init(
         _ trace: JobTrace,
         classes: [SimulatedClass],
         policy: ScalingPolicy = .godwit,
-        knowsLengths: Bool = true,
+        knowsRunTimes: Bool = true,
         seed: UInt64 = 1
     ) throws(TableProblem) {
         let classes = policy.applied(to: classes)
-        let prepared = try ReplayJobs(trace, classes: classes.map(\.settings), knowsLengths: knowsLengths)
+        let prepared = try ReplayJobs(trace, classes: classes.map(\.settings), knowsRunTimes: knowsRunTimes)
         self.policy = policy
         setup = trace.setup
         jobs = prepared.jobs
-        longestRun = trace.setup + prepared.jobs.reduce(0) { max($0, $1.length) }
-        poolsOfClass = classes.indices.map { kind in prepared.pools.indices.filter { prepared.pools[$0].contains(kind) }
+        maximumRunTime = trace.setup + prepared.jobs.reduce(0) { max($0, $1.length) }
+        poolsOfClass = classes.indices.map { classIndex in prepared.pools.indices.filter { prepared.pools[$0].contains(classIndex) }
         }
         scheduled = prepared.jobs.indices.filter { prepared.jobs[$0].isScheduled }.reversed()
         runs = Array(repeating: nil, count: prepared.jobs.count)
@@ -94,14 +94,14 @@ package struct ElasticReplay {
             )
             queue.setGPUs(devices, of: number, machine: number)
         }
-        for (kind, simulated) in classes.enumerated() {
+        for (classIndex, simulated) in classes.enumerated() {
             let count = min(simulated.quota, max(simulated.initial, simulated.settings.minimum))
-            for machine in fleet.machines(of: kind).prefix(count) {
-                provider.make(machine, kind: kind, now: 0)
+            for machine in fleet.machines(of: classIndex).prefix(count) {
+                provider.startBilling(machine, classIndex: classIndex, now: 0)
                 fleet.adopt(machine, now: 0)
-                welcome(machine)
+                markJoined(machine)
             }
-            statistics.report.classes[kind].peak = count
+            statistics.report.classes[classIndex].peak = count
         }
     }
 
@@ -130,7 +130,7 @@ package struct ElasticReplay {
     private var isDone: Bool { statistics.doneCount == jobs.count }
 
     private func isOver(at time: Double) -> Bool {
-        time > max(times.progress, times.submission) + ReplayStatistics.stuckAfter + longestRun
+        time > max(times.progress, times.submission) + ReplayStatistics.stuckAfter + maximumRunTime
     }
 
     /// Schedules an event, keyed by the time's bit pattern, which sorts like the time if that is not negative.
@@ -154,7 +154,7 @@ package struct ElasticReplay {
         case .answer(let answer):
             // Ignore failures after the last job, or permanent machines would fail and restart forever.
             guard !(isDone && answer.event == .lost) else { return false }
-            return hear(answer)
+            return handleProviderEvent(answer)
         }
         return true
     }
@@ -185,9 +185,9 @@ package struct ElasticReplay {
 
     private mutating func pass() {
         // Fair-share usage decays over days, so once a minute is enough.
-        if now >= times.charged + 60 {
-            queue.accrueUsage(seconds: now - times.charged)
-            times.charged = now
+        if now >= times.lastUsageUpdate + 60 {
+            queue.accrueUsage(seconds: now - times.lastUsageUpdate)
+            times.lastUsageUpdate = now
         }
         var pass = queue.beginPass(now: now)
         while let offer = queue.next(in: &pass) {
@@ -216,21 +216,21 @@ package struct ElasticReplay {
         for machine in machines {
             residents[machine].removeAll { $0 == job }
             fleet.hold(jobs[job].entry.size, count: -1, on: machine, now: now)
-            statistics.leave(machine, kind: fleet.machines[machine].classIndex, now: now)
+            statistics.leave(machine, classIndex: fleet.machines[machine].classIndex, now: now)
         }
     }
 
     // MARK: Machines
 
     private mutating func requestPass(at time: Double) {
-        let time = max(time, times.looked + fleet.passInterval)
+        let time = max(time, times.lastPass + fleet.passInterval)
         guard time < times.nextPass else { return }
         times.nextPass = time
         if time > now { push(.reconcile, at: time) }
     }
 
     private mutating func reconcile() {
-        times.looked = now
+        times.lastPass = now
         times.nextPass = .infinity
         while let next = scheduled.last, next < submitted { scheduled.removeLast() }
         var upcoming = [(entry: QueueEntry, time: Double)]()
@@ -256,40 +256,40 @@ package struct ElasticReplay {
     }
 
     /// Whether a class has machines that scale-down will stop.
-    private func hasSurplus(_ kind: Int) -> Bool {
-        provider.hasSurplus(kind, keepsSpare: policy == .godwit)
-            || fleet.machines(of: kind).contains { fleet.machines[$0].power == .stopping }
+    private func hasSurplus(_ classIndex: Int) -> Bool {
+        provider.hasSurplus(classIndex, keepsSpare: policy == .godwit)
+            || fleet.machines(of: classIndex).contains { fleet.machines[$0].power == .stopping }
     }
 
     private mutating func carryOut(_ order: Order) {
-        let kind = fleet.machines[order.machine].classIndex
+        let classIndex = fleet.machines[order.machine].classIndex
         log?(now, fleet.message(for: order))
         switch order.action {
-        case .start, .wake: statistics.report.classes[kind].starts += 1
+        case .start, .wake: statistics.report.classes[classIndex].starts += 1
         case .drain: queue.close(order.machine)
-        case .undrain: queue.open(order.machine, to: poolsOfClass[kind])
+        case .undrain: queue.open(order.machine, to: poolsOfClass[classIndex])
         case .suspend, .destroy:
             queue.close(order.machine)
             switch order.reason {
             case .notStopped: break
-            case .notJoined: statistics.report.classes[kind].failures += 1
+            case .notJoined: statistics.report.classes[classIndex].failures += 1
             default: onCount -= 1
             }
         }
-        if let (answer, time) = provider.carryOut(order, kind: kind, now: now) { push(.answer(answer), at: time) }
-        statistics.count(provider, kind: kind)
+        if let (answer, time) = provider.carryOut(order, classIndex: classIndex, now: now) { push(.answer(answer), at: time) }
+        statistics.count(provider, classIndex: classIndex)
     }
 
-    private mutating func hear(_ answer: SimulatedProvider.Answer) -> Bool {
+    private mutating func handleProviderEvent(_ answer: SimulatedProvider.Answer) -> Bool {
         let number = answer.machine
         let machine = fleet.machines[answer.machine]
         let since = provider.paidSince[number]
-        guard provider.deliver(answer, kind: machine.classIndex, now: now) else { return false }
+        guard provider.deliver(answer, classIndex: machine.classIndex, now: now) else { return false }
         let order = fleet.receive(answer.event, of: number, now: now)
         guard fleet.machines[number].power != machine.power else { return false }
         switch answer.event {
-        case .joined: welcome(number)
-        case .stopped: if isDone { statistics.stopLate(kind: machine.classIndex, paidSince: since, now: now) }
+        case .joined: markJoined(number)
+        case .stopped: if isDone { statistics.recordLateStop(classIndex: machine.classIndex, paidSince: since, now: now) }
         case .failed: statistics.report.classes[machine.classIndex].failures += 1
         case .refused:
             statistics.report.classes[machine.classIndex].failures += 1
@@ -306,11 +306,11 @@ package struct ElasticReplay {
         return true
     }
 
-    private mutating func welcome(_ machine: Int) {
-        let kind = fleet.machines[machine].classIndex
-        queue.open(machine, to: poolsOfClass[kind])
+    private mutating func markJoined(_ machine: Int) {
+        let classIndex = fleet.machines[machine].classIndex
+        queue.open(machine, to: poolsOfClass[classIndex])
         isSetUp[machine] = false
         onCount += 1
-        if let (answer, time) = provider.loss(of: machine, kind: kind, now: now) { push(.answer(answer), at: time) }
+        if let (answer, time) = provider.loss(of: machine, classIndex: classIndex, now: now) { push(.answer(answer), at: time) }
     }
 }

@@ -6,17 +6,17 @@ extension JobTrace {
 
     /// Prepares a ``LeaderReplay`` if deadlines matter, and otherwise the faster ``ElasticReplay``.
     ///
-    /// Jobs declare their run time only with `knowsLengths`, and `seed` drives the provider.
+    /// Jobs declare their run time only with `knowsRunTimes`, and `seed` drives the provider.
     package func replay(
         on classes: [SimulatedClass],
         policy: ScalingPolicy = .godwit,
-        knowsLengths: Bool = true,
+        knowsRunTimes: Bool = true,
         seed: UInt64 = 1
     ) throws(TableProblem) -> Replay {
         var trace = self
         if policy == .godwit || policy == .fixed, jobs.contains(where: { $0.deadline != nil }) {
             let classes = policy.applied(to: classes)
-            let prepared = try ReplayJobs(self, classes: classes.map(\.settings), knowsLengths: knowsLengths)
+            let prepared = try ReplayJobs(self, classes: classes.map(\.settings), knowsRunTimes: knowsRunTimes)
             do throws(Refusal) {
                 let replay = try LeaderReplay(prepared, of: self, classes: classes, seed: seed)
                 return { (log) throws(TableProblem) in try replay.run(log: log) }
@@ -24,7 +24,7 @@ extension JobTrace {
                 trace.notes.append("Jobs with deadlines hold their vCPUs here, and are not moved: \(error)")
             }
         }
-        let replay = try ElasticReplay(trace, classes: classes, policy: policy, knowsLengths: knowsLengths, seed: seed)
+        let replay = try ElasticReplay(trace, classes: classes, policy: policy, knowsRunTimes: knowsRunTimes, seed: seed)
         return { replay.run(log: $0) }
     }
 }

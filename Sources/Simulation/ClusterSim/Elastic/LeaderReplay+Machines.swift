@@ -12,7 +12,7 @@ struct ReplayedMachines {
 
     let classes: [ClassSettings]
     private(set) var names: [NodeID] = []
-    private(set) var kinds: [Int] = []
+    private(set) var classIndices: [Int] = []
     private(set) var numbers: [NodeID: Int] = [:]
     var provider: SimulatedProvider
     var plan = ScalingPlan()
@@ -29,16 +29,16 @@ struct ReplayedMachines {
 
     /// `pools` are the sets of classes that jobs may use.
     init(_ simulated: [SimulatedClass], pools: [[Int]], seed: UInt64) {
-        classes = simulated.enumerated().map { kind, simulated in
+        classes = simulated.enumerated().map { classIndex, simulated in
             var settings = ClassSettings(simulated.settings)
-            settings.labels = pools.indices.filter { pools[$0].contains(kind) }.map(Self.label).sorted {
+            settings.labels = pools.indices.filter { pools[$0].contains(classIndex) }.map(Self.label).sorted {
                 $0.key < $1.key
             }
             return settings
         }
-        for (kind, settings) in classes.enumerated() {
+        for (classIndex, settings) in classes.enumerated() {
             names += (0..<settings.maximum).map(settings.machine)
-            kinds += Array(repeating: kind, count: settings.maximum)
+            classIndices += Array(repeating: classIndex, count: settings.maximum)
         }
         for (number, name) in names.enumerated() { numbers[name] = number }
         provider = SimulatedProvider(simulated, machineCount: names.count, seed: seed)
@@ -52,26 +52,26 @@ struct ReplayedMachines {
 
 extension ClassSettings {
     /// Converts a row of the class table to the settings that an administrator would configure.
-    fileprivate init(_ line: MachineClass) {
-        self.init(name: String(line.name.lowercased().map { $0 == "_" ? "-" : $0 }), site: ReplayedMachines.site)
+    fileprivate init(_ machineClass: MachineClass) {
+        self.init(name: String(machineClass.name.lowercased().map { $0 == "_" ? "-" : $0 }), site: ReplayedMachines.site)
         provider = "simulated"
         via = [ReplayedMachines.leader]
-        gpus = line.capacity.wholeGPUs
-        gpuKind.memory = line.gpuMemory
-        vcpus = VCPUCount(Double(line.capacity.milliCPUs) / 1000)
-        memory = .init(rawValue: min(line.capacity.memoryBytes, 1 << 50))
-        minimum = line.minimum
-        maximum = line.maximum
-        spare = line.spare
-        spareVCPUs = VCPUCount(Double(line.spareMilliCPUs) / 1000)
-        idle = line.idle.map { .seconds($0) }
-        boot = .seconds(max(1, line.wake ?? line.boot))
-        suspends = line.wake != nil
-        bootLimit = .seconds(line.effectiveBootLimit)
-        shutdownLimit = .seconds(line.shutdownLimit)
-        pause = .seconds(max(1, line.pause))
-        price = line.price
-        for budget in line.budgets where price > 0 {
+        gpus = machineClass.capacity.wholeGPUs
+        gpuKind.memory = machineClass.gpuMemory
+        vcpus = VCPUCount(Double(machineClass.capacity.milliCPUs) / 1000)
+        memory = .init(rawValue: min(machineClass.capacity.memoryBytes, 1 << 50))
+        minimum = machineClass.minimum
+        maximum = machineClass.maximum
+        spare = machineClass.spare
+        spareVCPUs = VCPUCount(Double(machineClass.spareMilliCPUs) / 1000)
+        idle = machineClass.idle.map { .seconds($0) }
+        boot = .seconds(max(1, machineClass.wake ?? machineClass.boot))
+        suspends = machineClass.wake != nil
+        bootLimit = .seconds(machineClass.effectiveBootLimit)
+        shutdownLimit = .seconds(machineClass.shutdownLimit)
+        pause = .seconds(max(1, machineClass.pause))
+        price = machineClass.price
+        for budget in machineClass.budgets where price > 0 {
             if budget.period == 86400 { dayBudget = budget.amount } else { monthBudget = budget.amount }
         }
     }
@@ -86,7 +86,7 @@ extension LeaderReplay {
     }
 
     /// Bootstraps the cluster with the machines that are on at the start.
-    mutating func found() throws(Refusal) {
+    mutating func bootstrap() throws(Refusal) {
         let labels = [NodeRecord.issuerLabel, NodeRecord.label(provider: "simulated")]
         try register(ReplayedMachines.leader, vcpus: 1, memory: .gibibytes(1)) {
             $0.takesJobs = false
@@ -101,8 +101,8 @@ extension LeaderReplay {
             throw Refusal(.conflict, "The names of two classes differ only in case, or in - and _.")
         }
         var decision = MachineDecision(revision: state.machines.revision, time: now)
-        for (kind, simulated) in machines.provider.classes.enumerated() {
-            let settings = machines.classes[kind]
+        for (classIndex, simulated) in machines.provider.classes.enumerated() {
+            let settings = machines.classes[classIndex]
             let wanted = max(simulated.initial, simulated.settings.minimum)
             for name in (0..<min(wanted, simulated.quota, settings.maximum)).map(settings.machine) {
                 var record = state.machines.record(name, of: settings, at: now)
@@ -113,8 +113,8 @@ extension LeaderReplay {
         }
         try apply(.machine(.decideMachines(decision)))
         for number in decision.machines.compactMap({ machines.numbers[$0.name] }) {
-            machines.provider.make(number, kind: machines.kinds[number], now: 0)
-            statistics.count(machines.provider, kind: machines.kinds[number])
+            machines.provider.startBilling(number, classIndex: machines.classIndices[number], now: 0)
+            statistics.count(machines.provider, classIndex: machines.classIndices[number])
             try join(number)
         }
     }
@@ -135,15 +135,15 @@ extension LeaderReplay {
         for command in outcome.commands {
             try apply(command)
             guard case .machine(.decideMachines(let decision)) = command else { continue }
-            for sentence in decision.sentences { log?(seconds, sentence) }
+            for message in decision.sentences { log?(seconds, message) }
         }
-        for record in state.machines.all { try provide(record) }
+        for record in state.machines.all { try sendProviderOrder(record) }
     }
 
-    private mutating func provide(_ record: MachineRecord) throws(Refusal) {
+    private mutating func sendProviderOrder(_ record: MachineRecord) throws(Refusal) {
         guard let number = machines.numbers[record.name] else { return }
         let step = MachineStep(record)
-        let kind = machines.kinds[number]
+        let classIndex = machines.classIndices[number]
         if let old = machines.ordered[number], old != step { machines.observation.reports[old] = nil }
         if record.power == .draining, machines.observation.reports[step] == nil, state.jobsLeft(on: record.name).isEmpty
         {
@@ -154,43 +154,43 @@ extension LeaderReplay {
         let action: Order.Action
         switch record.power {
         case .booting:
-            action = machines.classes[kind].suspends && machines.destroyed.remove(number) == nil ? .wake : .start
-            statistics.report.classes[kind].starts += 1
+            action = machines.classes[classIndex].suspends && machines.destroyed.remove(number) == nil ? .wake : .start
+            statistics.report.classes[classIndex].starts += 1
         case .stopping:
             action = record.suspends ? .suspend : .destroy
             if action == .destroy { machines.destroyed.insert(number) }
-            if machines.unjoined.remove(number) != nil { statistics.report.classes[kind].failures += 1 }
-            try silence(number)
+            if machines.unjoined.remove(number) != nil { statistics.report.classes[classIndex].failures += 1 }
+            try stopAgent(number)
         case .off, .suspended, .on, .draining: return
         }
         if record.power == .booting { machines.unjoined.insert(number) }
         let order = Order(machine: number, action: action, reason: .asked)
-        if let (answer, time) = machines.provider.carryOut(order, kind: kind, now: seconds) {
+        if let (answer, time) = machines.provider.carryOut(order, classIndex: classIndex, now: seconds) {
             push(.answer(answer), at: time)
         }
-        statistics.count(machines.provider, kind: kind)
+        statistics.count(machines.provider, classIndex: classIndex)
     }
 
-    mutating func hear(_ answer: SimulatedProvider.Answer) throws(Refusal) {
+    mutating func handleProviderEvent(_ answer: SimulatedProvider.Answer) throws(Refusal) {
         let number = answer.machine
-        let kind = machines.kinds[answer.machine]
+        let classIndex = machines.classIndices[answer.machine]
         let since = machines.provider.paidSince[number]
         // Ignore failures after the last job, or permanent machines would fail and restart forever.
         guard !(isDone && answer.event == .lost), let record = state.machines[machines.names[number]],
-            machines.provider.deliver(answer, kind: kind, now: seconds)
+            machines.provider.deliver(answer, classIndex: classIndex, now: seconds)
         else { return }
         switch (answer.event, record.power) {
         case (.joined, .booting): try join(number)
         case (.refused, .booting):
             machines.observation.reports[MachineStep(record)] = .refused("its quota is used up")
             machines.unjoined.remove(number)
-            statistics.report.classes[kind].failures += 1
+            statistics.report.classes[classIndex].failures += 1
         case (.stopped, .stopping):
             machines.observation.reports[MachineStep(record)] = record.suspends ? .suspended : .gone
-            if isDone { statistics.stopLate(kind: kind, paidSince: since, now: seconds) }
+            if isDone { statistics.recordLateStop(classIndex: classIndex, paidSince: since, now: seconds) }
         case (.lost, _) where nodes[number] != nil:
-            statistics.report.classes[kind].failures += 1
-            try silence(number)
+            statistics.report.classes[classIndex].failures += 1
+            try stopAgent(number)
         default: return
         }
         machines.requestPass(at: seconds)
@@ -198,8 +198,8 @@ extension LeaderReplay {
 
     private mutating func join(_ number: Int) throws(Refusal) {
         let name = machines.names[number]
-        let kind = machines.kinds[number]
-        let settings = machines.classes[kind]
+        let classIndex = machines.classIndices[number]
+        let settings = machines.classes[classIndex]
         if let record = state.machines[name], record.power == .booting, !record.suspends {
             try apply(.machine(.enrol(name, token: record.token, key: record.token, time: now)))
         }
@@ -209,7 +209,7 @@ extension LeaderReplay {
         }
         nodes[number] = ReplayedNode(vcpus: settings.vcpus.rawValue)
         machines.unjoined.remove(number)
-        if let (answer, time) = machines.provider.loss(of: number, kind: kind, now: seconds) {
+        if let (answer, time) = machines.provider.loss(of: number, classIndex: classIndex, now: seconds) {
             push(.answer(answer), at: time)
         }
     }
@@ -234,7 +234,7 @@ extension LeaderReplay {
     }
 
     /// Stops a machine's agent, and declares its node lost without waiting for a timeout.
-    private mutating func silence(_ number: Int) throws(Refusal) {
+    private mutating func stopAgent(_ number: Int) throws(Refusal) {
         loseJobs(on: number)
         nodes[number] = nil
         guard state.node(machines.names[number])?.state.isLive == true else { return }

@@ -68,12 +68,12 @@ package struct LeaderReplay {
         var limits = state.limits
         limits.liveJobs = Self.jobLimit
         try apply(.job(.configure(limits)))
-        try found()
+        try bootstrap()
     }
 
     /// Prepares a replay of any trace, even one without deadlines.
     package init(_ trace: JobTrace, classes: [SimulatedClass], seed: UInt64 = 1) throws {
-        let prepared = try ReplayJobs(trace, classes: classes.map(\.settings), knowsLengths: true)
+        let prepared = try ReplayJobs(trace, classes: classes.map(\.settings), knowsRunTimes: true)
         try self.init(prepared, of: trace, classes: classes, seed: seed)
     }
 
@@ -85,7 +85,7 @@ package struct LeaderReplay {
         let stallLimit = (hasBudget ? ReplayStatistics.stuckAfter : 7 * 86400) + (jobs.map(\.length).max() ?? 0)
         do throws(Refusal) {
             while true {
-                try act()
+                try processDueEvents()
                 guard !isDone || hasSurplus else { break }
                 let next = nextMoment()
                 guard next < min(Self.timeLimit, submitted < jobs.count ? .infinity : progress + stallLimit) else {
@@ -108,10 +108,10 @@ package struct LeaderReplay {
     // MARK: Time
 
     /// Does all that is due now.
-    private mutating func act() throws(Refusal) {
+    private mutating func processDueEvents() throws(Refusal) {
         while nextEvent <= seconds, let (_, event) = events.pop() {
             switch event {
-            case .answer(let answer): try hear(answer)
+            case .answer(let answer): try handleProviderEvent(answer)
             case .arrival(let resident): try arrive(resident)
             }
         }
@@ -162,7 +162,7 @@ package struct LeaderReplay {
                 if resident.ended != nil { ended.append((number, id)) }
                 guard resident.job.declared.objective != nil, let record = state.job(id) else { continue }
                 readings.append(
-                    LedgerReading(job: id, incarnation: record.incarnation, consumed: counter(of: resident))
+                    LedgerReading(job: id, incarnation: record.incarnation, consumed: containerCPUTime(of: resident))
                 )
             }
         }
@@ -173,7 +173,7 @@ package struct LeaderReplay {
     }
 
     /// The CPU time of a job's current container.
-    private func counter(of resident: NodeSimulator.Resident) -> Duration {
+    private func containerCPUTime(of resident: NodeSimulator.Resident) -> Duration {
         .seconds(resident.consumed - (runs[resident.job.declared.id]?.before ?? 0))
     }
 
@@ -210,12 +210,12 @@ package struct LeaderReplay {
 
     private mutating func admit(_ job: JobSpecification, by user: UserID) -> AdmissionSummary {
         let dryRun = scheduler.dryRun(of: job, by: user, limit: Scheduler.submissionLimit)
-        let place = (dryRun.start?.node ?? dryRun.laterNode).flatMap(state.node)
-        let present = place.flatMap { machines.numbers[$0.node] }.flatMap { nodes[$0]?.views } ?? []
+        let targetNode = (dryRun.start?.node ?? dryRun.laterNode).flatMap(state.node)
+        let runningJobs = targetNode.flatMap { machines.numbers[$0.node] }.flatMap { nodes[$0]?.views } ?? []
         let answer = QoSController().admit(
             JobView(id: JobID(rawValue: "candidate"), specification: job, submitted: now),
-            among: present + dryRun.competitors.map(view),
-            capacity: place?.vcpus ?? job.resources.cpus,
+            among: runningJobs + dryRun.competitors.map(view),
+            capacity: targetNode?.vcpus ?? job.resources.cpus,
             now: now
         )
         var forecast = SubmissionForecast(AdmissionSummary(answer), dryRun)
@@ -259,7 +259,7 @@ package struct LeaderReplay {
     private mutating func end(_ id: JobID, on machine: Int) throws(Refusal) {
         guard let record = state.job(id), let resident = take(id, from: machine), let run = runs[id] else { return }
         let incarnation = record.incarnation
-        let consumed = counter(of: resident)
+        let consumed = containerCPUTime(of: resident)
         try apply(
             .job(.exited(job: id, incarnation: incarnation, exit: .exited(code: 0), consumed: consumed, time: now))
         )
@@ -272,7 +272,7 @@ package struct LeaderReplay {
 
     private mutating func take(_ id: JobID, from machine: Int) -> NodeSimulator.Resident? {
         guard let resident = nodes[machine]?.remove(id) else { return nil }
-        statistics.leave(machine, kind: machines.kinds[machine], now: seconds)
+        statistics.leave(machine, classIndex: machines.classIndices[machine], now: seconds)
         return resident
     }
 
@@ -298,7 +298,7 @@ package struct LeaderReplay {
         else { return }
         let bytes = record.memoryLimit ?? rescue.assumedSize
         let pause = rescue.pause + .seconds(Double(bytes.rawValue) / Double(rescue.bytesPerSecond))
-        let handover = Migration.Handover(frozen: now, downtime: .zero, bytes: bytes, consumed: counter(of: resident))
+        let handover = Migration.Handover(frozen: now, downtime: .zero, bytes: bytes, consumed: containerCPUTime(of: resident))
         try apply(.migration(.migrationPrepared(job: step.job, number: number, time: now)))
         try apply(.migration(.handOver(job: step.job, number: number, handover: handover, time: now)))
         push(.arrival(resident), at: seconds + pause.inSeconds)

@@ -95,24 +95,24 @@ struct SampleLog {
 
     private(set) var samples: [ReplayReport.Sample] = []
     /// Samples within this many seconds are merged.
-    private var grain = 0.0
+    private var resolution = 0.0
 
     mutating func add(_ sample: ReplayReport.Sample) {
-        guard let last = samples.last, sample.time <= last.time + grain else {
+        guard let last = samples.last, sample.time <= last.time + resolution else {
             samples.append(sample)
             if samples.count == Self.limit { coarsen(to: 4 * sample.time / Double(Self.limit)) }
             return
         }
-        var joined = sample
-        joined.time = last.time
-        joined.waiting = grain > 0 ? max(last.waiting, sample.waiting) : sample.waiting
-        samples[samples.count - 1] = joined
+        var mergedSample = sample
+        mergedSample.time = last.time
+        mergedSample.waiting = resolution > 0 ? max(last.waiting, sample.waiting) : sample.waiting
+        samples[samples.count - 1] = mergedSample
     }
 
     private mutating func coarsen(to seconds: Double) {
         let all = samples
         samples = []
-        grain = seconds
+        resolution = seconds
         for sample in all { add(sample) }
     }
 }

@@ -32,10 +32,10 @@ struct ReplayStatistics {
         uses[machine].count += 1
     }
 
-    mutating func leave(_ machine: Int, kind: Int, now: Double) {
+    mutating func leave(_ machine: Int, classIndex: Int, now: Double) {
         uses[machine].count -= 1
         guard uses[machine].count == 0 else { return }
-        report.classes[kind].busySeconds += now - uses[machine].since
+        report.classes[classIndex].busySeconds += now - uses[machine].since
         usedCount -= 1
     }
 
@@ -46,13 +46,13 @@ struct ReplayStatistics {
     }
 
     /// Records the paid time of a machine that stopped after the last job ended.
-    mutating func stopLate(kind: Int, paidSince: Double?, now: Double) {
-        report.classes[kind].lateSeconds += now - max(report.end, paidSince ?? now)
+    mutating func recordLateStop(classIndex: Int, paidSince: Double?, now: Double) {
+        report.classes[classIndex].lateSeconds += now - max(report.end, paidSince ?? now)
     }
 
     /// Records the current number of machines in a class.
-    mutating func count(_ provider: SimulatedProvider, kind: Int) {
-        report.classes[kind].peak = max(report.classes[kind].peak, provider.counts[kind])
+    mutating func count(_ provider: SimulatedProvider, classIndex: Int) {
+        report.classes[classIndex].peak = max(report.classes[classIndex].peak, provider.counts[classIndex])
     }
 
     /// Records a sample, where `on` counts the machines that have joined and were not told to stop.
@@ -75,12 +75,12 @@ struct ReplayStatistics {
         report.take(waits: waits)
         report.stuck = jobCount - waits.count
         report.samples = log.samples
-        for (kind, simulated) in provider.classes.enumerated() {
-            let staying = provider.staying(of: kind)
-            let seconds = staying.reduce(provider.paidSeconds[kind]) { $0 + max(0, report.end - $1) }
-            report.classes[kind].paidSeconds = seconds
-            report.classes[kind].left = staying.count
-            report.classes[kind].cost = seconds * simulated.settings.price / 3600
+        for (classIndex, simulated) in provider.classes.enumerated() {
+            let openBillingStarts = provider.openBillingStarts(of: classIndex)
+            let seconds = openBillingStarts.reduce(provider.paidSeconds[classIndex]) { $0 + max(0, report.end - $1) }
+            report.classes[classIndex].paidSeconds = seconds
+            report.classes[classIndex].left = openBillingStarts.count
+            report.classes[classIndex].cost = seconds * simulated.settings.price / 3600
         }
         return report
     }

@@ -19,7 +19,7 @@ struct ReplayedNode {
 
     /// The jobs as the QoS controller sees them.
     var views: [JobView] {
-        cpus.residents.indices.map { cpus.view($0, step: $0 < measuredCount ? step : nil, tellsPressure: true) }
+        cpus.residents.indices.map { cpus.view($0, step: $0 < measuredCount ? step : nil, reportsPressure: true) }
     }
 
     mutating func add(_ job: SimulatedJob) { cpus.add(job, allocation: job.declared.parallelism.rawValue) }

@@ -16,8 +16,8 @@ package enum ScalingPolicy: String, Sendable, CaseIterable {
     /// The classes as they are under this policy.
     func applied(to classes: [SimulatedClass]) -> [SimulatedClass] {
         var classes = classes
-        for kind in classes.indices where self == .fixed {
-            classes[kind].settings.minimum = min(classes[kind].settings.maximum, classes[kind].quota)
+        for classIndex in classes.indices where self == .fixed {
+            classes[classIndex].settings.minimum = min(classes[classIndex].settings.maximum, classes[classIndex].quota)
         }
         return classes
     }
@@ -45,18 +45,18 @@ struct ReactivePolicy {
         fleet.enforceLimits(&plan, now: now)
         waitingSince = demand.queue.waitingCount > 0 ? waitingSince ?? now : nil
         var booting = fleet.machines.indices.filter { fleet.machines[$0].power == .booting }
-        for machine in wanted(demand, fleet, booting: booting, now: now) where !isSerial || booting.isEmpty {
+        for machine in machinesToStart(demand, fleet, booting: booting, now: now) where !isSerial || booting.isEmpty {
             plan.orders.append(fleet.start(machine, because: .asked, now: now))
             booting.append(machine)
             lastOrder = now
         }
-        let calm = lastOrder + Self.coolDown
-        for (kind, settings) in fleet.classes.enumerated() {
-            var count = fleet.machines(of: kind).count { fleet.machines[$0].power == .on }
-            for machine in fleet.machines(of: kind).reversed() where count > settings.minimum {
+        let coolDownEnd = lastOrder + Self.coolDown
+        for (classIndex, settings) in fleet.classes.enumerated() {
+            var count = fleet.machines(of: classIndex).count { fleet.machines[$0].power == .on }
+            for machine in fleet.machines(of: classIndex).reversed() where count > settings.minimum {
                 guard fleet.machines[machine].power == .on, fleet.machines[machine].jobCount == 0 else { continue }
                 let since = fleet.machines[machine].lastUsed
-                let end = max(calm, since + (settings.idle ?? Self.idle))
+                let end = max(coolDownEnd, since + (settings.idle ?? Self.idle))
                 if end > now {
                     plan.deadline = min(plan.deadline, end)
                 } else {
@@ -74,11 +74,11 @@ struct ReactivePolicy {
     }
 
     /// The machines needed for the minimum, and those that would get a job if they and all booting ones were on.
-    private func wanted(_ demand: Demand, _ fleet: Fleet, booting: [Int], now: Double) -> [Int] {
+    private func machinesToStart(_ demand: Demand, _ fleet: Fleet, booting: [Int], now: Double) -> [Int] {
         var free = [Int]()
         var found = Set<Int>()
-        for (kind, settings) in fleet.classes.enumerated() where !fleet.isBackingOff(kind, now: now) {
-            let unpaid = fleet.machines(of: kind).filter { !fleet.machines[$0].power.isPaid }
+        for (classIndex, settings) in fleet.classes.enumerated() where !fleet.isBackingOff(classIndex, now: now) {
+            let unpaid = fleet.machines(of: classIndex).filter { !fleet.machines[$0].power.isPaid }
             found.formUnion(unpaid.prefix(max(0, settings.minimum - (settings.maximum - unpaid.count))))
             free += unpaid
         }

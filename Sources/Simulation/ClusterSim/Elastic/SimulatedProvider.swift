@@ -7,14 +7,14 @@ struct SimulatedProvider {
     /// A future event of a machine, which is dropped if the machine is recreated first.
     struct Answer {
         var machine: Int
-        var life: Int
+        var generation: Int
         var event: Machine.Event
     }
 
     let classes: [SimulatedClass]
     private var random: SeededGenerator
-    private var lives: [Int]
-    private var kinds: [Int: Int] = [:]
+    private var generations: [Int]
+    private var classIndices: [Int: Int] = [:]
     /// When billing began for each machine.
     private(set) var paidSince: [Double?]
     /// The number of billed machines in each class.
@@ -25,31 +25,31 @@ struct SimulatedProvider {
     init(_ classes: [SimulatedClass], machineCount: Int, seed: UInt64) {
         self.classes = classes
         random = SeededGenerator(seed: seed)
-        lives = Array(repeating: 0, count: machineCount)
+        generations = Array(repeating: 0, count: machineCount)
         paidSince = Array(repeating: nil, count: machineCount)
         counts = classes.map { _ in 0 }
         paidSeconds = classes.map { _ in 0 }
     }
 
     /// Begins to charge for a machine.
-    mutating func make(_ machine: Int, kind: Int, now: Double) {
+    mutating func startBilling(_ machine: Int, classIndex: Int, now: Double) {
         precondition(paidSince[machine] == nil, "machine \(machine) is started twice")
         paidSince[machine] = now
-        kinds[machine] = kind
-        counts[kind] += 1
+        classIndices[machine] = classIndex
+        counts[classIndex] += 1
     }
 
     /// Executes an order, and returns the resulting event and its time, if there is one.
-    mutating func carryOut(_ order: Order, kind: Int, now: Double) -> (answer: Answer, time: Double)? {
+    mutating func carryOut(_ order: Order, classIndex: Int, now: Double) -> (answer: Answer, time: Double)? {
         let machine = order.machine
-        let simulated = classes[kind]
-        func answer(_ event: Machine.Event) -> Answer { Answer(machine: machine, life: lives[machine], event: event) }
+        let simulated = classes[classIndex]
+        func answer(_ event: Machine.Event) -> Answer { Answer(machine: machine, generation: generations[machine], event: event) }
         switch order.action {
         case .start, .wake:
-            guard counts[kind] < simulated.quota else { return (answer(.refused), now) }
-            make(machine, kind: kind, now: now)
-            let usual = order.action == .wake ? simulated.settings.wake ?? 0 : simulated.settings.boot
-            let seconds = max(0, usual + simulated.spread * (2 * random.unit() - 1))
+            guard counts[classIndex] < simulated.quota else { return (answer(.refused), now) }
+            startBilling(machine, classIndex: classIndex, now: now)
+            let meanDelay = order.action == .wake ? simulated.settings.wake ?? 0 : simulated.settings.boot
+            let seconds = max(0, meanDelay + simulated.spread * (2 * random.unit() - 1))
             return random.unit() < simulated.failureRate ? nil : (answer(.joined), now + seconds)
         case .suspend, .destroy:
             return random.unit() < simulated.failureRate ? nil : (answer(.stopped), now + simulated.shutdown)
@@ -58,31 +58,31 @@ struct SimulatedProvider {
     }
 
     /// Picks a random failure time for a machine that has just joined, up to twice its class's mean lifetime.
-    mutating func loss(of machine: Int, kind: Int, now: Double) -> (answer: Answer, time: Double)? {
-        guard let lifetime = classes[kind].lifetime else { return nil }
-        return (Answer(machine: machine, life: lives[machine], event: .lost), now + 2 * lifetime * random.unit())
+    mutating func loss(of machine: Int, classIndex: Int, now: Double) -> (answer: Answer, time: Double)? {
+        guard let lifetime = classes[classIndex].lifetime else { return nil }
+        return (Answer(machine: machine, generation: generations[machine], event: .lost), now + 2 * lifetime * random.unit())
     }
 
     /// Applies an event, and returns false if it is stale.
-    mutating func deliver(_ answer: Answer, kind: Int, now: Double) -> Bool {
-        guard answer.life == lives[answer.machine] else { return false }
+    mutating func deliver(_ answer: Answer, classIndex: Int, now: Double) -> Bool {
+        guard answer.generation == generations[answer.machine] else { return false }
         if answer.event == .stopped, let since = paidSince[answer.machine].take() {
-            paidSeconds[kind] += now - since
-            counts[kind] -= 1
-            lives[answer.machine] += 1
+            paidSeconds[classIndex] += now - since
+            counts[classIndex] -= 1
+            generations[answer.machine] += 1
         }
         return true
     }
 
     /// When billing began for each machine of a class that has not stopped.
-    func staying(of kind: Int) -> [Double] {
-        paidSince.indices.filter { kinds[$0] == kind }.compactMap { paidSince[$0] }
+    func openBillingStarts(of classIndex: Int) -> [Double] {
+        paidSince.indices.filter { classIndices[$0] == classIndex }.compactMap { paidSince[$0] }
     }
 
     /// Whether a class has more machines than it keeps without any job.
-    func hasSurplus(_ kind: Int, keepsSpare: Bool) -> Bool {
-        let settings = classes[kind].settings
+    func hasSurplus(_ classIndex: Int, keepsSpare: Bool) -> Bool {
+        let settings = classes[classIndex].settings
         let slots = Int((settings.spareMilliCPUs + settings.capacity.milliCPUs - 1) / settings.capacity.milliCPUs)
-        return counts[kind] > max(settings.minimum, keepsSpare ? max(settings.spare, slots) : 0)
+        return counts[classIndex] > max(settings.minimum, keepsSpare ? max(settings.spare, slots) : 0)
     }
 }

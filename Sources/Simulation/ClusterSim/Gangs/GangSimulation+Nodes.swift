@@ -57,7 +57,7 @@ extension GangSimulation {
         case .starting where job.member?.isReady == false:
             apply(.gang(.memberReady(job: job.id, incarnation: job.incarnation, listener: nil, time: now)))
         case .starting, .restoring:
-            guard job.member?.isReleased != false || mistake == .ignoresBarrier else { return false }
+            guard job.member?.isReleased != false || injectedBug == .ignoresBarrier else { return false }
             start(job, on: name)
         case .checkpointing where job.checkpoint(job.lastGeneration) == nil: checkpoint(job, on: name)
         case .stopping:
@@ -73,8 +73,8 @@ extension GangSimulation {
 
     private mutating func start(_ job: JobRecord, on name: NodeID) {
         let all = [job] + (nodes[name]?.containers.keys.compactMap(state.job) ?? [])
-        let held = all.filter { $0.deadline == nil }.reduce(0) { $0 + $1.demand.vcpus }
-        check(held <= Self.vcpus, "overcommitted: \(name) with \(job.id)")
+        let reservedVCPUs = all.filter { $0.deadline == nil }.reduce(0) { $0 + $1.demand.vcpus }
+        check(reservedVCPUs <= Self.vcpus, "overcommitted: \(name) with \(job.id)")
         check(all.count == 1 || !all.contains(where: \.specification.isExclusive), "shared: \(name) with \(job.id)")
         if let gang = state.gang(of: job) { checkStart(of: gang) }
         apply(.job(.started(job: job.id, incarnation: job.incarnation, time: now)))
@@ -85,15 +85,15 @@ extension GangSimulation {
     }
 
     private mutating func checkStart(of gang: JobRecord) {
-        let begun = state.members(of: gang.id).filter { $0.state.mayHaveContainer || $0.member?.end?.isSuccess == true }
-        check(begun.count == gang.specification.memberCount, "in part: \(gang.id) starts with \(begun.count) members")
-        check(begun.allSatisfy { $0.member?.isReady == true }, "in part: not all members of \(gang.id) are ready")
+        let startedMembers = state.members(of: gang.id).filter { $0.state.mayHaveContainer || $0.member?.end?.isSuccess == true }
+        check(startedMembers.count == gang.specification.memberCount, "in part: \(gang.id) starts with \(startedMembers.count) members")
+        check(startedMembers.allSatisfy { $0.member?.isReady == true }, "in part: not all members of \(gang.id) are ready")
         let attempts = nodes.values.flatMap { node in gang.memberIDs.compactMap { node.containers[$0] } }
         check(attempts.allSatisfy { $0 == gang.incarnation }, "mixed: \(gang.id) has members of two attempts")
-        let places = Set(begun.compactMap(\.node))
-        let sites = Set(places.compactMap { state.node($0)?.site })
+        let memberNodes = Set(startedMembers.compactMap(\.node))
+        let sites = Set(memberNodes.compactMap { state.node($0)?.site })
         check(sites.count == 1 || gang.specification.gang?.spansSites == true, "split: \(gang.id) is in two sites")
-        check(places.count == begun.count || profile == .faults, "doubled: members of \(gang.id) share a node")
+        check(memberNodes.count == startedMembers.count || profile == .faults, "doubled: members of \(gang.id) share a node")
     }
 
     private mutating func checkpoint(_ job: JobRecord, on name: NodeID) {

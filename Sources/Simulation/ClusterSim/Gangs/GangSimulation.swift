@@ -18,7 +18,7 @@ package struct GangSimulation {
     }
 
     /// A bug that tests inject to show that the checks detect it.
-    package enum Mistake: Sendable {
+    package enum InjectedBug: Sendable {
         case ignoresBarrier, favoursSmallJobs, neverPreempts
     }
 
@@ -43,7 +43,7 @@ package struct GangSimulation {
     private var timeLimit: Int { 250 + 9 * arrivalTime }
 
     let profile: Profile
-    let mistake: Mistake?
+    let injectedBug: InjectedBug?
     var state = ClusterState()
     var report = Report()
     var nodes: [NodeID: GangNode] = [:]
@@ -56,11 +56,11 @@ package struct GangSimulation {
 
     var now: Timestamp { Timestamp(seconds: Double(1_700_000_000 + second)) }
 
-    package init(seed: UInt64, profile: Profile, arrivalTime: Int = 150, mistake: Mistake? = nil) {
+    package init(seed: UInt64, profile: Profile, arrivalTime: Int = 150, injectedBug: InjectedBug? = nil) {
         self.arrivalTime = arrivalTime
         random = SeededGenerator(seed: seed)
         self.profile = profile
-        self.mistake = mistake
+        self.injectedBug = injectedBug
     }
 
     /// Runs until all gangs and deadlines have ended, or a check fails.
@@ -68,7 +68,7 @@ package struct GangSimulation {
         for number in 1...5 { join(number) }
         while report.violations.isEmpty {
             if second < arrivalTime {
-                arrive()
+                submitArrivals()
                 if profile == .faults { injectFault() }
             } else {
                 guard let open = state.jobs(in: .live).first(where: { $0.role.isGang || $0.deadline != nil }) else {
@@ -78,11 +78,11 @@ package struct GangSimulation {
             }
             if second.isMultiple(of: 20) { repairNodes() }
             while state.waitingJobs.count(where: { !$0.role.isGang }) < 2 { submitSmallJob() }
-            lead()
+            runLeaderPass()
             second += 1
             runNodes()
         }
-        for job in state.jobs(in: .ended) where job.role.countsAsJob { judge(job) }
+        for job in state.jobs(in: .ended) where job.role.countsAsJob { checkOutcome(job) }
         return report
     }
 
@@ -96,7 +96,7 @@ package struct GangSimulation {
         if let refusal = state.apply(command).refusal { check(false, "refused: \(refusal)") }
     }
 
-    private mutating func judge(_ job: JobRecord) {
+    private mutating func checkOutcome(_ job: JobRecord) {
         check(job.state == .completed, "failed: \(job.id). \(job.message)")
         if job.role.isGang {
             report.gangs += 1
@@ -113,8 +113,8 @@ package struct GangSimulation {
 
     // MARK: The leader
 
-    private mutating func lead() {
-        if profile == .deadlines, mistake != .neverPreempts {
+    private mutating func runLeaderPass() {
+        if profile == .deadlines, injectedBug != .neverPreempts {
             for step in rescue.steps(state, now: now) {
                 guard case .preempt = step.action else { continue }
                 for command in RescuePlan.commands([step], now: now) { apply(command) }
@@ -142,12 +142,12 @@ package struct GangSimulation {
         var job = newJob("small", cpus: 1...3)
         let length = draw(20...60)
         job.scheduling.timeLimit = .seconds(length + draw(5...20))
-        job.scheduling.priority = mistake == .favoursSmallJobs ? 1 : 0
+        job.scheduling.priority = injectedBug == .favoursSmallJobs ? 1 : 0
         job.checkpoint.recovery = .restart
         submit(job, length: Double(length))
     }
 
-    private mutating func arrive() {
+    private mutating func submitArrivals() {
         if second == 0 {
             // This gang fills the cluster, so that the first deadline needs a preemption.
             var job = newJob("gang", cpus: 4...4)
@@ -192,15 +192,15 @@ package struct GangSimulation {
         lengths[id] = length
         guard job.objective != nil else { return apply(.job(.submit(submission))) }
         scheduler.sync(to: state, now: now)
-        let prospect = scheduler.dryRun(of: job, by: user, limit: Scheduler.submissionLimit)
-        let present = (prospect.start?.node ?? prospect.laterNode).map(state.jobsLeft) ?? []
+        let dryRun = scheduler.dryRun(of: job, by: user, limit: Scheduler.submissionLimit)
+        let runningJobs = (dryRun.start?.node ?? dryRun.laterNode).map(state.jobsLeft) ?? []
         let answer = QoSController().admit(
             JobView(id: id, specification: job, submitted: now),
-            among: (present + prospect.competitors).map(\.view),
+            among: (runningJobs + dryRun.competitors).map(\.view),
             capacity: VCPUCount(Self.vcpus),
             now: now
         )
-        var forecast = SubmissionForecast(AdmissionSummary(answer), prospect)
+        var forecast = SubmissionForecast(AdmissionSummary(answer), dryRun)
         forecast.complete(for: job, by: user, in: state, suspects: [], now: now)
         guard forecast.admission.verdict.isAdmitted else { return }
         submission.admission = forecast.admission

@@ -14,9 +14,9 @@ package struct GossipStudy: Sendable, Encodable {
         /// The number of members that run for only 100 ms in every 2 s.
         package var starved = 0
         /// Whether the WAN settings are used.
-        package var isWide = false
+        package var usesWANSettings = false
         /// How long the pool is watched before the crash.
-        package var watched: Duration = .seconds(20)
+        package var observationTime: Duration = .seconds(20)
 
         package init() {}
     }
@@ -37,7 +37,7 @@ package struct GossipStudy: Sendable, Encodable {
     private var bytes = 0.0
 
     /// The bytes that encryption adds to a datagram: nonce, key ID and tag.
-    private static let sealBytes: UInt64 = 29
+    private static let encryptionOverhead: UInt64 = 29
 
     /// The datagrams that one member sends per second in a stable pool.
     package var packetsPerSecond: Double { packets / Double(max(1, runs)) }
@@ -62,7 +62,7 @@ package struct GossipStudy: Sendable, Encodable {
     }
 
     private mutating func add(_ seed: UInt64, _ shape: Shape, _ origin: ContinuousClock.Instant) throws {
-        let configuration: MembershipConfiguration = shape.isWide ? .wan : .lan
+        let configuration: MembershipConfiguration = shape.usesWANSettings ? .wan : .lan
         var pool = try SimulatedPool(seed: seed, settled: shape.members, configuration: configuration, origin: origin)
         pool.network.loss = shape.loss
         pool.network.delay = shape.delay
@@ -71,18 +71,18 @@ package struct GossipStudy: Sendable, Encodable {
             pool.starve(index, period: .seconds(2), share: .milliseconds(100))
         }
         let before = (packets: pool.packets, bytes: pool.packetBytes)
-        pool.run(for: shape.watched)
-        let memberSeconds = Double(shape.members) * shape.watched.inSeconds
+        pool.run(for: shape.observationTime)
+        let memberSeconds = Double(shape.members) * shape.observationTime.inSeconds
         let sent = pool.packets - before.packets
         packets += Double(sent) / memberSeconds
-        bytes += Double(pool.packetBytes - before.bytes + Self.sealBytes * sent) / memberSeconds
+        bytes += Double(pool.packetBytes - before.bytes + Self.encryptionOverhead * sent) / memberSeconds
         let victim = shape.members - 1
         let start = pool.now
         let name = SimulatedPool.name(victim)
         falseSuspicions += pool.reports(.suspected).count
         pool.crash(victim)
-        let took = pool.run(atMost: .seconds(60)) { $0.allKnowTheEnd(of: victim) }
-        if let took { allSeconds.append(took.inSeconds) } else { unfinished += 1 }
+        let elapsed = pool.run(atMost: .seconds(60)) { $0.allDetectedDeparture(of: victim) }
+        if let elapsed { allSeconds.append(elapsed.inSeconds) } else { unfinished += 1 }
         if let first = pool.reports(.died, of: name).first(where: { $0.at >= start }) {
             firstSeconds.append(Double(first.at - start) / 1e9)
         }

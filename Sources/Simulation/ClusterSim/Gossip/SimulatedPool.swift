@@ -29,10 +29,10 @@ package struct SimulatedPool {
     }
 
     /// When a node's process gets to run.
-    package enum Running {
+    package enum ProcessState {
         case always
         /// Crashed.
-        case not
+        case crashed
         /// Paused until this time, while incoming messages are queued.
         case stopped(until: Int64)
         /// Runs `share` of each `period`.
@@ -44,7 +44,7 @@ package struct SimulatedPool {
         package internal(set) var membership: Membership
         /// The member's address.
         package let endpoint: MemberEndpoint
-        var running = Running.always
+        var processState = ProcessState.always
         var tickAt: Int64 = .max
     }
 
@@ -167,31 +167,31 @@ package struct SimulatedPool {
             seed: generator.next(),
             now: instant
         )
-        nodes[index].running = .always
+        nodes[index].processState = .always
         nodes[index].tickAt = .max
         let endpoints = seeds.map { nodes[$0].endpoint }
         act(on: index) { $0.join(seeds: endpoints, now: $1) }
     }
 
     /// Kills a node without notifying its peers.
-    package mutating func crash(_ index: Int) { nodes[index].running = .not }
+    package mutating func crash(_ index: Int) { nodes[index].processState = .crashed }
 
     /// Pauses a node's process, and queues its incoming messages meanwhile.
     package mutating func stop(_ index: Int, for duration: Duration) {
-        nodes[index].running = .stopped(until: now + nanoseconds(duration))
+        nodes[index].processState = .stopped(until: now + nanoseconds(duration))
     }
 
     /// Lets a node's process run `share` of each `period` only.
     package mutating func starve(_ index: Int, period: Duration, share: Duration) {
-        nodes[index].running = .starved(period: nanoseconds(period), share: nanoseconds(share))
+        nodes[index].processState = .starved(period: nanoseconds(period), share: nanoseconds(share))
     }
 
     /// Ends a node's pause or starvation.
-    package mutating func feed(_ index: Int) { nodes[index].running = .always }
+    package mutating func resume(_ index: Int) { nodes[index].processState = .always }
 
     /// Whether a node has not crashed.
     package func isUp(_ index: Int) -> Bool {
-        if case .not = nodes[index].running { false } else { true }
+        if case .crashed = nodes[index].processState { false } else { true }
     }
 
     /// Calls a node's membership, and executes the resulting effects.
@@ -200,7 +200,7 @@ package struct SimulatedPool {
         _ body: (inout Membership, ContinuousClock.Instant) throws -> Void
     ) rethrows {
         try body(&nodes[index].membership, instant)
-        carryOut(index)
+        executeEffects(index)
     }
 
     // MARK: Time
@@ -235,58 +235,58 @@ package struct SimulatedPool {
     private mutating func perform(_ step: Step) {
         switch step {
         case .tick(let index):
-            guard wait(index, step) else { return }
+            guard isReadyOrPostpone(index, step) else { return }
             guard nodes[index].tickAt <= now else { return }
             nodes[index].tickAt = .max
             nodes[index].membership.tick(now: instant)
-            carryOut(index)
+            executeEffects(index)
         case .datagram(let from, let to, let bytes):
-            guard wait(to, step) else { return }
+            guard isReadyOrPostpone(to, step) else { return }
             trace = (trace ^ UInt64(now) ^ UInt64(bytes.count)) &* 0x0000_0100_0000_01B3
             // All members run the same version, so decoding must succeed.
             let span = bytes.span
             do { try nodes[to].membership.receive(span, from: nodes[from].endpoint, now: instant) } catch {
                 preconditionFailure("seed \(seed): a member's datagram was refused: \(error)")
             }
-            carryOut(to)
+            executeEffects(to)
         case .request(let id, let from, let to, let bytes):
-            guard wait(to, step) else { return }
+            guard isReadyOrPostpone(to, step) else { return }
             let span = bytes.span
             do {
                 let answer = try nodes[to].membership.answerExchange(span, now: instant)
                 streamBytes += UInt64(bytes.count + answer.count)
-                carryOut(to)
-                steps.add(.answer(id, to: from, answer), at: now + transit())
+                executeEffects(to)
+                steps.add(.answer(id, to: from, answer), at: now + randomLatency())
             } catch { preconditionFailure("seed \(seed): a member's request was refused: \(error)") }
         case .answer(let id, let to, let bytes):
-            guard wait(to, step) else { return }
+            guard isReadyOrPostpone(to, step) else { return }
             let span = bytes.span
             do { try nodes[to].membership.exchangeSucceeded(id, answer: span, now: instant) } catch {
                 preconditionFailure("seed \(seed): a member's answer was refused: \(error)")
             }
-            carryOut(to)
+            executeEffects(to)
         case .failure(let id, let to):
-            guard wait(to, step) else { return }
+            guard isReadyOrPostpone(to, step) else { return }
             nodes[to].membership.exchangeFailed(id, now: instant)
-            carryOut(to)
+            executeEffects(to)
         case .streamProbe(let sequence, let from, let to):
-            guard wait(to, step) else { return }
-            steps.add(.streamAnswer(sequence, to: from), at: now + transit())
+            guard isReadyOrPostpone(to, step) else { return }
+            steps.add(.streamAnswer(sequence, to: from), at: now + randomLatency())
         case .streamAnswer(let sequence, let to):
-            guard wait(to, step) else { return }
+            guard isReadyOrPostpone(to, step) else { return }
             nodes[to].membership.streamProbeSucceeded(sequence, now: instant)
-            carryOut(to)
+            executeEffects(to)
         }
     }
 
     /// Whether the node can take a step now; otherwise the step is postponed.
-    private mutating func wait(_ index: Int, _ step: Step) -> Bool {
-        switch nodes[index].running {
+    private mutating func isReadyOrPostpone(_ index: Int, _ step: Step) -> Bool {
+        switch nodes[index].processState {
         case .always: return true
-        case .not: return false
+        case .crashed: return false
         case .stopped(let until):
             if until <= now {
-                nodes[index].running = .always
+                nodes[index].processState = .always
                 return true
             }
             steps.add(step, at: until)
@@ -299,7 +299,7 @@ package struct SimulatedPool {
         return false
     }
 
-    private mutating func carryOut(_ index: Int) {
+    private mutating func executeEffects(_ index: Int) {
         for effect in nodes[index].membership.drainEffects() {
             switch effect {
             case .send(let bytes, let endpoint):
@@ -308,19 +308,19 @@ package struct SimulatedPool {
                 guard let to = indices[endpoint], !network.isCut(index, to) else { continue }
                 let loss = network.loss(from: index, to: to)
                 if loss > 0, generator.unit() < loss { continue }
-                steps.add(.datagram(from: index, to: to, bytes), at: now + transit())
+                steps.add(.datagram(from: index, to: to, bytes), at: now + randomLatency())
                 if network.duplication > 0, generator.unit() < network.duplication {
-                    steps.add(.datagram(from: index, to: to, bytes), at: now + transit())
+                    steps.add(.datagram(from: index, to: to, bytes), at: now + randomLatency())
                 }
             case .probeStream(let sequence, _, let endpoint):
                 guard network.hasStreams, let to = indices[endpoint], isReachable(index, to) else { continue }
-                steps.add(.streamProbe(sequence, from: index, to: to), at: now + 3 * transit())
+                steps.add(.streamProbe(sequence, from: index, to: to), at: now + 3 * randomLatency())
             case .exchange(let id, let request, let endpoint):
                 guard let to = indices[endpoint], isReachable(index, to), isUp(to) else {
                     steps.add(.failure(id, to: index), at: now + 1_000_000_000)
                     continue
                 }
-                steps.add(.request(id, from: index, to: to, request), at: now + 3 * transit())
+                steps.add(.request(id, from: index, to: to, request), at: now + 3 * randomLatency())
             case .report(let event):
                 let record = Record(at: now, by: index, event: event)
                 if keepsRecords { records.append(record) }
@@ -343,7 +343,7 @@ package struct SimulatedPool {
         steps.add(.tick(index), at: at)
     }
 
-    private mutating func transit() -> Int64 {
+    private mutating func randomLatency() -> Int64 {
         nanoseconds(network.delay) + Int64(Double(nanoseconds(network.jitter)) * 2 * generator.unit())
     }
 
@@ -357,15 +357,15 @@ package struct SimulatedPool {
 
 extension SimulatedPool {
     /// Nodes that run and have not left.
-    package var livingNodes: [Int] {
+    package var liveNodes: [Int] {
         nodes.indices.filter {
             isUp($0) && nodes[$0].membership.state != .left && nodes[$0].membership.state != .leaving
         }
     }
 
     /// Whether each living node sees exactly the living nodes as alive.
-    package var viewsAreRight: Bool {
-        let living = livingNodes
+    package var hasConverged: Bool {
+        let living = liveNodes
         let keys = Set(living.map { nodes[$0].membership.key })
         guard living.allSatisfy({ nodes[$0].membership.liveCount == keys.count }) else { return false }
         return living.allSatisfy { index in
@@ -374,9 +374,9 @@ extension SimulatedPool {
     }
 
     /// Whether all living nodes consider this one dead or left.
-    package func allKnowTheEnd(of index: Int) -> Bool {
+    package func allDetectedDeparture(of index: Int) -> Bool {
         let key = MemberKey(nodes[index].membership.own.node)
-        return livingNodes.allSatisfy { nodes[$0].membership.members[key]?.status.isLive != true }
+        return liveNodes.allSatisfy { nodes[$0].membership.members[key]?.status.isLive != true }
     }
 
     /// The false positives: healthy nodes that a healthy node declared dead.

@@ -25,15 +25,15 @@ package struct SimulatedSites {
         case failure(UInt32, to: Int, PoolName)
         case streamProbe(UInt32, from: Int, to: Int, PoolName)
         case streamAnswer(UInt32, to: Int, PoolName)
-        case carry(Int)
+        case relay(Int)
     }
 
     /// One-way delay inside a site.
-    package var nearDelay: Duration = .milliseconds(1)
+    package var intraSiteDelay: Duration = .milliseconds(1)
     /// One-way delay between sites.
-    package var farDelay: Duration = .milliseconds(40)
+    package var interSiteDelay: Duration = .milliseconds(40)
     /// The fraction of datagrams between sites that are lost.
-    package var farLoss = 0.01
+    package var interSiteLoss = 0.01
     /// Whether the link from one site to another is cut.
     package var isCut: @Sendable (Int, Int) -> Bool = { _, _ in false }
 
@@ -126,7 +126,7 @@ package struct SimulatedSites {
             nodes[index].pools[pool]?.setBridging(true)
             schedule(index, pool)
         }
-        steps.add(.carry(index), at: now)
+        steps.add(.relay(index), at: now)
     }
 
     private var instant: ContinuousClock.Instant { origin + .nanoseconds(now) }
@@ -143,7 +143,7 @@ package struct SimulatedSites {
         guard var membership = nodes[index].pools.removeValue(forKey: pool) else { return }
         body(&membership, instant)
         nodes[index].pools[pool] = membership
-        carryOut(index, pool)
+        executeEffects(index, pool)
     }
 
     /// A node's combined view of the members of all its pools.
@@ -198,9 +198,9 @@ package struct SimulatedSites {
             if nodes[to].isUp {
                 act(on: to, pool) { membership, now in answer = try? membership.answerExchange(bytes.span, now: now) }
             }
-            guard let answer else { return steps.add(.failure(id, to: from, pool), at: now + transit(from, to)) }
+            guard let answer else { return steps.add(.failure(id, to: from, pool), at: now + randomLatency(from, to)) }
             count(bytes.count + answer.count, from, to)
-            steps.add(.answer(id, to: from, pool, answer), at: now + transit(from, to))
+            steps.add(.answer(id, to: from, pool, answer), at: now + randomLatency(from, to))
         case .answer(let id, let to, let pool, let bytes):
             guard nodes[to].isUp else { return }
             act(on: to, pool) { membership, now in
@@ -213,13 +213,13 @@ package struct SimulatedSites {
             act(on: to, pool) { $0.exchangeFailed(id, now: $1) }
         case .streamProbe(let sequence, let from, let to, let pool):
             guard nodes[to].isUp else { return }
-            steps.add(.streamAnswer(sequence, to: from, pool), at: now + transit(from, to))
+            steps.add(.streamAnswer(sequence, to: from, pool), at: now + randomLatency(from, to))
         case .streamAnswer(let sequence, let to, let pool):
             guard nodes[to].isUp else { return }
             act(on: to, pool) { $0.streamProbeSucceeded(sequence, now: $1) }
-        case .carry(let index):
+        case .relay(let index):
             guard nodes[index].isUp else { return }
-            steps.add(.carry(index), at: now + 100_000_000)
+            steps.add(.relay(index), at: now + 100_000_000)
             for pool in nodes[index].pools.keys.sorted() {
                 guard let changes = nodes[index].pools[pool]?.takeChanges(), !changes.isEmpty else { continue }
                 for other in nodes[index].pools.keys.sorted() where other != pool {
@@ -229,24 +229,24 @@ package struct SimulatedSites {
         }
     }
 
-    private mutating func carryOut(_ index: Int, _ pool: PoolName) {
+    private mutating func executeEffects(_ index: Int, _ pool: PoolName) {
         for effect in nodes[index].pools[pool]?.drainEffects() ?? [] {
             switch effect {
             case .send(let bytes, let endpoint):
                 guard let to = indices[endpoint] else { continue }
                 count(bytes.count + 62, index, to)
                 guard isOpen(index, to) else { continue }
-                if nodes[index].site != nodes[to].site, generator.unit() < farLoss { continue }
-                steps.add(.datagram(from: index, to: to, pool, bytes), at: now + transit(index, to))
+                if nodes[index].site != nodes[to].site, generator.unit() < interSiteLoss { continue }
+                steps.add(.datagram(from: index, to: to, pool, bytes), at: now + randomLatency(index, to))
             case .probeStream(let sequence, _, let endpoint):
                 guard let to = indices[endpoint], isOpen(index, to) else { continue }
-                steps.add(.streamProbe(sequence, from: index, to: to, pool), at: now + 3 * transit(index, to))
+                steps.add(.streamProbe(sequence, from: index, to: to, pool), at: now + 3 * randomLatency(index, to))
             case .exchange(let id, let request, let endpoint):
                 guard let to = indices[endpoint], isOpen(index, to), isOpen(to, index) else {
                     steps.add(.failure(id, to: index, pool), at: now + 1_000_000_000)
                     continue
                 }
-                steps.add(.request(id, from: index, to: to, pool, request), at: now + 3 * transit(index, to))
+                steps.add(.request(id, from: index, to: to, pool, request), at: now + 3 * randomLatency(index, to))
             case .report: break
             }
         }
@@ -271,8 +271,8 @@ package struct SimulatedSites {
         steps.add(.tick(index, pool), at: at)
     }
 
-    private mutating func transit(_ from: Int, _ to: Int) -> Int64 {
-        let delay = nanoseconds(nodes[from].site == nodes[to].site ? nearDelay : farDelay)
+    private mutating func randomLatency(_ from: Int, _ to: Int) -> Int64 {
+        let delay = nanoseconds(nodes[from].site == nodes[to].site ? intraSiteDelay : interSiteDelay)
         return delay + Int64(Double(delay) * 0.2 * generator.unit())
     }
 

@@ -7,9 +7,9 @@ extension MigrationSimulation {
     // MARK: Agent restarts
 
     mutating func startAgent(_ machine: Int) {
-        machines[machine].life += 1
+        machines[machine].generation += 1
         // A restarted agent's state may lag behind its earlier actions until it hears from a leader.
-        let applied = chance(50) ? log.count : below(log.count + 1)
+        let applied = chance(50) ? log.count : randomIndex(log.count + 1)
         var state = ClusterState()
         for command in log[..<applied] { _ = state.apply(command) }
         machines[machine].agent = SimulatedMigrationAgent(state: state, applied: applied)
@@ -19,12 +19,12 @@ extension MigrationSimulation {
     }
 
     mutating func stopAgent(_ machine: Int) {
-        machines[machine].life += 1
+        machines[machine].generation += 1
         machines[machine].agent = nil
-        report.emptied += machines[machine].containers.count { $0.lacksMemoryOf != nil }
+        report.failedPostCopies += machines[machine].containers.count { $0.pendingPostCopy != nil }
         machines[machine].killIncomplete()
         // Buffered packets were in the agent's memory.
-        for index in machines[machine].containers.indices { machines[machine].containers[index].hold = nil }
+        for index in machines[machine].containers.indices { machines[machine].containers[index].bufferedFrames = nil }
     }
 
     /// Recovers containers after an agent restart.
@@ -35,14 +35,14 @@ extension MigrationSimulation {
         let node = machines[machine].node
         for container in machines[machine].containers {
             let incarnation = container.incarnation
-            if let mark = machines[machine].mark, mark.incarnation == incarnation, mistake != .thawsWhatItFinds {
+            if let mark = machines[machine].mark, mark.incarnation == incarnation, injectedBug != .thawsWhatItFinds {
                 let request = MigrationSourceRequest(
                     job: Self.job,
                     number: mark.number,
                     incarnation: incarnation,
                     hasAddress: hasAddress
                 )
-                if mistake == .opensWhatItFinds { open(machine, incarnation) }
+                if injectedBug == .opensWhatItFinds { open(machine, incarnation) }
                 let operation = MigrationSourceOperation(resuming: request, now: instant)
                 machines[machine].agent?.source = operation
                 continue
@@ -79,50 +79,50 @@ extension MigrationSimulation {
     /// Reconciles the machine with its applied state, as the node controller does.
     mutating func reconcile(_ machine: Int) {
         guard let agent = machines[machine].agent, let record = agent.state.job(Self.job) else { return }
-        tellCores(machine, record)
+        notifyOperations(machine, record)
         if machines[machine].agent?.source == nil, machines[machine].agent?.destination == nil {
             begin(machine, record)
         }
-        drainCores(machine)
+        executeEffects(machine)
         guard machines[machine].agent?.source == nil, machines[machine].agent?.destination == nil else { return }
-        ordinary(machine, record)
+        reconcileWithoutMigration(machine, record)
     }
 
-    private mutating func tellCores(_ machine: Int, _ record: JobRecord) {
+    private mutating func notifyOperations(_ machine: Int, _ record: JobRecord) {
         let node = machines[machine].node
         if let source = machines[machine].agent?.source {
             let request = source.request
             let verdict = record.verdict(on: request.incarnation, at: node, migration: request.number)
-            if source.phase == .holding || (source.phase == .handingOver && mistake == .trustsItsMemory) {
-                judge(machine, verdict)
+            if source.phase == .holding || (source.phase == .handingOver && injectedBug == .trustsItsMemory) {
+                applyVerdict(machine, verdict)
             }
             if let migration = record.migration, migration.number == request.number, migration.phase == .running {
-                tellSource(machine, .destinationRuns)
+                sendToSource(machine, .destinationRuns)
             }
             if source.phase != .handingOver, record.state == .stopping || verdict == .isOurs || verdict == .released {
-                tellSource(machine, .cancelled(reason: "The move is over"))
+                sendToSource(machine, .cancelled(reason: "The move is over"))
             }
         }
-        if machines[machine].agent?.destination != nil, let number = machines[machine].agent?.destinationMove {
+        if machines[machine].agent?.destination != nil, let number = machines[machine].agent?.destinationMigration {
             let migration = record.migration
-            let isMeant = migration?.number == number && migration?.destination == node
-            if isMeant, migration?.isHandedOver == true {
+            let isDestination = migration?.number == number && migration?.destination == node
+            if isDestination, migration?.isHandedOver == true {
                 machines[machine].agent?.destinationIncarnation = migration?.next
-                tellDestination(machine, .handedOver(isLazy: migration?.handover?.isLazy ?? false))
+                sendToDestination(machine, .handedOver(isLazy: migration?.handover?.isLazy ?? false))
                 if migration?.isSourceLost == true {
-                    tellDestination(machine, .sourceLost)
+                    sendToDestination(machine, .sourceLost)
                 }
-            } else if !isMeant {
-                tellDestination(machine, .withdrawn(reason: "The move is over"))
+            } else if !isDestination {
+                sendToDestination(machine, .withdrawn(reason: "The move is over"))
             }
         }
     }
 
-    private mutating func judge(_ machine: Int, _ verdict: MigrationVerdict) {
+    private mutating func applyVerdict(_ machine: Int, _ verdict: MigrationVerdict) {
         switch verdict {
-        case .handedOver: tellSource(machine, .handedOver)
-        case .isOurs: tellSource(machine, .isOurs(reason: "The state says so"))
-        case .released: tellSource(machine, .released)
+        case .handedOver: sendToSource(machine, .handedOver)
+        case .isOurs: sendToSource(machine, .isOurs(reason: "The state says so"))
+        case .released: sendToSource(machine, .released)
         case .undecided: break
         }
     }
@@ -137,7 +137,7 @@ extension MigrationSimulation {
             if machines[machine].agent?.steps.contains(step) != true { machines[machine].agent?.steps.append(step) }
         case .handOver(let incarnation):
             guard let index = machines[machine].container(incarnation), !machines[machine].containers[index].isFrozen,
-                machines[machine].containers[index].lacksMemoryOf == nil
+                machines[machine].containers[index].pendingPostCopy == nil
             else { return }
             let request = MigrationSourceRequest(
                 job: Self.job,
@@ -162,11 +162,11 @@ extension MigrationSimulation {
             )
             machines[machine].agent?.destination = operation
             machines[machine].agent?.hasRun = false
-            machines[machine].agent?.destinationMove = migration.number
+            machines[machine].agent?.destinationMigration = migration.number
             machines[machine].agent?.destinationIncarnation = migration.next
         case .drain(let incarnation):
             guard let index = machines[machine].container(incarnation) else { return }
-            if machines[machine].containers[index].lacksMemoryOf != nil, mistake != .concludesEarly {
+            if machines[machine].containers[index].pendingPostCopy != nil, injectedBug != .concludesEarly {
                 let step = SimulatedStep.drain(incarnation)
                 if machines[machine].agent?.steps.contains(step) != true { machines[machine].agent?.steps.append(step) }
                 return
@@ -180,7 +180,7 @@ extension MigrationSimulation {
     }
 
     /// Reconciles a job that is not migrating.
-    private mutating func ordinary(_ machine: Int, _ record: JobRecord) {
+    private mutating func reconcileWithoutMigration(_ machine: Int, _ record: JobRecord) {
         let node = machines[machine].node
         for incarnation in machines[machine].agent?.ended ?? [] {
             let exited = Command.job(
@@ -227,26 +227,26 @@ extension MigrationSimulation {
         guard machines[machine].agent != nil else { return }
         for incarnation in machines[machine].agent?.ended ?? []
         where machines[machine].agent?.source?.request.incarnation == incarnation {
-            tellSource(machine, .containerEnded)
+            sendToSource(machine, .containerEnded)
         }
         let moment = instant
         machines[machine].agent?.source?.tick(now: moment)
         machines[machine].agent?.destination?.tick(now: moment)
-        drainCores(machine)
+        executeEffects(machine)
         if let agent = machines[machine].agent, agent.source == nil, agent.destination == nil { reconcile(machine) }
     }
 
-    mutating func tellSource(_ machine: Int, _ event: MigrationSourceEvent) {
+    mutating func sendToSource(_ machine: Int, _ event: MigrationSourceEvent) {
         let moment = instant
         machines[machine].agent?.source?.receive(event, now: moment)
     }
 
-    mutating func tellDestination(_ machine: Int, _ event: MigrationDestinationEvent) {
+    mutating func sendToDestination(_ machine: Int, _ event: MigrationDestinationEvent) {
         let moment = instant
         machines[machine].agent?.destination?.receive(event, now: moment)
     }
 
-    private mutating func drainCores(_ machine: Int) {
+    private mutating func executeEffects(_ machine: Int) {
         for effect in machines[machine].agent?.source?.drainEffects() ?? [] { carryOut(machine, effect) }
         for effect in machines[machine].agent?.destination?.drainEffects() ?? [] { carryOut(machine, effect) }
     }
@@ -292,21 +292,21 @@ extension MigrationSimulation {
             machines[machine].agent?.steps.removeAll { if case .source = $0 { true } else { false } }
             machines[machine].agent?.source = nil
             machines[machine].agent?.offer = nil
-            machines[machine].agent?.given = nil
+            machines[machine].agent?.handedOverFrames = nil
         case .offerNetwork:
             if let migration = machines[machine].agent?.state.job(Self.job)?.migration,
                 migration.number == request.number
             {
                 machines[machine].agent?.offer = (request.number, migration.destination)
             }
-        case .leaveNetwork: giveFrames(machine, request.incarnation)
+        case .leaveNetwork: handOverFrames(machine, request.incarnation)
         case .takeNetworkBack: takeNetworkBack(machine, request.incarnation)
         case .liftQuota, .restoreQuota, .serve, .stopServing, .warn: break
         }
     }
 
     private mutating func carryOut(_ machine: Int, _ effect: MigrationDestinationEffect) {
-        let number = machines[machine].agent?.destinationMove ?? 0
+        let number = machines[machine].agent?.destinationMigration ?? 0
         let record = machines[machine].agent?.state.job(Self.job)
         switch effect {
         case .fetch, .restore, .fetchPackets, .connect, .stop:
@@ -324,8 +324,8 @@ extension MigrationSimulation {
         case .reportFailure(let reason):
             let isHandedOver = record?.migration?.number == number && record?.migration?.isHandedOver == true
             let node = machines[machine].node
-            if machines[machine].agent?.hasRun == true, mistake != .saysThatItNeverRan,
-                mistake != .forgetsToCleanUp,
+            if machines[machine].agent?.hasRun == true, injectedBug != .saysThatItNeverRan,
+                injectedBug != .forgetsToCleanUp,
                 let incarnation = machines[machine].agent?.destinationIncarnation
             {
                 return propose(

@@ -12,8 +12,8 @@ extension MigrationSimulation {
         report.frames += 1
         for machine in order {
             for index in machines[machine].containers.indices.reversed() {
-                if machines[machine].containers[index].hold != nil {
-                    machines[machine].containers[index].hold?.append(frame)
+                if machines[machine].containers[index].bufferedFrames != nil {
+                    machines[machine].containers[index].bufferedFrames?.append(frame)
                     return
                 }
                 if machines[machine].containers[index].isOpen {
@@ -28,21 +28,21 @@ extension MigrationSimulation {
     /// Connects a container to the network, and announces its address.
     mutating func open(_ machine: Int, _ incarnation: Incarnation) {
         guard hasAddress, let index = machines[machine].container(incarnation) else { return }
-        machines[machine].unlock(index)
+        machines[machine].reconnect(index)
         addressOwner = machine
     }
 
     /// Takes the source's buffered packets and releases its address, at most once.
-    mutating func giveFrames(_ machine: Int, _ incarnation: Incarnation) {
-        guard machines[machine].agent?.given == nil else { return }
+    mutating func handOverFrames(_ machine: Int, _ incarnation: Incarnation) {
+        guard machines[machine].agent?.handedOverFrames == nil else { return }
         let held = machines[machine].leaveNetwork(incarnation)
-        machines[machine].agent?.given = held
+        machines[machine].agent?.handedOverFrames = held
     }
 
     /// Whether the source is reachable but has yet to learn of the hand-over and offer its buffered packets.
-    func isFrameSourceComing(_ machine: Int, _ record: JobRecord?) -> Bool {
-        guard let migration = record?.migration, machines[machine].isReached,
-            let source = machines.first(where: { $0.node == migration.source }), source.isReached,
+    func isFrameOfferPending(_ machine: Int, _ record: JobRecord?) -> Bool {
+        guard let migration = record?.migration, machines[machine].isReachable,
+            let source = machines.first(where: { $0.node == migration.source }), source.isReachable,
             let request = source.agent?.source?.request, request.number == migration.number
         else { return false }
         return source.agent?.offer == nil
@@ -50,14 +50,14 @@ extension MigrationSimulation {
 
     /// Fetches the source's buffered packets for the destination, and returns whether that succeeded.
     mutating func fetchPackets(_ machine: Int, _ record: JobRecord?) -> Bool {
-        guard let migration = record?.migration, machines[machine].isReached,
-            let source = machines.firstIndex(where: { $0.node == migration.source }), machines[source].isReached,
-            let offer = machines[source].agent?.offer, offer.number == machines[machine].agent?.destinationMove,
+        guard let migration = record?.migration, machines[machine].isReachable,
+            let source = machines.firstIndex(where: { $0.node == migration.source }), machines[source].isReachable,
+            let offer = machines[source].agent?.offer, offer.number == machines[machine].agent?.destinationMigration,
             offer.to == machines[machine].node, let incarnation = restoredIncarnation(machine, record),
             let index = machines[machine].container(incarnation)
         else { return false }
-        giveFrames(source, migration.incarnation)
-        let held = machines[source].agent?.given ?? []
+        handOverFrames(source, migration.incarnation)
+        let held = machines[source].agent?.handedOverFrames ?? []
         machines[machine].containers[index].received += held
         return true
     }
@@ -66,7 +66,7 @@ extension MigrationSimulation {
     mutating func takeNetworkBack(_ machine: Int, _ incarnation: Incarnation) {
         guard hasAddress, let index = machines[machine].container(incarnation) else { return }
         addressOwner = machine
-        let held = machines[machine].agent?.given ?? []
+        let held = machines[machine].agent?.handedOverFrames ?? []
         machines[machine].containers[index].received += held
     }
 

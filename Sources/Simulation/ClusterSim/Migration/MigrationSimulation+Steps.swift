@@ -5,14 +5,14 @@ import ClusterState
 // Completes the agents' asynchronous steps and proposals in random order.
 extension MigrationSimulation {
     /// Completes a random pending step, successfully or not.
-    mutating func answerSomething() {
-        let machine = below(3)
+    mutating func completeRandomStep() {
+        let machine = randomIndex(3)
         guard machines[machine].isUp, let steps = machines[machine].agent?.steps, !steps.isEmpty else { return }
-        let step = steps[below(steps.count)]
+        let step = steps[randomIndex(steps.count)]
         if let index = machines[machine].agent?.steps.firstIndex(of: step) {
             machines[machine].agent?.steps.remove(at: index)
         }
-        let fails = hasFaults && !isCalm && chance(12)
+        let fails = hasFaults && !haveFaultsEnded && chance(12)
         switch step {
         case .source(let effect): end(machine, effect, fails: fails)
         case .destination(let effect): end(machine, effect, fails: fails)
@@ -43,24 +43,24 @@ extension MigrationSimulation {
     /// Fetches post-copy memory from the source; the shim kills a container that cannot get it.
     private mutating func drain(_ machine: Int, _ incarnation: Incarnation, isCut: Bool) {
         guard let index = machines[machine].container(incarnation),
-            let number = machines[machine].containers[index].lacksMemoryOf
+            let number = machines[machine].containers[index].pendingPostCopy
         else { return }
-        if !isCut, machines[machine].isReached, pageServer(of: number, to: machine) != nil {
-            machines[machine].containers[index].lacksMemoryOf = nil
-            report.filled += 1
-        } else if pageServer(of: number, to: machine, isReached: false) == nil || chance(30) {
+        if !isCut, machines[machine].isReachable, pageServer(of: number, to: machine) != nil {
+            machines[machine].containers[index].pendingPostCopy = nil
+            report.completedPostCopies += 1
+        } else if pageServer(of: number, to: machine, isReachable: false) == nil || chance(30) {
             // The source's agent is gone, or the transfer has timed out.
             reportFailure("\(incarnation) on \(machine) does not get its memory")
             machines[machine].kill(incarnation)
-            report.emptied += 1
+            report.failedPostCopies += 1
         }
     }
 
     /// The machine whose agent can serve a migration's post-copy memory.
-    private func pageServer(of number: UInt64, to machine: Int, isReached: Bool = true) -> Int? {
+    private func pageServer(of number: UInt64, to machine: Int, isReachable: Bool = true) -> Int? {
         machines.indices.first {
             $0 != machine && machines[$0].agent?.heldMemory.contains(number) == true
-                && (machines[$0].isReached || !isReached)
+                && (machines[$0].isReachable || !isReachable)
         }
     }
 
@@ -74,9 +74,9 @@ extension MigrationSimulation {
         case .freeze:
             // A freeze that reports failure may still have taken effect.
             if hasAddress, let index = machines[machine].container(incarnation),
-                machines[machine].containers[index].hold == nil
+                machines[machine].containers[index].bufferedFrames == nil
             {
-                machines[machine].containers[index].hold = []
+                machines[machine].containers[index].bufferedFrames = []
             }
             machines[machine].freeze(incarnation, true)
             event = event ?? .frozen
@@ -99,8 +99,8 @@ extension MigrationSimulation {
             machines[machine].agent?.heldMemory.remove(source.request.number)
             if !fails {
                 machines[machine].freeze(incarnation, false)
-                if mistake != .thawsLocked, let index = machines[machine].container(incarnation) {
-                    machines[machine].unlock(index)
+                if injectedBug != .thawsLocked, let index = machines[machine].container(incarnation) {
+                    machines[machine].reconnect(index)
                 }
             }
             event = event ?? .thawed
@@ -109,7 +109,7 @@ extension MigrationSimulation {
             event = event ?? .stopped
         default: return
         }
-        if let event { tellSource(machine, event) }
+        if let event { sendToSource(machine, event) }
     }
 
     private mutating func end(_ machine: Int, _ effect: MigrationDestinationEffect, fails: Bool) {
@@ -123,9 +123,9 @@ extension MigrationSimulation {
         var event: MigrationDestinationEvent = failed
         switch effect {
         case .fetch:
-            let number = machines[machine].agent?.destinationMove ?? 0
+            let number = machines[machine].agent?.destinationMigration ?? 0
             let pageServer = machines.first { $0.node == record?.migration?.source }
-            if !fails, machines[machine].isReached, let pageServer, pageServer.isReached, pageServer.agent != nil,
+            if !fails, machines[machine].isReachable, let pageServer, pageServer.isReachable, pageServer.agent != nil,
                 pageServer.dumps.contains(number),
                 record?.migration?.handover?.isLazy != true || pageServer.agent?.heldMemory.contains(number) == true
             {
@@ -133,16 +133,16 @@ extension MigrationSimulation {
             } else {
                 // Post-copy memory is lost with the agent that served it.
                 let isGone =
-                    record?.migration?.handover?.isLazy == true && pageServer?.isReached == true
+                    record?.migration?.handover?.isLazy == true && pageServer?.isReachable == true
                     && pageServer?.agent?.heldMemory.contains(number) == false
                 event = .failed(during: .fetching, reason: "It cannot be reached", isFinal: isGone)
             }
-            if mistake == .restoresEarly, case .fetched = event {
-                tellDestination(machine, .handedOver(isLazy: false))
+            if injectedBug == .restoresEarly, case .fetched = event {
+                sendToDestination(machine, .handedOver(isLazy: false))
             }
         case .restore:
             guard let incarnation = restoredIncarnation(machine, record) else { return }
-            let number = machines[machine].agent?.destinationMove ?? 0
+            let number = machines[machine].agent?.destinationMigration ?? 0
             let isLazy = record?.migration?.handover?.isLazy == true
             let mayRun = machines[machine].mayRun(at: clock) && (!isLazy || pageServer(of: number, to: machine) != nil)
             // A failed restore may leave a running container behind.
@@ -151,14 +151,14 @@ extension MigrationSimulation {
                 if fails { ranBriefly.insert(incarnation) }
                 var container = SimulatedMachine.Container(incarnation: incarnation, move: number)
                 container.received = dumped[number] ?? []
-                if isLazy { container.lacksMemoryOf = number }
-                if hasAddress { container.hold = [] }
+                if isLazy { container.pendingPostCopy = number }
+                if hasAddress { container.bufferedFrames = [] }
                 machines[machine].containers.append(container)
             }
             if mayRun, !fails { event = .restored }
         case .fetchPackets:
             // The request waits until the source has learned of the hand-over.
-            if !fails, isFrameSourceComing(machine, record) {
+            if !fails, isFrameOfferPending(machine, record) {
                 machines[machine].agent?.steps.append(.destination(.fetchPackets))
                 return
             }
@@ -167,14 +167,14 @@ extension MigrationSimulation {
             if !fails, let incarnation = restoredIncarnation(machine, record),
                 let index = machines[machine].container(incarnation)
             {
-                machines[machine].unlock(index)
+                machines[machine].reconnect(index)
                 addressOwner = machine
                 event = .connected
             }
         case .cleanUp:
             let incarnation = restoredIncarnation(machine, record)
-            if !fails || mistake == .forgetsToCleanUp {
-                if let incarnation, mistake != .forgetsToCleanUp { machines[machine].kill(incarnation) }
+            if !fails || injectedBug == .forgetsToCleanUp {
+                if let incarnation, injectedBug != .forgetsToCleanUp { machines[machine].kill(incarnation) }
                 machines[machine].agent?.ended.removeAll { $0 == incarnation }
                 event = .cleanedUp
             }
@@ -183,31 +183,31 @@ extension MigrationSimulation {
             event = .stopped
         default: return
         }
-        tellDestination(machine, event)
+        sendToDestination(machine, event)
     }
 
     /// The incarnation that the destination restores; nil before the hand-over, unless a bug is injected.
     func restoredIncarnation(_ machine: Int, _ record: JobRecord?) -> Incarnation? {
         guard let record else { return nil }
         if let next = machines[machine].agent?.destinationIncarnation { return next }
-        return mistake == .restoresEarly ? record.incarnation.next : nil
+        return injectedBug == .restoresEarly ? record.incarnation.next : nil
     }
 
     // MARK: Proposals
 
     mutating func propose(_ machine: Int, _ command: Command, _ purpose: SimulatedProposal.Purpose) {
-        let life = machines[machine].life
-        let isKnown = proposals.contains { $0.machine == machine && $0.life == life && $0.purpose == purpose }
+        let generation = machines[machine].generation
+        let isKnown = proposals.contains { $0.machine == machine && $0.generation == generation && $0.purpose == purpose }
         guard !isKnown else { return }
         if purpose == .ordinary { machines[machine].agent?.isReporting = true }
-        proposals.append(SimulatedProposal(machine: machine, life: life, command: command, purpose: purpose))
+        proposals.append(SimulatedProposal(machine: machine, generation: generation, command: command, purpose: purpose))
     }
 
     /// Retries a proposal whose outcome is unknown.
-    mutating func answerUnknown(_ proposal: SimulatedProposal) {
-        guard machines[proposal.machine].life == proposal.life, machines[proposal.machine].agent != nil else { return }
-        if mistake == .thawsWithoutAsking, proposal.purpose == .handOver {
-            tellSource(proposal.machine, .isOurs(reason: "No answer"))
+    mutating func retryUnknownOutcome(_ proposal: SimulatedProposal) {
+        guard machines[proposal.machine].generation == proposal.generation, machines[proposal.machine].agent != nil else { return }
+        if injectedBug == .thawsWithoutAsking, proposal.purpose == .handOver {
+            sendToSource(proposal.machine, .isOurs(reason: "No answer"))
             return reconcile(proposal.machine)
         }
         proposals.append(proposal)
@@ -223,9 +223,9 @@ extension MigrationSimulation {
         case .handOver, .resolveOwner:
             guard let request = machines[machine].agent?.source?.request else { break }
             switch record.verdict(on: request.incarnation, at: machines[machine].node, migration: request.number) {
-            case .handedOver: tellSource(machine, .handedOver)
-            case .isOurs: tellSource(machine, .isOurs(reason: "The state says so"))
-            case .released: tellSource(machine, .released)
+            case .handedOver: sendToSource(machine, .handedOver)
+            case .isOurs: sendToSource(machine, .isOurs(reason: "The state says so"))
+            case .released: sendToSource(machine, .released)
             case .undecided:
                 // The migration is still open despite the refusal. Abort it, so that no late proposal can be accepted.
                 let abort = Command.migration(
@@ -239,13 +239,13 @@ extension MigrationSimulation {
                 )
                 propose(machine, abort, proposal.purpose)
             }
-        case .giveUp: tellSource(machine, .isOurs(reason: "It was given up"))
+        case .giveUp: sendToSource(machine, .isOurs(reason: "It was given up"))
         case .announce:
             let isKnown = record.state == .running && record.migration?.phase == .running
-            tellDestination(machine, outcome.acceptance != nil || isKnown ? .accepted : .refused)
-        case .conclude: tellDestination(machine, .accepted)
+            sendToDestination(machine, outcome.acceptance != nil || isKnown ? .accepted : .refused)
+        case .conclude: sendToDestination(machine, .accepted)
         case .reportFailure:
-            let number = machines[machine].agent?.destinationMove ?? 0
+            let number = machines[machine].agent?.destinationMigration ?? 0
             if let migration = record.migration, migration.number == number, migration.phase == .handedOver {
                 // The job was handed over between the failure and its report.
                 let failed = Command.migration(
@@ -253,7 +253,7 @@ extension MigrationSimulation {
                 )
                 propose(machine, failed, .reportFailure)
             } else {
-                tellDestination(machine, .accepted)
+                sendToDestination(machine, .accepted)
             }
         }
         reconcile(machine)

@@ -11,7 +11,7 @@ import ClusterState
 /// one must run.
 package struct MigrationSimulation {
     /// Bugs that tests inject into the agent model, each of which the simulation must detect.
-    package enum Mistake: String, Sendable, CaseIterable {
+    package enum InjectedBug: String, Sendable, CaseIterable {
         /// The source thaws when the answer to its hand-over is lost.
         case thawsWithoutAsking
         /// A restarted agent thaws every container.
@@ -54,9 +54,9 @@ package struct MigrationSimulation {
         /// Completed migrations.
         package var moved = 0
         /// Post-copy restores that received all their memory.
-        package var filled = 0
+        package var completedPostCopies = 0
         /// Post-copy restores that were killed because their memory was unavailable.
-        package var emptied = 0
+        package var failedPostCopies = 0
         /// Aborted or failed migrations after which the job kept running at the source.
         package var keptRunning = 0
         /// Starts from a checkpoint or from the beginning.
@@ -79,15 +79,15 @@ package struct MigrationSimulation {
     static let lossTime = 13
 
     var generator: SeededGenerator
-    let mistake: Mistake?
+    let injectedBug: InjectedBug?
     let origin: ContinuousClock.Instant
     /// Seconds since the beginning.
     var clock = 0
     /// The replicated log.
     ///
-    /// `truth` is the state after applying all of it.
+    /// `committedState` is the state after applying all of it.
     var log: [Command] = []
-    var truth = ClusterState()
+    var committedState = ClusterState()
     var machines: [SimulatedMachine]
     /// Proposals under way.
     var proposals: [SimulatedProposal] = []
@@ -103,13 +103,13 @@ package struct MigrationSimulation {
     var addressOwner = 0
     let hasFaults: Bool
     let hasAddress: Bool
-    var isCalm = false
+    var haveFaultsEnded = false
     var report = Report()
 
     /// Prepares a run; with `hasAddress`, packets are sent continuously to the job's own address.
     package init(
         seed: UInt64,
-        mistake: Mistake? = nil,
+        injectedBug: InjectedBug? = nil,
         hasAddress: Bool = true,
         hasFaults: Bool = true,
         origin: ContinuousClock.Instant
@@ -117,14 +117,14 @@ package struct MigrationSimulation {
         self.hasAddress = hasAddress
         self.hasFaults = hasFaults
         generator = SeededGenerator(seed: seed)
-        self.mistake = mistake
+        self.injectedBug = injectedBug
         self.origin = origin
         machines = (0..<3).map { SimulatedMachine(number: $0) }
     }
 
     /// Runs to the end.
     package mutating func run(steps: Int = 600) -> Report {
-        found()
+        bootstrap()
         for step in 0..<steps where report.violation == nil { take(step) }
         endFaults()
         report.received = machines.flatMap(\.containers).last?.received ?? []
@@ -133,10 +133,10 @@ package struct MigrationSimulation {
 
     var now: Timestamp { Self.start + .seconds(clock) }
     var instant: ContinuousClock.Instant { origin + .seconds(clock) }
-    var record: JobRecord? { truth.job(Self.job) }
+    var record: JobRecord? { committedState.job(Self.job) }
 
-    mutating func below(_ bound: Int) -> Int { Int(generator.next() % UInt64(max(1, bound))) }
-    mutating func chance(_ percent: Int) -> Bool { below(100) < percent }
+    mutating func randomIndex(_ bound: Int) -> Int { Int(generator.next() % UInt64(max(1, bound))) }
+    mutating func chance(_ percent: Int) -> Bool { randomIndex(100) < percent }
 
     mutating func reportFailure(_ what: String) {
         report.trace.append("\(clock): \(what)")
@@ -145,7 +145,7 @@ package struct MigrationSimulation {
 
     // MARK: The cluster
 
-    private mutating func found() {
+    private mutating func bootstrap() {
         for machine in machines.indices { commit(registration(machine)) }
         let specification = JobSpecification(name: "job", kind: .batch, image: .rootFolder(path: "/r"))
         let user = UserID(rawValue: "ada")
@@ -175,11 +175,11 @@ package struct MigrationSimulation {
     /// Puts a command into the log.
     @discardableResult
     mutating func commit(_ command: Command) -> Outcome {
-        if let objection = truth.objection(to: command) { return .refused(objection) }
+        if let refusal = committedState.versionRefusal(to: command) { return .refused(refusal) }
         let before = record?.migration
         log.append(command)
-        let outcome = truth.apply(command)
-        if outcome.acceptance != nil { checkMove(command, before) }
+        let outcome = committedState.apply(command)
+        if outcome.acceptance != nil { checkMigration(command, before) }
         for numbered in outcome.acceptance?.decisions ?? [] {
             switch numbered.decision.kind {
             case .migrated where numbered.decision.cause.code == .migrationResumed: report.moved += 1
@@ -193,30 +193,30 @@ package struct MigrationSimulation {
 
     private mutating func take(_ step: Int) {
         if chance(12) { clock += 1 }
-        beat()
+        advanceTimers()
         if hasAddress, chance(30) { sendFrame() }
-        switch below(100) {
-        case 0..<40: answerSomething()
+        switch randomIndex(100) {
+        case 0..<40: completeRandomStep()
         case 40..<66: deliverProposal()
         case 66..<84: catchUp()
-        case 84..<93: lead()
+        case 84..<93: runLeaderPass()
         case 93..<95: deliverLateProposal()
         default:
             // Inject most faults in the critical phases of a migration.
-            let isBetween = record?.migration.map { $0.phase != .preparing } ?? false
-            if hasFaults, !isCalm, chance(isBetween ? 60 : 15) { fail() }
+            let isCriticalPhase = record?.migration.map { $0.phase != .preparing } ?? false
+            if hasFaults, !haveFaultsEnded, chance(isCriticalPhase ? 60 : 15) { injectFault() }
         }
         check(step)
     }
 
     /// Advances leases, shims and timers.
-    mutating func beat() {
+    mutating func advanceTimers() {
         for machine in machines.indices {
-            if machines[machine].isReached, machines[machine].agent != nil {
+            if machines[machine].isReachable, machines[machine].agent != nil {
                 contacts[machine] = clock
                 // A lease counts only once the agent has applied the decisions about its node.
                 if !hasFaults || machines[machine].agent?.applied == log.count,
-                    truth.node(machines[machine].node)?.state == .active
+                    committedState.node(machines[machine].node)?.state == .active
                 {
                     machines[machine].lease = clock + Self.leaseTime
                     machines[machine].agent?.hasLease = true
@@ -229,14 +229,14 @@ package struct MigrationSimulation {
     }
 
     /// The leader's own work.
-    private mutating func lead() {
-        let lossTime = mistake == .declaresLostEarly ? 4 : Self.lossTime
+    private mutating func runLeaderPass() {
+        let lossTime = injectedBug == .declaresLostEarly ? 4 : Self.lossTime
         for machine in machines.indices {
-            let record = truth.node(machines[machine].node)
+            let record = committedState.node(machines[machine].node)
             if record?.state == .active, clock - contacts[machine] > lossTime {
                 reportFailure("node \(machines[machine].node) is declared lost")
                 commit(.node(.nodeLost(node: machines[machine].node, reason: "silent", time: now)))
-            } else if record?.state == .lost, machines[machine].isReached, machines[machine].agent != nil,
+            } else if record?.state == .lost, machines[machine].isReachable, machines[machine].agent != nil,
                 clock >= machines[machine].lease
             {
                 commit(registration(machine))
@@ -244,22 +244,22 @@ package struct MigrationSimulation {
         }
         guard let record else { return }
         if record.state == .queued, record.notBefore.map({ $0 <= now }) ?? true {
-            let node = machines[below(3)].node
-            if record.assignedNode.map({ truth.node($0)?.state != .active }) ?? true {
+            let node = machines[randomIndex(3)].node
+            if record.assignedNode.map({ committedState.node($0)?.state != .active }) ?? true {
                 commit(.job(.assign(job: Self.job, node: node, reason: "It fits.", time: now)))
             }
         }
-        if record.state == .running, record.migration == nil, !isCalm, chance(60) {
+        if record.state == .running, record.migration == nil, !haveFaultsEnded, chance(60) {
             let order = MigrationOrder(
                 job: Self.job,
-                to: machines[below(3)].node,
+                to: machines[randomIndex(3)].node,
                 by: nil,
                 reason: "Somebody asked.",
                 time: now
             )
             if commit(.migration(.beginMigration(order))).acceptance != nil { reportFailure("moves to \(order.to)") }
         }
-        if let migration = record.migration, !migration.isHandedOver, chance(isCalm || !hasFaults ? 0 : 8) {
+        if let migration = record.migration, !migration.isHandedOver, chance(haveFaultsEnded || !hasFaults ? 0 : 8) {
             reportFailure("the leader gives the move up")
             commit(
                 .migration(
@@ -275,10 +275,10 @@ package struct MigrationSimulation {
         }
     }
 
-    private mutating func fail() {
-        let machine = below(3)
+    private mutating func injectFault() {
+        let machine = randomIndex(3)
         report.faults += 1
-        switch below(18) {
+        switch randomIndex(18) {
         case 0...2:
             if machines[machine].agent != nil {
                 reportFailure("agent \(machine) is killed")
@@ -308,29 +308,29 @@ package struct MigrationSimulation {
             for proposal in proposals where chance(50) { lateProposals.append(proposal.command) }
             let lost = proposals
             proposals = []
-            for proposal in lost { answerUnknown(proposal) }
+            for proposal in lost { retryUnknownOutcome(proposal) }
         }
     }
 
     private mutating func deliverLateProposal() {
         guard !lateProposals.isEmpty else { return }
-        let lateProposal = lateProposals.remove(at: below(lateProposals.count))
+        let lateProposal = lateProposals.remove(at: randomIndex(lateProposals.count))
         if commit(lateProposal).acceptance != nil { reportFailure("a late proposal is applied: \(lateProposal.shortName)") }
     }
 
     private mutating func deliverProposal() {
         guard !proposals.isEmpty else { return }
-        let proposal = proposals.remove(at: below(proposals.count))
-        guard machines[proposal.machine].life == proposal.life else {
+        let proposal = proposals.remove(at: randomIndex(proposals.count))
+        guard machines[proposal.machine].generation == proposal.generation else {
             // The proposer has died, but its proposal may still be in flight.
             if chance(50) { lateProposals.append(proposal.command) }
             return
         }
-        guard machines[proposal.machine].isReached else {
+        guard machines[proposal.machine].isReachable else {
             if chance(20) { lateProposals.append(proposal.command) }
-            return answerUnknown(proposal)
+            return retryUnknownOutcome(proposal)
         }
-        switch isCalm || !hasFaults ? 0 : below(10) {
+        switch haveFaultsEnded || !hasFaults ? 0 : randomIndex(10) {
         case 0..<8:
             let outcome = commit(proposal.command)
             catchUp(proposal.machine, to: log.count)
@@ -338,34 +338,34 @@ package struct MigrationSimulation {
         case 8:
             // Applied, and the answer is lost.
             commit(proposal.command)
-            answerUnknown(proposal)
+            retryUnknownOutcome(proposal)
         default:
             lateProposals.append(proposal.command)
-            answerUnknown(proposal)
+            retryUnknownOutcome(proposal)
         }
     }
 
     private mutating func catchUp() {
-        let machine = below(3)
-        guard machines[machine].isReached, let agent = machines[machine].agent, agent.applied < log.count else {
+        let machine = randomIndex(3)
+        guard machines[machine].isReachable, let agent = machines[machine].agent, agent.applied < log.count else {
             return
         }
-        catchUp(machine, to: agent.applied + 1 + below(log.count - agent.applied))
+        catchUp(machine, to: agent.applied + 1 + randomIndex(log.count - agent.applied))
     }
 
     // MARK: Invariants
 
     /// Checks a migration command that was just committed.
-    private mutating func checkMove(_ command: Command, _ migration: Migration?) {
+    private mutating func checkMigration(_ command: Command, _ migration: Migration?) {
         guard let migration, let next = migration.next else { return }
         switch command {
         // With that injected bug, wait for the more serious violation.
-        case .migration(.migrationFailed) where ranBriefly.contains(next) && mistake != .forgetsToCleanUp:
+        case .migration(.migrationFailed) where ranBriefly.contains(next) && injectedBug != .forgetsToCleanUp:
             report.violation =
                 "the job goes back to \(migration.source) although \(next) has run on \(migration.destination)"
         case .migration(.migrationDrained):
             let isMissing = machines.contains { machine in
-                machine.containers.contains { $0.incarnation == next && $0.lacksMemoryOf != nil }
+                machine.containers.contains { $0.incarnation == next && $0.pendingPostCopy != nil }
             }
             if isMissing { report.violation = "\(migration.source) is let go while \(next) lacks its memory" }
         default: break
@@ -384,7 +384,7 @@ package struct MigrationSimulation {
     /// Ends all faults and waits until the job runs.
     private mutating func endFaults() {
         guard report.violation == nil else { return }
-        isCalm = true
+        haveFaultsEnded = true
         for machine in machines.indices {
             machines[machine].isUp = true
             machines[machine].isLinked = true
@@ -392,25 +392,25 @@ package struct MigrationSimulation {
         }
         for step in 0..<6000 where report.violation == nil {
             take(1_000_000 + step)
-            if isSettled { return }
+            if hasConverged { return }
         }
         guard report.violation == nil else { return }
         report.violation =
             "it never settled: \(record?.state.rawValue ?? "no job"), incarnation \(record?.incarnation.rawValue ?? 0) on "
             + "\(record?.node?.rawValue ?? "none"), move \(record?.migration.map { "\($0.number) \($0.phase)" } ?? "none"), containers "
             + machines.map { machine in
-                "\(machine.node): \(machine.containers.map { "\($0.incarnation)\($0.isFrozen ? " frozen" : "")" }) \(machine.agent?.doing ?? "down")"
+                "\(machine.node): \(machine.containers.map { "\($0.incarnation)\($0.isFrozen ? " frozen" : "")" }) \(machine.agent?.phaseSummary ?? "down")"
             }.joined(separator: "; ")
     }
 
-    private var isSettled: Bool {
+    private var hasConverged: Bool {
         guard let record, record.state == .running, record.migration == nil, lateProposals.isEmpty, proposals.isEmpty
         else {
             return false
         }
         let all = machines.flatMap { machine in machine.containers.map { (machine.node, $0) } }
         return all.count == 1 && all[0].0 == record.node && all[0].1.incarnation == record.incarnation
-            && !all[0].1.isFrozen && !all[0].1.isFenced && all[0].1.isOpen && all[0].1.hold == nil
+            && !all[0].1.isFrozen && !all[0].1.isFenced && all[0].1.isOpen && all[0].1.bufferedFrames == nil
             && machines.allSatisfy { $0.agent?.isIdle == true && $0.mark == nil }
     }
 }

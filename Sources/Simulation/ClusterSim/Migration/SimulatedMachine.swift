@@ -10,13 +10,13 @@ struct SimulatedMachine: Sendable {
         /// Whether its shim has frozen it because the lease expired.
         var isFenced = false
         /// The migration whose source still has some of the container's memory.
-        var lacksMemoryOf: UInt64?
+        var pendingPostCopy: UInt64?
         /// The migration that brought the container here, or 0 if it started here.
         var move: UInt64 = 0
         /// Frames that its kernel has taken, and acknowledged.
         var received: [Int] = []
         /// The buffered incoming packets, or nil while none are being buffered.
-        var hold: [Int]?
+        var bufferedFrames: [Int]?
         /// Whether the bridge lets frames in and out.
         var isOpen = true
     }
@@ -34,7 +34,7 @@ struct SimulatedMachine: Sendable {
     /// The migrations whose full dump is in memory.
     var dumps: Set<UInt64> = []
     /// The number of agent starts.
-    var life = 0
+    var generation = 0
     var agent: SimulatedMigrationAgent?
 
     init(number: Int) {
@@ -43,16 +43,16 @@ struct SimulatedMachine: Sendable {
         member = UInt64(number + 1)
     }
 
-    var isReached: Bool { isUp && isLinked }
+    var isReachable: Bool { isUp && isLinked }
 
     func mayRun(at clock: Int) -> Bool { clock < lease && agent?.hasLease == true }
 
     func container(_ incarnation: Incarnation) -> Int? { containers.firstIndex { $0.incarnation == incarnation } }
 
     /// Delivers a container's buffered packets in order, and connects it.
-    mutating func unlock(_ index: Int) {
-        containers[index].received += containers[index].hold ?? []
-        containers[index].hold = nil
+    mutating func reconnect(_ index: Int) {
+        containers[index].received += containers[index].bufferedFrames ?? []
+        containers[index].bufferedFrames = nil
         containers[index].isOpen = true
     }
 
@@ -60,10 +60,10 @@ struct SimulatedMachine: Sendable {
     mutating func leaveNetwork(_ incarnation: Incarnation) -> [Int] {
         guard let index = container(incarnation) else { return [] }
         defer {
-            containers[index].hold = nil
+            containers[index].bufferedFrames = nil
             containers[index].isOpen = false
         }
-        return containers[index].hold ?? []
+        return containers[index].bufferedFrames ?? []
     }
 
     mutating func freeze(_ incarnation: Incarnation, _ isFrozen: Bool) {
@@ -91,7 +91,7 @@ struct SimulatedMachine: Sendable {
 
     /// Kills the containers whose remaining memory can no longer arrive.
     mutating func killIncomplete() {
-        for container in containers where container.lacksMemoryOf != nil { kill(container.incarnation) }
+        for container in containers where container.pendingPostCopy != nil { kill(container.incarnation) }
     }
 
     /// Power off: nothing in memory is left.
@@ -111,13 +111,13 @@ struct SimulatedMigrationAgent: Sendable {
     var source: MigrationSourceOperation?
     var destination: MigrationDestinationOperation?
     /// The migration for which this agent is the destination.
-    var destinationMove: UInt64 = 0
+    var destinationMigration: UInt64 = 0
     /// The incarnation to restore, as named in the hand-over.
     var destinationIncarnation: Incarnation?
     /// The destination that may fetch the leaving container's buffered packets.
     var offer: (number: UInt64, to: NodeID)?
     /// The packets that the destination has fetched.
-    var given: [Int]?
+    var handedOverFrames: [Int]?
     /// The migrations whose post-copy memory this agent serves from a frozen container.
     var heldMemory: Set<UInt64> = []
     /// Whether the restored container has run.
@@ -138,7 +138,7 @@ struct SimulatedMigrationAgent: Sendable {
 
     var isIdle: Bool { source == nil && destination == nil && ended.isEmpty && !isReporting }
 
-    var doing: String {
+    var phaseSummary: String {
         "source \(source.map { $0.phase.rawValue } ?? "-"), destination \(destination.map { $0.phase.rawValue } ?? "-")"
     }
 }
@@ -169,7 +169,7 @@ struct SimulatedProposal: Sendable {
     }
 
     var machine: Int
-    var life: Int
+    var generation: Int
     var command: Command
     var purpose: Purpose
 }

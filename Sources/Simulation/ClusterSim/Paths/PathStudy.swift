@@ -30,11 +30,11 @@ package struct PathStudy: Sendable, Encodable {
         world.run(milliseconds: 300)
         let pairs = (0..<pairCount).map { _ in draw(count) }.map { (from: $0, to: ($0 + 2 + draw(count - 3)) % count) }
         for (from, to) in pairs { world.openTunnels(from: from, toSiteOf: to) }
-        _ = Self.heal(&world, pairs)
-        let whole = world.links
-        for turn in 0..<failures {
-            if turn % 4 == 0 {
-                world.links = whole
+        _ = Self.runUntilConverged(&world, pairs)
+        let intactLinks = world.links
+        for round in 0..<failures {
+            if round % 4 == 0 {
+                world.links = intactLinks
                 world.dead = []
             }
             world.run(milliseconds: pause)
@@ -45,19 +45,19 @@ package struct PathStudy: Sendable, Encodable {
             }
             guard !paths.isEmpty else { continue }
             let path = paths[draw(paths.count)]
-            let place = 1 + draw(path.count - 1)
-            if turn % 3 == 0 { world.dead.insert(path[place]) } else { world.links[path[place - 1]][path[place]] = nil }
-            if turn % 3 == 2 { world.links[path[place]][path[place - 1]] = nil }
-            healingMilliseconds.append(Self.heal(&world, pairs))
+            let hopIndex = 1 + draw(path.count - 1)
+            if round % 3 == 0 { world.dead.insert(path[hopIndex]) } else { world.links[path[hopIndex - 1]][path[hopIndex]] = nil }
+            if round % 3 == 2 { world.links[path[hopIndex]][path[hopIndex - 1]] = nil }
+            healingMilliseconds.append(Self.runUntilConverged(&world, pairs))
         }
         loopCount = world.loopCount
     }
 
-    private static func heal(_ world: inout SimulatedGateways, _ pairs: [(from: Int, to: Int)]) -> Int {
+    private static func runUntilConverged(_ world: inout SimulatedGateways, _ pairs: [(from: Int, to: Int)]) -> Int {
         let start = world.milliseconds
-        let possible = pairs.filter { world.distance($0.from, $0.to) != nil }
+        let connectedPairs = pairs.filter { world.distance($0.from, $0.to) != nil }
         while world.milliseconds - start < timeLimit,
-            possible.contains(where: { world.path(from: $0.from, toSiteOf: $0.to) == nil })
+            connectedPairs.contains(where: { world.path(from: $0.from, toSiteOf: $0.to) == nil })
         {
             world.run(milliseconds: 5)
         }
@@ -67,10 +67,10 @@ package struct PathStudy: Sendable, Encodable {
 
 extension SimulatedGateways {
     fileprivate func length(_ one: Int, _ other: Int) -> Int? {
-        guard let there = links[one][other], let back = links[other][one], dead.isDisjoint(with: [one, other]) else {
+        guard let forward = links[one][other], let back = links[other][one], dead.isDisjoint(with: [one, other]) else {
             return nil
         }
-        return there.milliseconds + back.milliseconds + 3
+        return forward.milliseconds + back.milliseconds + 3
     }
 
     /// The shortest distance to the site of `other`, computed independently of the gateways' algorithm.

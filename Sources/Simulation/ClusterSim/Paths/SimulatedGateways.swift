@@ -24,7 +24,7 @@ package struct SimulatedGateways {
     /// The gateways.
     ///
     /// Gateway N is node `gN`, has address N, and is in site `sM` with M = N / 2.
-    package private(set) var cores: [Gateway]
+    package private(set) var gateways: [Gateway]
     /// The links, by sender and receiver.
     package var links: [[Link?]]
     /// The gateways that have crashed.
@@ -36,7 +36,7 @@ package struct SimulatedGateways {
 
     private var generator: SeededGenerator
     private var events: [Int: [Event]] = [:]
-    private var isAdvertUnderWay: [[Bool]]
+    private var isAdvertInFlight: [[Bool]]
     private var maps: [[UInt32: Gateway.Steering]]
     private var exits: [[SiteID: TunnelID]]
     /// The receiver index of each end, and whether its handshake is done.
@@ -49,18 +49,18 @@ package struct SimulatedGateways {
     /// Creates gateways without links or tunnels.
     package init(count: Int, seed: UInt64) {
         generator = SeededGenerator(seed: seed)
-        cores = (0..<count).map { number in
+        gateways = (0..<count).map { number in
             var advert = GatewayAdvert(probeKey: [], port: 7421)
             advert.keys = [[1]]
             advert.endpoints = [Self.hop(number).endpoint]
             return Gateway(NodeID(rawValue: "g\(number)"), site: SiteID(rawValue: "s\(number / 2)"), advert: advert)
         }
-        numbers = Dictionary(uniqueKeysWithValues: zip(cores.map(\.node), 0...))
+        numbers = Dictionary(uniqueKeysWithValues: zip(gateways.map(\.node), 0...))
         links = Array(repeating: Array(repeating: nil, count: count), count: count)
-        isAdvertUnderWay = links.map { $0.map { _ in false } }
+        isAdvertInFlight = links.map { $0.map { _ in false } }
         maps = links.map { _ in [:] }
         exits = links.map { _ in [:] }
-        for one in 0..<count { for other in 0..<count { happen(.advert(of: one, to: other)) } }
+        for one in 0..<count { for other in 0..<count { handle(.advert(of: one, to: other)) } }
     }
 
     private static func hop(_ number: Int) -> Hop { Hop(to: UDPEndpoint(.init(rawValue: UInt32(number)), port: 7421)) }
@@ -73,20 +73,20 @@ package struct SimulatedGateways {
 
     /// Opens a gateway's tunnels to the site of another.
     package mutating func openTunnels(from one: Int, toSiteOf other: Int) {
-        for far in [other, other ^ 1] where far < cores.count {
-            let id = TunnelID(near: .init(cores[one].node, [1]), far: .init(cores[far].node, [1]))
-            cores[one].open(id, now: now)
-            cores[far].open(id.reversed, now: now)
+        for far in [other, other ^ 1] where far < gateways.count {
+            let id = TunnelID(near: .init(gateways[one].node, [1]), far: .init(gateways[far].node, [1]))
+            gateways[one].open(id, now: now)
+            gateways[far].open(id.reversed, now: now)
         }
     }
 
     /// Begins or ends a drain.
     package mutating func drain(_ number: Int, _ isDraining: Bool) {
-        cores[number].set(keys: [[1]], isDraining: isDraining)
+        gateways[number].set(keys: [[1]], isDraining: isDraining)
     }
 
     /// The gateways that a packet would pass now; nil if it would be lost.
-    package func path(from one: Int, toSiteOf other: Int) -> [Int]? { exits[one][cores[other].site].flatMap(path) }
+    package func path(from one: Int, toSiteOf other: Int) -> [Int]? { exits[one][gateways[other].site].flatMap(path) }
 
     private func path(_ id: TunnelID) -> [Int]? {
         guard let index = sessions[id.reversed]?.index, let start = numbers[id.near.node] else { return nil }
@@ -100,7 +100,7 @@ package struct SimulatedGateways {
 
     private func follow(_ index: UInt32, from start: Int) -> [Int] {
         var path = [start]
-        while path.count <= cores.count, case .onward(let hop) = maps[path[path.count - 1]][index] {
+        while path.count <= gateways.count, case .onward(let hop) = maps[path[path.count - 1]][index] {
             path.append(Int(hop.endpoint.address.rawValue))
         }
         return path
@@ -110,65 +110,65 @@ package struct SimulatedGateways {
     package mutating func run(milliseconds count: Int) {
         for _ in 0..<count {
             milliseconds += 1
-            for event in events.removeValue(forKey: milliseconds) ?? [] { happen(event) }
-            for number in stride(from: milliseconds % 10, to: cores.count, by: 10) where !dead.contains(number) {
-                cores[number].tick(now: now)
-                carryOut(number)
+            for event in events.removeValue(forKey: milliseconds) ?? [] { handle(event) }
+            for number in stride(from: milliseconds % 10, to: gateways.count, by: 10) where !dead.contains(number) {
+                gateways[number].tick(now: now)
+                execute(number)
             }
         }
     }
 
-    private mutating func happen(_ event: Event) {
+    private mutating func handle(_ event: Event) {
         switch event {
         case .message(let message, let from, let to):
             guard !dead.contains(to) else { return }
-            cores[to].receive(message, from: cores[from].node, over: Self.hop(from), now: now)
-            carryOut(to)
+            gateways[to].receive(message, from: gateways[from].node, over: Self.hop(from), now: now)
+            execute(to)
         case .advert(let from, let to):
-            isAdvertUnderWay[from][to] = false
-            cores[to].applyAdvert(cores[from].advert, of: cores[from].node, site: cores[from].site, now: now)
+            isAdvertInFlight[from][to] = false
+            gateways[to].applyAdvert(gateways[from].advert, of: gateways[from].node, site: gateways[from].site, now: now)
         }
     }
 
-    private mutating func carryOut(_ own: Int) {
-        while case let effects = cores[own].drainEffects(), !effects.isEmpty {
-            for effect in effects { carryOut(effect, at: own) }
+    private mutating func execute(_ gateway: Int) {
+        while case let effects = gateways[gateway].drainEffects(), !effects.isEmpty {
+            for effect in effects { execute(effect, at: gateway) }
         }
     }
 
-    private mutating func carryOut(_ effect: Gateway.Effect, at own: Int) {
+    private mutating func execute(_ effect: Gateway.Effect, at gateway: Int) {
         switch effect {
         case .steer(let index, let steering):
-            maps[own][index] = steering
-            if follow(index, from: own).count > cores.count { loopCount += 1 }
+            maps[gateway][index] = steering
+            if follow(index, from: gateway).count > gateways.count { loopCount += 1 }
         case .send(let message, _, let hop):
             let to = Int(hop.endpoint.address.rawValue)
-            guard let line = links[own][to], generator.unit() >= line.loss else { return }
-            events[milliseconds + line.milliseconds, default: []].append(.message(message, from: own, to: to))
+            guard let link = links[gateway][to], generator.unit() >= link.loss else { return }
+            events[milliseconds + link.milliseconds, default: []].append(.message(message, from: gateway, to: to))
         case .advertise:
             // Each gateway gets the advertisement at a different time, so their routes disagree for a while.
-            for to in cores.indices where !exchange(&isAdvertUnderWay[own][to], with: true) {
-                events[milliseconds + 10 + Int(generator.next() % 60), default: []].append(.advert(of: own, to: to))
+            for to in gateways.indices where !exchange(&isAdvertInFlight[gateway][to], with: true) {
+                events[milliseconds + 10 + Int(generator.next() % 60), default: []].append(.advert(of: gateway, to: to))
             }
-        case .route(let routes): exits[own] = routes
+        case .route(let routes): exits[gateway] = routes
         case .echo(let id, let isLarge):
             if sessions[id]?.isDone == true {
-                if path(id) != nil, path(id.reversed) != nil { cores[own].receiveEchoReply(id, isLarge: isLarge, now: now) }
+                if path(id) != nil, path(id.reversed) != nil { gateways[gateway].receiveEchoReply(id, isLarge: isLarge, now: now) }
             } else if sessions[id].map({ milliseconds - $0.at > 5000 }) ?? true {
-                shakeHands(id, at: own, answering: [])
+                performHandshake(id, at: gateway, answering: [])
             }
         case .deliver(let bytes, let id):
-            if bytes[0] == 1 { shakeHands(id, at: own, answering: bytes[4..<8]) } else { sessions[id]?.isDone = true }
+            if bytes[0] == 1 { performHandshake(id, at: gateway, answering: bytes[4..<8]) } else { sessions[id]?.isDone = true }
         case .traced: break
         }
     }
 
-    private mutating func shakeHands(_ id: TunnelID, at own: Int, answering other: ArraySlice<UInt8>) {
+    private mutating func performHandshake(_ id: TunnelID, at gateway: Int, answering other: ArraySlice<UInt8>) {
         let index = UInt32(truncatingIfNeeded: generator.next())
         sessions[id] = (index, !other.isEmpty, milliseconds)
         var bytes: [UInt8] = [other.isEmpty ? 1 : 2, 0, 0, 0]
         bytes.appendInteger(index)
         bytes += other + repeatElement(0, count: other.isEmpty ? 140 : 80)
-        cores[own].sendHandshake(bytes, through: id, now: now)
+        gateways[gateway].sendHandshake(bytes, through: id, now: now)
     }
 }

@@ -104,7 +104,7 @@ package struct GPUSimulation: Sendable {
 
     private mutating func start(_ jobs: [Job]) throws(Refusal) {
         let known = cluster.starts.count
-        try cluster.settle()
+        try cluster.scheduleAll()
         for (name, node, seconds) in cluster.starts[known...] {
             guard let number = Int(name), let gpus = cluster.state.job(JobID(rawValue: name))?.gpus(on: node) else {
                 continue
@@ -159,15 +159,15 @@ extension GPUSimulation {
     package static func mix(count: Int, gpus: Int, memory: ByteCount, busy: Double, seed: UInt64) -> [Job] {
         var random = SeededGenerator(seed: seed)
         var time = 0.0
-        func below(_ bound: UInt64) -> Int64 { Int64(random.next() % bound) }
+        func randomBelow(_ bound: UInt64) -> Int64 { Int64(random.next() % bound) }
         let meanGap = 420 / (0.9 * Double(gpus))
         return (0..<count).map { _ in
-            time += meanGap * Double(below(2001)) / 1000
-            var job = Job(submitted: time, length: Double(300 + below(1201)), busy: 1, account: "u\(below(2))")
-            guard below(5) > 0 else { return job }
-            job.length = Double(60 + below(481))
+            time += meanGap * Double(randomBelow(2001)) / 1000
+            var job = Job(submitted: time, length: Double(300 + randomBelow(1201)), busy: 1, account: "u\(randomBelow(2))")
+            guard randomBelow(5) > 0 else { return job }
+            job.length = Double(60 + randomBelow(481))
             job.busy = busy
-            job.share = ByteCount(rawValue: (memory.rawValue / 40) << below(4))
+            job.share = ByteCount(rawValue: (memory.rawValue / 40) << randomBelow(4))
             return job
         }
     }

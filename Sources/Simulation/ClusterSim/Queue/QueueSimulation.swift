@@ -62,7 +62,7 @@ package struct QueueSimulation: Sendable {
     }
 
     /// Applies plans until the scheduler has nothing more to propose.
-    package mutating func settle(_ first: [Command]? = nil) throws(Refusal) {
+    package mutating func scheduleAll(_ first: [Command]? = nil) throws(Refusal) {
         var commands = first ?? plan()
         while !commands.isEmpty {
             for command in commands {
@@ -99,7 +99,7 @@ package struct QueueSimulation: Sendable {
     package mutating func run(until moment: Double? = nil) throws(Refusal) {
         while let next = ends.last, next.seconds <= moment ?? .infinity {
             try endNext()
-            try settle()
+            try scheduleAll()
         }
         seconds = max(seconds, moment ?? 0)
     }
@@ -127,7 +127,7 @@ extension QueueSimulation {
                 let (job, user, length) = randomJob(accounts: accounts, using: &random)
                 try submit(job, by: user, runs: length)
             }
-            try settle()
+            try scheduleAll()
         }
     }
 
@@ -138,14 +138,14 @@ extension QueueSimulation {
         accounts: Int,
         using random: inout SeededGenerator
     ) -> (job: JobSpecification, user: UserID, length: Double) {
-        func below(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
+        func randomBelow(_ bound: Int) -> Int { Int(random.next() % UInt64(bound)) }
         var job = JobSpecification(name: "j\(lengths.count)", kind: .batch, image: .rootFolder(path: "/r"))
-        let cpus = [1, 1, 1, 2, 2, 4, 4, 8, 16][below(9)]
-        let length = Double((60_000 + below(60_000)) << below(8)) / 1000
+        let cpus = [1, 1, 1, 2, 2, 4, 4, 8, 16][randomBelow(9)]
+        let length = Double((60_000 + randomBelow(60_000)) << randomBelow(8)) / 1000
         job.resources.cpus = VCPUCount(Double(cpus))
-        job.resources.memory = .gibibytes(Int64(cpus * (1 + below(4))))
+        job.resources.memory = .gibibytes(Int64(cpus * (1 + randomBelow(4))))
         job.scheduling.timeLimit = .seconds(length)
-        job.scheduling.priority = below(10) == 0 ? 2 * below(2) - 1 : 0
-        return (job, UserID(rawValue: "u\(below(accounts))"), length)
+        job.scheduling.priority = randomBelow(10) == 0 ? 2 * randomBelow(2) - 1 : 0
+        return (job, UserID(rawValue: "u\(randomBelow(accounts))"), length)
     }
 }

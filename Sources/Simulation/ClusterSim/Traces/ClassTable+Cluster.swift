@@ -8,18 +8,18 @@ extension ClassTable {
         let scale: Listed.Scale = try cluster.ask("scale", "status")
         let classes = scale.classes ?? []
         let machines = Set((scale.machines ?? []).map(\.name))
-        let staying = try cluster.nodes().filter {
+        let permanentNodes = try cluster.nodes().filter {
             $0.role != "gateway" && !["draining", "lost", "left"].contains($0.state) && $0.capacityVcpus ?? 0 > 0
                 && !machines.contains($0.name)
         }
         // Identical machines report slightly different memory, depending on what their kernels reserve.
-        let alike = Dictionary(grouping: staying.sorted { $0.name < $1.name }) {
+        let nodesByShape = Dictionary(grouping: permanentNodes.sorted { $0.name < $1.name }) {
             [$0.capacityVcpus, (($0.memoryBytes?.value ?? 0) / 0x1p30).rounded(), Double($0.gpus?.count ?? 0)]
         }
         var rows = [TextTable.Row]()
         var notes = [String]()
         var number = 0
-        for nodes in alike.values.sorted(by: { $0[0].name < $1[0].name }) {
+        for nodes in nodesByShape.values.sorted(by: { $0[0].name < $1[0].name }) {
             var name: String
             repeat {
                 number += 1
@@ -42,23 +42,23 @@ extension ClassTable {
         return (ClassTable(rows: rows), notes)
     }
 
-    private static func row(_ real: Listed.Class) -> TextTable.Row {
-        let boot = real.timedBootSeconds ?? real.bootSeconds ?? 0
-        let maximum = real.maximum ?? 0
+    private static func row(_ listedClass: Listed.Class) -> TextTable.Row {
+        let boot = listedClass.timedBootSeconds ?? listedClass.bootSeconds ?? 0
+        let maximum = listedClass.maximum ?? 0
         var cells: [String: Double?] = [
-            "cpus": real.vcpus, "memory": real.memoryBytes, "gpus": real.gpus, "maximum": maximum, "boot": boot,
-            "spare_cpus": real.spareVcpus, "idle": real.idleSeconds, "pause": real.pauseSeconds, "price": real.price,
-            "shutdown_limit": real.shutdownLimitSeconds, "budget_day": real.dayBudget, "budget_month": real.monthBudget,
+            "cpus": listedClass.vcpus, "memory": listedClass.memoryBytes, "gpus": listedClass.gpus, "maximum": maximum, "boot": boot,
+            "spare_cpus": listedClass.spareVcpus, "idle": listedClass.idleSeconds, "pause": listedClass.pauseSeconds, "price": listedClass.price,
+            "shutdown_limit": listedClass.shutdownLimitSeconds, "budget_day": listedClass.dayBudget, "budget_month": listedClass.monthBudget,
         ]
-        cells["minimum"] = min(real.minimum ?? 0, maximum)
-        cells["spare"] = min(real.spare ?? 0, maximum)
-        if let bytes = real.gpuMemoryBytes, bytes >= 0x1p20 { cells["gpu_memory"] = bytes }
-        if real.suspends == true { cells["wake"] = real.timedWakeSeconds ?? boot }
+        cells["minimum"] = min(listedClass.minimum ?? 0, maximum)
+        cells["spare"] = min(listedClass.spare ?? 0, maximum)
+        if let bytes = listedClass.gpuMemoryBytes, bytes >= 0x1p20 { cells["gpu_memory"] = bytes }
+        if listedClass.suspends == true { cells["wake"] = listedClass.timedWakeSeconds ?? boot }
         // Leave a default boot timeout unset, so that it follows a changed boot time.
-        if real.bootLimitSeconds != max(600, 3 * (real.bootSeconds ?? 0)) {
-            cells["boot_limit"] = real.bootLimitSeconds
+        if listedClass.bootLimitSeconds != max(600, 3 * (listedClass.bootSeconds ?? 0)) {
+            cells["boot_limit"] = listedClass.bootLimitSeconds
         }
-        return row(real.name, cells)
+        return row(listedClass.name, cells)
     }
 
     private static func row(_ name: String, _ cells: [String: Double?]) -> TextTable.Row {

@@ -3,27 +3,27 @@ import JobModel
 /// Read access to a real cluster through the JSON output of `godwit`.
 package protocol ClusterSource {
     /// The output of `godwit` for these arguments, or nil if the object no longer exists.
-    func answer(to words: [String]) throws -> [UInt8]?
+    func answer(to arguments: [String]) throws -> [UInt8]?
     /// Decodes JSON, which this pure module cannot do itself.
     func decode<Value: Decodable>(_ type: Value.Type, from json: [UInt8]) throws -> Value
 }
 
 extension ClusterSource {
-    func find<Reply: Decodable>(_ words: String...) throws -> Reply? {
-        try answer(to: words).map { try read($0, of: words) }
+    func find<Reply: Decodable>(_ arguments: String...) throws -> Reply? {
+        try answer(to: arguments).map { try read($0, of: arguments) }
     }
 
-    func ask<Reply: Decodable>(_ words: String...) throws -> Reply {
-        guard let json = try answer(to: words) else {
-            throw TableProblem("`godwit \(words.joined(separator: " "))` finds nothing; run it to see why.")
+    func ask<Reply: Decodable>(_ arguments: String...) throws -> Reply {
+        guard let json = try answer(to: arguments) else {
+            throw TableProblem("`godwit \(arguments.joined(separator: " "))` finds nothing; run it to see why.")
         }
-        return try read(json, of: words)
+        return try read(json, of: arguments)
     }
 
-    func read<Reply: Decodable>(_ json: [UInt8], of words: [String]) throws(TableProblem) -> Reply {
+    func read<Reply: Decodable>(_ json: [UInt8], of arguments: [String]) throws(TableProblem) -> Reply {
         do { return try decode(Reply.self, from: json) } catch {
             throw TableProblem(
-                "What `godwit \(words.joined(separator: " "))` prints cannot be read; use godwit and godwit-sim of "
+                "What `godwit \(arguments.joined(separator: " "))` prints cannot be read; use godwit and godwit-sim of "
                     + "one release. (\("\(error)".prefix(300)))"
             )
         }

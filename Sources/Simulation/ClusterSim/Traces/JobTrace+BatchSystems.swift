@@ -15,13 +15,13 @@ extension JobTrace {
                     + "--parsable2 --format JobID,Submit,Elapsed,AllocCPUS,NNodes,ReqMem,Timelimit,Partition,Account."
             )
         }
-        var idle = 0
+        var neverRanCount = 0
         try table.forEachRow { row throws(TableProblem) in
             guard let name = row["jobid", "jobidraw"] else { throw row.missing("jobid") }
             if name.contains(".") { return }
             let length = try row.number("elapsed", "elapsedraw", in: 0...3.2e8, unit: Self.slurmSeconds) ?? 0
             let cpus = try row.number("alloccpus", "ncpus", "reqcpus", in: 0...1e7) ?? 0
-            guard length > 0, cpus > 0 else { return idle += 1 }
+            guard length > 0, cpus > 0 else { return neverRanCount += 1 }
             guard let moment = row["submit"].flatMap({ ParsedDateTime(text: $0)?.clock.seconds ?? Double($0) }),
                 (0...1e10).contains(moment)
             else { throw row.problem("submit", "write it like 2027-01-31T12:00:00; unset SLURM_TIME_FORMAT for sacct") }
@@ -38,7 +38,7 @@ extension JobTrace {
             job.account = row["account", "user"] ?? ""
             try add(job, at: row.place)
         }
-        finishBatchSystem(leftOut: idle)
+        finishBatchSystem(leftOut: neverRanCount)
     }
 
     /// sacct(1): `[DD-[HH:]]MM:SS`.
@@ -51,12 +51,12 @@ extension JobTrace {
     /// `4G` is for the whole job. Before Slurm 21.08, `4Gc` was per CPU and `4Gn` per node.
     private static func slurmMebibytes(_ text: String, cpus: Double, nodes: Double) throws -> Double {
         var rest = text[...]
-        let times = rest.last == "c" ? cpus : rest.last == "n" ? nodes : 1
+        let multiplier = rest.last == "c" ? cpus : rest.last == "n" ? nodes : 1
         if let last = rest.last, "cn?".contains(last) { rest.removeLast() }
         guard let bytes = binaryBytes(String(rest), unit: 0x1p20) else {
             throw QuantityTextError("'\(text)' is no amount of memory; write it like 4G or 500Mc")
         }
-        return bytes / 0x1p20 * times
+        return bytes / 0x1p20 * multiplier
     }
 
     // MARK: The Parallel Workloads Archive
@@ -70,7 +70,7 @@ extension JobTrace {
     /// Reads the Standard Workload Format: 18 numbers for each job, -1 for what is not known.
     mutating func readStandardWorkload(_ text: String) throws(TableProblem) {
         var line = WorkloadLine(text)
-        var idle = 0
+        var neverRanCount = 0
         func number(_ field: Int, limit: Double) throws(TableProblem) -> Double? {
             guard line.fieldCount >= 12, let value = line.value(field), value <= limit else {
                 throw TableProblem(
@@ -85,27 +85,27 @@ extension JobTrace {
         while line.advance() {
             // The states 2 to 4 mark parts of a job, which has a line of its own as well.
             if let state = try number(11, limit: 1e9), (2...4).contains(state) { continue }
-            let given = try number(5, limit: 1e7)
-            let wanted = try number(8, limit: 1e7)
-            guard let length = try number(4, limit: 3.2e8), let cpus = given ?? wanted else {
-                idle += 1
+            let allocatedCPUs = try number(5, limit: 1e7)
+            let requestedCPUs = try number(8, limit: 1e7)
+            guard let length = try number(4, limit: 3.2e8), let cpus = allocatedCPUs ?? requestedCPUs else {
+                neverRanCount += 1
                 continue
             }
             var job = Job(name: line.text(1), cpus: cpus, length: length)
             job.submitted = try number(2, limit: 1e10) ?? 0
             job.declared = try number(9, limit: 1e10)
             // KiB for each processor.
-            let asked = try number(10, limit: 1e12)
-            let used = try number(7, limit: 1e12)
-            job.megabytes = (asked ?? used ?? 0) * cpus / 1024
+            let requestedMemory = try number(10, limit: 1e12)
+            let usedMemory = try number(7, limit: 1e12)
+            job.megabytes = (requestedMemory ?? usedMemory ?? 0) * cpus / 1024
             job.account = line.text(12)
             try add(job, at: "line \(line.number)")
         }
-        finishBatchSystem(leftOut: idle)
+        finishBatchSystem(leftOut: neverRanCount)
     }
 
     private mutating func finishBatchSystem(leftOut count: Int) {
-        isOfBatchSystem = true
+        isFromBatchSystem = true
         if count > 0 { notes.append("Jobs that never ran are left out: \(count).") }
     }
 }

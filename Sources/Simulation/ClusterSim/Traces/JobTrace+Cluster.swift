@@ -3,66 +3,66 @@ import JobModel
 // Imports the job history of a real cluster.
 extension JobTrace {
     /// The maximum number of arrays to list and of jobs to look up, because each query spawns a `godwit` process.
-    package static let questionLimit = 1000
+    package static let queryLimit = 1000
 
     /// Takes the jobs that were submitted in the last `seconds` before `now`, and have ended.
     package init(
         of cluster: some ClusterSource,
         last seconds: Double,
         before now: Double,
-        questionLimit: Int = questionLimit
+        queryLimit: Int = queryLimit
     ) throws {
         jobs = []
-        let listed = try withTasks(of: cluster, since: now - seconds, limit: questionLimit)
-        let ran = listed.filter { $0.length != nil }
-        let needs = try Needs(of: ran, in: cluster, limit: questionLimit)
+        let listed = try withTasks(of: cluster, since: now - seconds, limit: queryLimit)
+        let finishedJobs = listed.filter { $0.length != nil }
+        let requests = try ResourceRequests(of: finishedJobs, in: cluster, limit: queryLimit)
         let nodes = try cluster.nodes()
-        let widths = Dictionary(nodes.map { ($0.name, $0.capacityVcpus) }) { first, _ in first }
-        var borrowed = 0
-        var guessed = 0
-        for entry in ran {
+        let nodeVCPUs = Dictionary(nodes.map { ($0.name, $0.capacityVcpus) }) { first, _ in first }
+        var copiedCount = 0
+        var estimatedCount = 0
+        for entry in finishedJobs {
             let submitted = entry.submittedUnixSeconds
             let length = entry.length ?? 0
             guard (0...1e10).contains(submitted), length <= 3.2e8 else {
                 throw TableProblem("job \(entry.name) has impossible times; see `godwit job show \(entry.id)`.")
             }
-            let own = needs.byOrigin[entry.origin]
-            let need = own ?? needs.byFamily[entry.family]
-            if need == nil { guessed += 1 } else if own == nil { borrowed += 1 }
-            let cpus = need.map { $0.resources?.cpus?.value ?? 1 } ?? (entry.consumedCpuSeconds ?? 0) / length
+            let ownRequest = requests.byOrigin[entry.origin]
+            let request = ownRequest ?? requests.byFamily[entry.family]
+            if request == nil { estimatedCount += 1 } else if ownRequest == nil { copiedCount += 1 }
+            let cpus = request.map { $0.resources?.cpus?.value ?? 1 } ?? (entry.consumedCpuSeconds ?? 0) / length
             // Cap the vCPUs at those of the job's node. Its run time already reflects that cap, which the replay would
             // otherwise apply again.
-            let width = min(entry.node.flatMap { widths[$0] ?? nil } ?? .infinity, 4096)
-            var job = Job(name: entry.name, submitted: submitted, cpus: max(0.01, min(cpus, width)), length: length)
-            job.megabytes = (need?.resources?.memory?.value ?? 0) / 0x1p20
-            job.gpus = Int(min(need?.resources?.gpus?.value ?? 0, 1024))
-            job.gpuMegabytes = (need?.resources?.gpus?.share ?? 0) / 0x1p20
+            let vcpuLimit = min(entry.node.flatMap { nodeVCPUs[$0] ?? nil } ?? .infinity, 4096)
+            var job = Job(name: entry.name, submitted: submitted, cpus: max(0.01, min(cpus, vcpuLimit)), length: length)
+            job.megabytes = (request?.resources?.memory?.value ?? 0) / 0x1p20
+            job.gpus = Int(min(request?.resources?.gpus?.value ?? 0, 1024))
+            job.gpuMegabytes = (request?.resources?.gpus?.share ?? 0) / 0x1p20
             job.nodes = max(1, Int(entry.memberCount ?? 1))
-            if need != nil { job.cpus? *= Double(job.nodes) }
+            if request != nil { job.cpus? *= Double(job.nodes) }
             job.megabytes = job.megabytes * Double(job.nodes)
             job.gpus = job.gpus * job.nodes
             job.declared = entry.longestRunSeconds
             job.deadline = entry.deadlineUnixSeconds.map { $0 - submitted }
             job.account = entry.account ?? entry.user ?? ""
-            job.isScheduled = need?.schedule != nil
+            job.isScheduled = request?.schedule != nil
             try add(job, at: "job \(entry.name)")
         }
-        guard let first = ran.map(\.submittedUnixSeconds).min() else {
+        guard let first = finishedJobs.map(\.submittedUnixSeconds).min() else {
             throw TableProblem(
                 "No job of the last \(Duration.seconds(seconds).text) has run and ended; give a longer --since, "
                     + "or look at `godwit job list --all`."
             )
         }
         note("Jobs that never ran are left out", listed.count { $0.endedUnixSeconds != nil && $0.length == nil })
-        note("Jobs that are taken to need what another of their name and user does", borrowed)
-        note("Jobs that are taken to need the vCPUs that they used, and no memory or GPU", guessed)
+        note("Jobs that are taken to need what another of their name and user does", copiedCount)
+        note("Jobs that are taken to need the vCPUs that they used, and no memory or GPU", estimatedCount)
         if now - first < 0.9 * seconds {
             notes.append(
                 "The oldest job came \(Duration.seconds(max(1, now - first).rounded()).text) ago; "
                     + "limits.endedRetention and limits.archivedJobs say how many a cluster remembers."
             )
         }
-        order()
+        normalize()
     }
 
     /// All runnable jobs since a given time, including the ended tasks that the general job list omits.
@@ -105,13 +105,13 @@ extension JobTrace {
         return all
     }
 
-    private mutating func note(_ words: String, _ count: Int) {
-        if count > 0 { notes.append("\(words): \(count).") }
+    private mutating func note(_ message: String, _ count: Int) {
+        if count > 0 { notes.append("\(message): \(count).") }
     }
 }
 
 /// The jobs' resource requests, which must be queried one job at a time.
-private struct Needs {
+private struct ResourceRequests {
     private(set) var byOrigin: [Substring: Listed.Specification] = [:]
     private(set) var byFamily: [[Substring]: Listed.Specification] = [:]
 
@@ -129,9 +129,9 @@ private struct Needs {
         for (id, family, _) in ranked.prefix(limit) {
             guard let shown: Listed.Shown = try cluster.find("job", "show", String(id)) else { continue }
             let json = Array(shown.specificationJson.utf8)
-            let need: Listed.Specification = try cluster.read(json, of: ["job", "show", String(id)])
-            byOrigin[id] = need
-            byFamily[family] = byFamily[family] ?? need
+            let request: Listed.Specification = try cluster.read(json, of: ["job", "show", String(id)])
+            byOrigin[id] = request
+            byFamily[family] = byFamily[family] ?? request
         }
     }
 }

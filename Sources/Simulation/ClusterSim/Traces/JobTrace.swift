@@ -52,7 +52,7 @@ package struct JobTrace: Sendable {
     package var setup = 0.0
     /// Whether the trace is from another batch system, whose jobs may span nodes and whose partitions need not match
     /// classes.
-    package var isOfBatchSystem = false
+    package var isFromBatchSystem = false
     /// Notes on omitted or changed input.
     package var notes: [String] = []
 
@@ -78,7 +78,7 @@ package struct JobTrace: Sendable {
             )
         }
         guard !jobs.isEmpty else { throw TableProblem("there is no job that has run; add one below the header.") }
-        order()
+        normalize()
     }
 
     mutating func add(_ job: Job, at place: @autoclosure () -> String) throws(TableProblem) {
@@ -89,7 +89,7 @@ package struct JobTrace: Sendable {
     }
 
     /// Sorts the jobs, shifts their times to start near zero, and makes their names unique.
-    mutating func order() {
+    mutating func normalize() {
         if zip(jobs, jobs.dropFirst()).contains(where: { $0.submitted ?? 0 > $1.submitted ?? 0 }) {
             jobs.sort { $0.submitted ?? 0 < $1.submitted ?? 0 }
         }
@@ -106,9 +106,9 @@ package struct JobTrace: Sendable {
     private mutating func readJobs(_ table: TextTable) throws(TableProblem) {
         let length = table.columns.contains("run_s_at_full_cpus") ? "run_s_at_full_cpus" : "run_s"
         guard table.columns.contains(length) else { throw TableProblem("the column run_s is missing; add it.") }
-        note(
+        noteUnknownColumns(
             table,
-            beside: "job submit_s class nodes cpus memory_mb gpus gpu_share_mb limit_s deadline_s account scheduled "
+            except: "job submit_s class nodes cpus memory_mb gpus gpu_share_mb limit_s deadline_s account scheduled "
                 + length
         )
         try table.forEachRow { row throws(TableProblem) in
@@ -116,7 +116,7 @@ package struct JobTrace: Sendable {
             guard !["total", "sum"].contains(row["job"]?.lowercased()) else {
                 throw row.problem("job", "this looks like a row of sums; remove it, or rename the job")
             }
-            let submitted = moment == nil ? try row.seconds("submit_s", most: 1e10) : moment
+            let submitted = moment == nil ? try row.seconds("submit_s", maximum: 1e10) : moment
             guard let submitted else { throw row.missing("submit_s") }
             guard let seconds = try row.seconds(length) else { throw row.missing(length) }
             var job = Job(name: row["job"] ?? "job-\(jobs.count + 1)", submitted: submitted, length: seconds)
@@ -142,18 +142,18 @@ package struct JobTrace: Sendable {
     }
 
     private mutating func readBlocks(_ table: TextTable, seed: UInt64) throws(TableProblem) {
-        note(table, beside: "block jobs delay_after_block_s run_s_min run_s_max first_job_on_a_node_extra_s")
+        noteUnknownColumns(table, except: "block jobs delay_after_block_s run_s_min run_s_max first_job_on_a_node_extra_s")
         var random = SeededGenerator(seed: seed)
         var pause = 0.0
         try table.forEachRow { row throws(TableProblem) in
             guard let count = try row.count("jobs", limit: Self.jobLimit) else { throw row.missing("jobs") }
-            guard let least = try row.seconds("run_s_min") else { throw row.missing("run_s_min") }
-            guard let most = try row.seconds("run_s_max", least: least) else { throw row.missing("run_s_max") }
+            guard let minimum = try row.seconds("run_s_min") else { throw row.missing("run_s_min") }
+            guard let maximum = try row.seconds("run_s_max", minimum: minimum) else { throw row.missing("run_s_max") }
             setup = max(setup, try row.seconds("first_job_on_a_node_extra_s") ?? 0)
             for index in 0..<count {
-                let length = least + (most - least) * Double(random.next() % 1001) / 1000
+                let length = minimum + (maximum - minimum) * Double(random.next() % 1001) / 1000
                 var job = Job(name: "block\(row["block"] ?? "")-\(index + 1)", length: length)
-                job.declared = most
+                job.declared = maximum
                 if index == 0 {
                     job.pause = pause
                     pause = 0
@@ -165,7 +165,7 @@ package struct JobTrace: Sendable {
     }
 
     /// Adds a note about unknown columns, which may be typos.
-    private mutating func note(_ table: TextTable, beside known: String) {
+    private mutating func noteUnknownColumns(_ table: TextTable, except known: String) {
         let others = table.columns.filter { !$0.isEmpty && !known.split(separator: " ").contains($0[...]) }
         if !others.isEmpty { notes.append("These columns are not read: \(others.joined(separator: ", ")).") }
     }

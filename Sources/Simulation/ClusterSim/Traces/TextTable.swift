@@ -58,9 +58,9 @@ struct TextTable {
                 do { value = try unit(text) } catch { throw problem(name, "\(error)") }
             }
             guard let value, range.contains(value) else {
-                let least = range.lowerBound.documentText
-                let most = range.upperBound.documentText
-                throw problem(name, "it is '\(written)'; write a number from \(least) to \(most)")
+                let minimum = range.lowerBound.documentText
+                let maximum = range.upperBound.documentText
+                throw problem(name, "it is '\(written)'; write a number from \(minimum) to \(maximum)")
             }
             return value
         }
@@ -73,8 +73,8 @@ struct TextTable {
         }
 
         /// A cell as seconds or as a duration with units, by default at most ten years; nil if it is empty.
-        func seconds(_ name: String, least: Double = 0, most: Double = 3.2e8) throws(TableProblem) -> Double? {
-            try number(name, in: least...most) { try Duration(text: $0).inSeconds }
+        func seconds(_ name: String, minimum: Double = 0, maximum: Double = 3.2e8) throws(TableProblem) -> Double? {
+            try number(name, in: minimum...maximum) { try Duration(text: $0).inSeconds }
         }
     }
 

@@ -124,7 +124,7 @@ extension ClusterState {
             return Refusal(.conflict, .datasetDenied, dataset: name, message)
         }
         for id in inputs {
-            guard let sentence = datasets[id]?.withdrawalSentence else { continue }
+            guard let sentence = datasets[id]?.withdrawalMessage else { continue }
             let message = "\(sentence) \(title) has read it, so only administrators get its logs and files."
             return Refusal(.conflict, .datasetWithdrawn, dataset: id.name, message)
         }

@@ -7,13 +7,13 @@ extension ClusterState {
     func admitDatasets(of command: Command) throws(Refusal) -> [Dataset] {
         let submissions: [Submission]
         switch command {
-        case .job(.submit(let one)), .service(.applyService(let one, _)), .function(.applyFunction(let one, _, _)):
-            guard one.specification.usesDatasets else { return [] }
-            submissions = [one]
+        case .job(.submit(let submission)), .service(.applyService(let submission, _)), .function(.applyFunction(let submission, _, _)):
+            guard submission.specification.usesDatasets else { return [] }
+            submissions = [submission]
         case .flow(.submitTogether(let first, let others)): submissions = [first] + others
         case .checkpoint(.importCheckpoint(let imported)):
-            guard let one = imported.submission else { return [] }
-            submissions = [one]
+            guard let submission = imported.submission else { return [] }
+            submissions = [submission]
         default: return []
         }
         let first = submissions[0]
@@ -36,7 +36,7 @@ extension ClusterState {
             }
             log(events, by: nil, at: time)
         }
-        var pending = acceptance.changed + jobsConcerned(by: command)
+        var pending = acceptance.changed + jobsAffected(by: command)
         while !pending.isEmpty {
             var round = Acceptance()
             for id in pending { review(id, at: time, into: &round) }
@@ -49,7 +49,7 @@ extension ClusterState {
     }
 
     /// The jobs for which a command may matter although it does not name them.
-    private func jobsConcerned(by command: Command) -> [JobID] {
+    private func jobsAffected(by command: Command) -> [JobID] {
         switch command {
         case .dataset(.manageDataset), .dataset(.expireDatasetGrants), .share, .user:
             jobs(in: .usingDatasets).map(\.id)
@@ -100,9 +100,9 @@ extension ClusterState {
         guard let node = job.node, let pinned = job.datasets, !pinned.isRecorded else { return }
         if pinned.firstUse == nil {
             for id in Set(pinned.inputs).sorted() {
-                let sentence = "Job '\(job.specification.name)' reads data set \(id) on node \(node)."
+                let message = "Job '\(job.specification.name)' reads data set \(id) on node \(node)."
                 let reason = Reason(.datasetUsed, node: node, names: ["dataset": id.name.rawValue])
-                auditLog.add(sentence, reason: reason, by: job.submitter, at: time, in: AuditSubject(job))
+                auditLog.add(message, reason: reason, by: job.submitter, at: time, in: AuditSubject(job))
                 datasets.addReader(job.submitter, to: id)
             }
             jobTable.updateDatasets(of: job.id) { $0.firstUse = time }

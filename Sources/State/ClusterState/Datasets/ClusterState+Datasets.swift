@@ -108,14 +108,14 @@ extension ClusterState {
     /// Writes events to the audit log, attributed to the leader if `user` is nil.
     mutating func log(_ events: [DatasetEvent], by user: UserID?, at time: Timestamp) {
         for event in events {
-            auditLog.add(event.sentence, reason: event.reason, by: user?.rawValue ?? "leader", at: time)
+            auditLog.add(event.message, reason: event.reason, by: user?.rawValue ?? "leader", at: time)
         }
     }
 
     private func added(_ version: DatasetVersion) throws(Refusal) -> DatasetEvent {
         try require(version.holders, mayKeep: version)
-        let sentence = "Added data set \(version.id) with the manifest \(version.content.manifest)."
-        return DatasetEvent(.datasetChanged, version.id.name, sentence)
+        let message = "Added data set \(version.id) with the manifest \(version.content.manifest)."
+        return DatasetEvent(.datasetChanged, version.id.name, message)
     }
 
     private func require(_ holders: [NodeID], mayKeep version: DatasetVersion) throws(Refusal) {
@@ -150,7 +150,7 @@ extension ClusterState {
             producer: (id, pinned.inputs, job.specification.allowedSites)
         )
         let event = try added(version)
-        auditLog.add(event.sentence, reason: event.reason, by: job.submitter, at: time, in: AuditSubject(job))
+        auditLog.add(event.message, reason: event.reason, by: job.submitter, at: time, in: AuditSubject(job))
         jobTable.updateDatasets(of: id) { $0.outputs.append(version.id) }
     }
 

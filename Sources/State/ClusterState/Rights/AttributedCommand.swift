@@ -18,7 +18,7 @@ package indirect enum AttributedCommand: SubsystemCommand {
 
     package var time: Timestamp? {
         switch self {
-        case .ofUser(let act, _), .handedOn(let act, _, _): act.time
+        case .ofUser(let userRequest, _), .handedOn(let userRequest, _, _): userRequest.time
         case .ofNode(_, let command): command.time
         }
     }
@@ -27,47 +27,47 @@ package indirect enum AttributedCommand: SubsystemCommand {
 extension ClusterState {
     mutating func accept(_ command: AttributedCommand) throws(Refusal) -> Acceptance {
         switch command {
-        case .ofUser(let act, let command): return try accept(command, of: act)
+        case .ofUser(let userRequest, let command): return try accept(command, of: userRequest)
         case .ofNode(let node, let command): return try execute(narrowed(command, to: node))
-        case .handedOn(let act, let subject, let what):
-            try requireNotReplayed(act)
-            replayCache.markUsed(act)
-            auditLog.add(what, reason: requestReason(nil), of: act, on: subject)
+        case .handedOn(let userRequest, let subject, let what):
+            try requireNotReplayed(userRequest)
+            replayCache.markUsed(userRequest)
+            auditLog.add(what, reason: requestReason(nil), of: userRequest, on: subject)
             return Acceptance()
         }
     }
 
     /// Refuses a signed request that was already applied.
-    package func requireNotReplayed(_ act: UserRequest) throws(Refusal) {
-        try replayCache.requireRecent(act)
-        guard replayCache.contains(act) else { return }
+    package func requireNotReplayed(_ userRequest: UserRequest) throws(Refusal) {
+        try replayCache.requireRecent(userRequest)
+        guard replayCache.contains(userRequest) else { return }
         throw Refusal(
             .conflict,
-            "This request of \(act.user) was carried out before, and a signature counts once. `godwit cluster events "
-                + "--user \(act.user)` shows when; send a new request to repeat it."
+            "This request of \(userRequest.user) was carried out before, and a signature counts once. `godwit cluster events "
+                + "--user \(userRequest.user)` shows when; send a new request to repeat it."
         )
     }
 
-    private mutating func accept(_ command: Command, of act: UserRequest) throws(Refusal) -> Acceptance {
+    private mutating func accept(_ command: Command, of userRequest: UserRequest) throws(Refusal) -> Acceptance {
         // An agent retries with the next leader after a failover. The retry succeeds without a second effect.
-        if replayCache.contains(act) {
+        if replayCache.contains(userRequest) {
             var acceptance = Acceptance()
             if case .job(.submit(let submission)) = command, let key = submission.idempotencyKey {
                 acceptance.submitted = job(submittedBy: submission.submitter, withKey: key)
             }
             return acceptance
         }
-        try replayCache.requireRecent(act)
+        try replayCache.requireRecent(userRequest)
         let before = auditLog.last
         let acceptance = try execute(command)
-        replayCache.markUsed(act)
+        replayCache.markUsed(userRequest)
         switch command.auditAction {
         case .onJob(let id, let what):
             guard acceptance.changed.contains(id), let record = job(id) else { break }
             auditLog.add(
                 "\(what) job '\(record.specification.name)'.",
                 reason: requestReason(command),
-                of: act,
+                of: userRequest,
                 on: AuditSubject(record)
             )
         case .onJobs(let ids, let what):
@@ -75,16 +75,16 @@ extension ClusterState {
                 auditLog.add(
                     "\(what) job '\(record.specification.name)'.",
                     reason: requestReason(command),
-                    of: act,
+                    of: userRequest,
                     on: AuditSubject(record)
                 )
             }
         case .onParent(let id, let what):
             guard let record = (id ?? acceptance.submitted).flatMap(job) else { break }
             let sentence = "\(what) \(record.role.noun) '\(record.specification.name)'."
-            auditLog.add(sentence, reason: requestReason(command), of: act, on: AuditSubject(record))
-        case .onNode(let node): auditLog.attribute(after: before, to: act, on: .node(name: node))
-        case .onCluster, nil: auditLog.attribute(after: before, to: act, on: nil)
+            auditLog.add(sentence, reason: requestReason(command), of: userRequest, on: AuditSubject(record))
+        case .onNode(let node): auditLog.attribute(after: before, to: userRequest, on: .node(name: node))
+        case .onCluster, nil: auditLog.attribute(after: before, to: userRequest, on: nil)
         }
         return acceptance
     }

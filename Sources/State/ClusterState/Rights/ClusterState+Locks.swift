@@ -18,7 +18,7 @@ extension ClusterState {
         // The command with which a single node raises its version has no time.
         guard has(.accessLocks), let time = command.time ?? (isUpgrade ? audit.last?.time : nil) else { return }
         var changes: [(job: JobID, lock: AccessLock?)] = []
-        if isUpgrade || command.mayChangeRights {
+        if isUpgrade || command.mayChangePermissions {
             let before = self
             shares.updateAccounts { before.markIfGroup(&$0, at: time) }
             visit(.live) { job in
@@ -102,7 +102,7 @@ extension ClusterState {
 }
 
 extension Command {
-    fileprivate var mayChangeRights: Bool {
+    fileprivate var mayChangePermissions: Bool {
         switch self {
         case .user(.createKey), .user(.revokeKey), .user(.openSession), .user(.recordRequests): false
         case .user, .share(.setAccountShare), .share(.removeAccountShare), .share(.setQueue), .trust(.revoke): true

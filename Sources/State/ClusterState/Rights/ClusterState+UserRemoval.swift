@@ -18,7 +18,7 @@ package struct UserResource: Sendable, Equatable {
 // Lists a user's resources, and transfers or deletes them when the user is removed.
 extension ClusterState {
     /// All resources of a user, except keys, memberships and ended jobs.
-    package func possessions(of user: UserID) -> [UserResource] {
+    package func resources(of user: UserID) -> [UserResource] {
         var all = work { $0.submitter == user }.map(UserResource.init)
         func add(_ kind: UserResource.Kind, _ name: some CustomStringConvertible, _ detail: String = "") {
             all.append(UserResource(kind: kind, name: name.description, detail: detail))
@@ -112,7 +112,7 @@ extension ClusterState {
         for volume in volumes.all where volume.id.owner == user && volume.state != .removing {
             _ = try accept(VolumeCommand.removeVolume(id: volume.id, by: actor, time: time))
         }
-        try removeRights(of: user, by: actor, at: time)
+        try removePermissions(of: user, by: actor, at: time)
         users[user]?.markRemoved()
         note("User \(user) is removed.", by: actor, at: time)
     }
@@ -141,7 +141,7 @@ extension ClusterState {
         )
     }
 
-    private mutating func removeRights(of user: UserID, by actor: UserID, at time: Timestamp) throws(Refusal) {
+    private mutating func removePermissions(of user: UserID, by actor: UserID, at time: Timestamp) throws(Refusal) {
         log(datasets.endGrants("ended with that user") { $0.grantee == .user(name: user) }, by: actor, at: time)
         shares.updateAccounts { account in
             account.members.removeAll { $0 == user }

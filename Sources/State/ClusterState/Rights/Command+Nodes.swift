@@ -18,7 +18,7 @@ enum NodeClaim {
 
 extension Command {
     /// Whether a non-voting node may ever send this command; its jobs are checked when the command is applied.
-    package func mayCome(from node: NodeID) -> Bool {
+    package func mayBeSent(from node: NodeID) -> Bool {
         switch claim {
         case .itself(let named), .jobOn(_, let named), .copy(_, _, let named): named == node
         case .job, .checkpoint, .list: true
@@ -130,7 +130,7 @@ extension ClusterState {
     ///
     /// This is checked when the command is applied, because a job may move after the leader has received the command.
     func narrowed(_ command: Command, to node: NodeID) throws(Refusal) -> Command {
-        guard command.mayCome(from: node), let claim = command.claim else {
+        guard command.mayBeSent(from: node), let claim = command.claim else {
             throw Refusal(.invalid, "Node \(node) may report only on itself and on its own jobs.")
         }
         func holds(_ id: JobID) -> Bool { job(id)?.isHeld(by: node) == true }

@@ -39,11 +39,11 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     package func volume(_ name: String, of user: UserID) -> Volume? {
         let id = VolumeID(name, of: user)
         if let volume = self[id] { return volume }
-        guard name == VolumeMount.home, let homes else { return nil }
-        return Volume(id: id, number: 0, storage: homes.name, quota: homes.homeQuota, created: .epoch)
+        guard name == VolumeMount.home, let homeStorage else { return nil }
+        return Volume(id: id, number: 0, storage: homeStorage.name, quota: homeStorage.homeQuota, created: .epoch)
     }
 
-    private var homes: VolumeStorage? { storages.first { $0.homeQuota > .zero } }
+    private var homeStorage: VolumeStorage? { storages.first { $0.homeQuota > .zero } }
 
     /// The record of a volume, or a refusal that says how to get one.
     package func existing(_ id: VolumeID) throws(Refusal) -> Volume {
@@ -64,7 +64,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     /// Returns the volume for a user's mount, or refuses the mount if the volume's state forbids it.
     package func mountable(_ mount: VolumeMount, by user: UserID) throws(Refusal) -> Volume {
         guard let volume = volume(mount.name, of: user) else { return try existing(VolumeID(mount.name, of: user)) }
-        try requireKept(volume)
+        try requireNotRemoving(volume)
         guard volume.state == .locked, !mount.isReadOnly else { return volume }
         throw Refusal(
             .conflict,
@@ -73,7 +73,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
         )
     }
 
-    private func requireKept(_ volume: Volume) throws(Refusal) {
+    private func requireNotRemoving(_ volume: Volume) throws(Refusal) {
         guard volume.state == .removing else { return }
         throw Refusal(
             .conflict,
@@ -144,7 +144,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
             throw Refusal(.invalid, "The names of a volume and of its user have 1 to 63 of a-z, 0-9 and -.")
         }
         if let volume = self[id] {
-            try requireKept(volume)
+            try requireNotRemoving(volume)
             throw Refusal(.conflict, "Volume '\(id.name)' exists already. `godwit volume resize` changes its quota.")
         }
         guard all.count < Self.volumeLimit, all.count(where: { $0.id.owner == id.owner }) < Self.limitPerUser else {
@@ -194,8 +194,8 @@ package struct VolumeTable: Sendable, Codable, Equatable {
         }
         // The old quota is unknown, so the new one must be large enough that the existing files kill no job.
         let used = min(max(.zero, measurement.used), Self.quotas.upperBound)
-        let usual = self[id]?.quota ?? (id.name == VolumeMount.home ? homes?.homeQuota : nil) ?? .gibibytes(1)
-        let quota = used < usual ? usual : min(used + used, Self.quotas.upperBound)
+        let defaultQuota = self[id]?.quota ?? (id.name == VolumeMount.home ? homeStorage?.homeQuota : nil) ?? .gibibytes(1)
+        let quota = used < defaultQuota ? defaultQuota : min(used + used, Self.quotas.upperBound)
         self[id] = Volume(id: id, number: folder.number, storage: storage.name, quota: quota, created: measurement.time)
         record(measurement, of: id)
         lastNumber = max(lastNumber, folder.number)
@@ -204,9 +204,9 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     /// Creates a user's home; nil if it exists, or if no storage holds homes.
     package mutating func createHome(of user: UserID, at time: Timestamp) throws(Refusal) -> Volume? {
         let id = VolumeID(VolumeMount.home, of: user)
-        guard self[id] == nil, let homes else { return nil }
-        let change = VolumeChange(id, quota: homes.homeQuota, by: user, isAdministrator: true, time: time)
-        return try create(change, on: homes.name)
+        guard self[id] == nil, let homeStorage else { return nil }
+        let change = VolumeChange(id, quota: homeStorage.homeQuota, by: user, isAdministrator: true, time: time)
+        return try create(change, on: homeStorage.name)
     }
 
     private func onlyStorage(for change: VolumeChange) throws(Refusal) -> VolumeStorage {
@@ -225,22 +225,22 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     private func requireAllowed(_ change: VolumeChange, on storage: VolumeStorage) throws(Refusal) {
         try Self.validate(change.quota)
         if change.isAdministrator || change.quota <= (self[change.id]?.quota ?? .zero) { return }
-        var taken = ByteCount.zero
+        var allocatedBytes = ByteCount.zero
         for other in all where other.id.owner == change.id.owner && other.storage == storage.name {
-            if other.id != change.id { taken = taken + max(other.quota, other.used) }
+            if other.id != change.id { allocatedBytes = allocatedBytes + max(other.quota, other.used) }
         }
-        if taken + change.quota <= storage.userLimit { return }
+        if allocatedBytes + change.quota <= storage.userLimit { return }
         throw Refusal(
             .conflict,
             "A user may have \(storage.userLimit) on storage '\(storage.name)', and your other volumes there take "
-                + "\(taken). Ask for less, or ask an administrator, to whom the limit does not apply."
+                + "\(allocatedBytes). Ask for less, or ask an administrator, to whom the limit does not apply."
         )
     }
 
     /// Changes a quota; it cannot be lowered below what is used.
     package mutating func resize(_ change: VolumeChange) throws(Refusal) {
         let volume = try existing(change.id)
-        try requireKept(volume)
+        try requireNotRemoving(volume)
         try requireAllowed(change, on: try existingStorage(volume.storage))
         guard change.quota >= min(volume.used, volume.quota) else {
             throw Refusal(.conflict, "Volume '\(volume.id.name)' holds \(volume.used). Delete files first.")

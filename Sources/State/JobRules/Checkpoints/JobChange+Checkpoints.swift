@@ -58,13 +58,13 @@ extension JobChange {
     /// requeued.
     mutating func closeCheckpoint(_ open: OpenCheckpoint, with entry: CatalogEntry) {
         record.openCheckpoint = nil
-        var moves = false
-        var yieldsTo: JobID?
-        if open.isRequested, case .checkpoint(let stops, _, let requestMoves, let other) = record.request,
+        var requeues = false
+        var preemptedBy: JobID?
+        if open.isRequested, case .checkpoint(let stops, _, let requestRequeues, let other) = record.request,
             !stops || open.stops
         {
-            moves = requestMoves ?? false
-            yieldsTo = other
+            requeues = requestRequeues ?? false
+            preemptedBy = other
             record.request = nil
         }
         guard open.stops else { return enter(.running, record.runningMessage) }
@@ -74,13 +74,13 @@ extension JobChange {
         record.incarnationStarted = nil
         record.resumption = nil
         record.quickLosses = 0
-        if moves {
-            let place =
-                yieldsTo.map {
+        if requeues {
+            let cause =
+                preemptedBy.map {
                     ", preempted by \($0 == record.id ? "a reservation" : isPrivate ? "another job" : "job \($0)")"
                 }
                 ?? record.node.map { ", because node \($0) is being drained" } ?? ""
-            return requeueToRestore(from: entry, because: "It was stopped with checkpoint \(entry.generation)\(place).")
+            return requeueToRestore(from: entry, because: "It was stopped with checkpoint \(entry.generation)\(cause).")
         }
         if record.instance != nil { return fallAsleep(with: entry) }
         enter(.suspended, .stopped(record, with: entry.generation))

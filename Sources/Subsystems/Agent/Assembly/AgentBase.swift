@@ -20,7 +20,7 @@ struct AgentBase: Sendable {
     let hub = ChangeHub()
     let directory = PeerDirectory()
     let refusals = PeerRefusals()
-    let raftLink = LateRaftLink()
+    let raftLink = LateBoundRaftLink()
     let registry: MetricsRegistry
     let metrics: AgentMetrics
     let logger: Logger
@@ -59,7 +59,7 @@ struct AgentBase: Sendable {
         replica = try await Replica(
             store: store,
             link: raftLink,
-            founds: settings.seeds.isEmpty,
+            bootstraps: settings.seeds.isEmpty,
             raft: settings.raft,
             metrics: metrics,
             logger: logger,

@@ -39,11 +39,11 @@ struct Parts: Sendable {
 
     func fence() async -> LeaderFence {
         // After a recovery, old nodes may for a while still run jobs that this log assigns to us.
-        let isSettling = await base.replica.state.isSettling
+        let awaitsOldLeases = await base.replica.state.awaitsOldLeases
         return LeaderFence(
             settings.fencing,
             lease: dependencies.lease,
-            isAlone: base.isAlone && !isSettling,
+            isAlone: base.isAlone && !awaitsOldLeases,
             logger: base.logger,
             clock: base.replica.clock
         )

@@ -74,7 +74,7 @@ struct NodeAdminHandler: Sendable {
         let state = await replica.state
         // A user-owned node may be removed while it runs: it has no vote, and exits when it sees that it was removed.
         if let record = state.node(id), record.state.isLive, record.owner == nil {
-            let isAnswering = await leader?.isAsking(id) ?? false
+            let isAnswering = await leader?.isRenewingLease(id) ?? false
             if id == node.node {
                 throw RPCFailure(
                     .conflict,

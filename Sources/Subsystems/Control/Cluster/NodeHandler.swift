@@ -41,7 +41,7 @@ struct NodeHandler: Sendable {
         // A user-owned node that the leader refuses still answers requests but gets no lease, so show it as suspect.
         var refusedNodes: Set<NodeID> = []
         for record in records where record.owner != nil && record.state == .active {
-            if await liveness.leader?.isAsking(record.node) == false { refusedNodes.insert(record.node) }
+            if await liveness.leader?.isRenewingLease(record.node) == false { refusedNodes.insert(record.node) }
         }
         reply.nodes =
             records.isEmpty

@@ -26,13 +26,13 @@ extension StatusHandler {
         ///
         /// A node that answers this agent may still be rejected by the others.
         func isSilent(_ node: NodeID) -> Bool? {
-            answers[node].map { $0.silence != nil || $0.isOutsideGroup || unheard.contains(node.rawValue) }
+            answers[node].map { $0.pingError != nil || $0.isOutsideGroup || unheard.contains(node.rawValue) }
         }
 
         /// The nodes that are rejected because their certificates have expired, sorted by name.
         var expired: [NodeID] {
             answers.filter { _, answer in
-                [answer.silence, answer.reserve].contains { $0?.reason.code == .certificateExpired }
+                [answer.pingError, answer.statusError].contains { $0?.reason.code == .certificateExpired }
                     || answer.status?.health.expiringCertificates.isEmpty == false
             }.keys.sorted()
         }
@@ -83,7 +83,7 @@ extension StatusHandler {
         for record in nodes where record.state == .active && record.node != node.node {
             if survey.isSilent(record.node) ?? gossipSuspects.contains(record.node) {
                 health.suspectNodes.append(record.node.rawValue)
-            } else if await liveness.leader?.isAsking(record.node) == false {
+            } else if await liveness.leader?.isRenewingLease(record.node) == false {
                 health.suspectNodes.append(record.node.rawValue)
             }
         }
@@ -106,7 +106,7 @@ extension StatusHandler {
                 role: record.role
             )
             let revocation = state.revocation(of: .identity(identity.uri))
-            let delay = liveness.fencing.raised(to: state.timeout(supposedOf: record)).lossDelay
+            let delay = liveness.fencing.raised(to: state.partitionTimeout(assumedFor: record)).lossDelay
             return unreachable.contains(record.node.rawValue)
                 && Self.isLostToRevocation(record, since: revocation?.time, lossDelay: delay, now: now())
         }.map(\.node.rawValue)
@@ -119,7 +119,7 @@ extension StatusHandler {
         // this node's site.
         let suspectRecords = group.leader == nil ? [] : nodes.filter { suspects.contains($0.node.rawValue) }
         let timeout =
-            suspectRecords.map(state.timeout(supposedOf:)).max() ?? state.sites[node.site].partitionTimeout.shorter
+            suspectRecords.map(state.partitionTimeout(assumedFor:)).max() ?? state.sites[node.site].partitionTimeout.shorter
         health.partitionTimeoutSeconds = liveness.fencing.raised(to: timeout).partitionTimeout.inSeconds
         return health
     }

@@ -23,7 +23,7 @@ struct CancelHandler: Sendable {
         }
         let record = try await lookup.ownJob(request.job, call)
         let state = await replica.state
-        let jobGrace: Duration? = requestedGrace == nil ? state.ownGrace(of: record) : nil
+        let jobGrace: Duration? = requestedGrace == nil ? state.stopGracePeriod(of: record) : nil
         // Agents before state format 9 need an explicit grace period. In their clusters, jobs cannot set one.
         let grace: Duration? = jobGrace == nil ? requestedGrace ?? ContainerSetup.defaultGracePeriod : nil
         let id = record.id
@@ -66,7 +66,7 @@ struct CancelHandler: Sendable {
         let state = await replica.state
         let stoppingJobs = lookup.children(in: range, state)
         // Reply at once if a job has a long grace period, because the client does not know it and would time out.
-        if !waits || grace == nil && stoppingJobs.contains(where: { state.ownGrace(of: $0) ?? .zero > .seconds(30) }) {
+        if !waits || grace == nil && stoppingJobs.contains(where: { state.stopGracePeriod(of: $0) ?? .zero > .seconds(30) }) {
             return .with { $0.state = JobState.stopping.rawValue }
         }
         for job in stoppingJobs { _ = try await lookup.wait(for: job.id) { $0.state.isFinal } }

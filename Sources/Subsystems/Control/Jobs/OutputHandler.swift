@@ -67,7 +67,7 @@ struct OutputHandler: Sendable {
         }
         var missing: [(node: NodeID, why: RPCFailure)] = []
         // Probe the nodes concurrently, so that the timeouts of unreachable ones do not add up.
-        let unreachable = await others.silent(among: places.nodes.filter { $0 != node.node })
+        let unreachable = await others.unreachable(among: places.nodes.filter { $0 != node.node })
         func read(_ place: NodeID, _ nodeRequest: WireJobLogsRequest, _ sink: any RPCSink) async throws {
             do {
                 if place == node.node {

@@ -111,7 +111,7 @@ struct ServiceHandler: Sendable {
         submission = try await jobs.secrets.sealed(submission)
         let command = Command.service(.applyService(submission, replacing: existing?.status.target ?? 0))
         if isPlan {
-            try await replica.requireRoom(for: command)
+            try await replica.requireFitsInEntry(for: command)
             if let refusal = state.apply(command).refusal { throw refusal }
         } else {
             _ = try await replica.commit(command)

@@ -74,10 +74,10 @@ package struct Liveness: Sendable {
         var suspects: Set<NodeID> = []
         let holders = Set(records.compactMap(\.node)).subtracting([node.node])
         for holder in holders {
-            guard let isAsking = await leader?.isAsking(holder) else {
+            guard let isRenewingLease = await leader?.isRenewingLease(holder) else {
                 return await gossip?.suspects().intersection(holders) ?? []
             }
-            if !isAsking { suspects.insert(holder) }
+            if !isRenewingLease { suspects.insert(holder) }
         }
         return suspects
     }
@@ -85,7 +85,7 @@ package struct Liveness: Sendable {
     /// A message if this agent has heard no leader for longer than an election takes; otherwise nil.
     func noLeaderMessage() async -> String? {
         let status = await replica.status
-        guard !status.isAlone, status.leader == nil, !status.hearsLeader(at: replica.clock()) else { return nil }
+        guard !status.isAlone, status.leader == nil, !status.hasLeaderContact(at: replica.clock()) else { return nil }
         return "The cluster has lost its quorum, or node \(node.node) is cut off from it; see `godwit status`."
     }
 
@@ -121,7 +121,7 @@ package struct Liveness: Sendable {
         var reasons: [JobID: String] = [:]
         for record in records where record.state.mayHaveContainer {
             guard let holder = record.node else { continue }
-            let limit = max(fencing.partitionTimeout, state.node(holder).map(state.timeout(supposedOf:)) ?? .zero)
+            let limit = max(fencing.partitionTimeout, state.node(holder).map(state.partitionTimeout(assumedFor:)) ?? .zero)
             if holder == node.node {
                 reasons[record.id] = localStatuses[record.id].map { localStatus in
                     switch localStatus {

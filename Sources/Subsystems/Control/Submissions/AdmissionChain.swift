@@ -146,7 +146,7 @@ package struct AdmissionChain: Sendable {
                 if call.peer.right != .admin {
                     job.container.isIsolated = state.access.isEnforced(.privacy) ? true : nil
                 }
-                if job.hasOnlyLoopback, state.givesAddress(to: job, of: owner) {
+                if job.hasOnlyLoopback, state.assignsAddress(to: job, of: owner) {
                     job.network = JobSpecification.Network()
                 }
             case .datasets:
@@ -216,9 +216,9 @@ package struct AdmissionChain: Sendable {
         }
         let command: Command =
             sealedSubmissions[0].flow == nil ? .job(.submit(sealedSubmissions[0])) : .flow(.submitTogether(first: sealedSubmissions[0], others: Array(sealedSubmissions[1...])))
-        try await replica.requireRoom(for: command)
+        try await replica.requireFitsInEntry(for: command)
         var state = await replica.state
-        if let objection = state.objection(to: command) { throw objection }
+        if let objection = state.versionRefusal(to: command) { throw objection }
         for submission in sealedSubmissions {
             guard let holder = state.holder(ofName: submission.specification.name, for: submission.submitter) else {
                 continue

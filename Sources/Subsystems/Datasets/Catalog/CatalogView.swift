@@ -75,7 +75,7 @@ struct CatalogView {
         wire.number = UInt32(clamping: version.id.number)
         wire.owner = state.datasets[version.id.name]?.owner.rawValue ?? ""
         wire.state = version.stateName
-        wire.message = version.withdrawalSentence ?? ""
+        wire.message = version.withdrawalMessage ?? ""
         wire.invalidSinceUnixSeconds = version.withdrawal?.time.seconds ?? 0
         wire.creator = version.creator.rawValue
         wire.createdUnixSeconds = version.created.seconds

@@ -156,7 +156,7 @@ struct DatasetCatalog: Sendable {
     ) -> [DatasetVersion] {
         switch change {
         case .release(let number): table[DatasetVersionID(name, number)].map { [$0] } ?? []
-        case .withdraw: table.descent(of: table[name]?.versions.map(\.id) ?? []).filter { $0.withdrawal?.time == time }
+        case .withdraw: table.descendants(of: table[name]?.versions.map(\.id) ?? []).filter { $0.withdrawal?.time == time }
         case .grant, .revoke, .remove: []
         }
     }

@@ -36,9 +36,9 @@ struct LineageHandler: Sendable {
         }
         let table = view.state.datasets
         let ancestors = request.direction == "down" ? [] : table.ancestry(of: starts.up)
-        let descendants = request.direction == "up" ? [] : table.descent(of: starts.down)
+        let descendants = request.direction == "up" ? [] : table.descendants(of: starts.down)
         // An owner sees every version derived from their data, no matter who created it.
-        let overseen = Set(table.descent(of: descendants.map(\.id).filter { view.oversees($0.name) }).map(\.id))
+        let overseen = Set(table.descendants(of: descendants.map(\.id).filter { view.oversees($0.name) }).map(\.id))
         let visibleDescendants = descendants.filter { overseen.contains($0.id) || view.sees($0) }
         try await page.fill(above: ancestors, below: visibleDescendants, overseen: overseen)
         page.reply.cluster = call.peer.cluster.rawValue

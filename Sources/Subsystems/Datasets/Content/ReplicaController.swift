@@ -25,7 +25,7 @@ struct ReplicaController: LeaderController {
     private var lastIdleInputs: (datasets: DatasetTable, nodes: [NodeRecord])?
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
-        commands(for: view.state, doubted: view.doubted, now: view.now).map { .propose(.dataset($0)) }
+        commands(for: view.state, doubted: view.unresponsiveNodes, now: view.now).map { .propose(.dataset($0)) }
     }
 
     mutating func commands(for state: ClusterState, doubted: Set<NodeID>, now: Timestamp) -> [DatasetCommand] {

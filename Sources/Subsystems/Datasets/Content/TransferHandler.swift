@@ -98,7 +98,7 @@ struct TransferHandler: Sendable {
     ///
     /// Throws if that agent is outside the sites, because the transfer passes through it.
     private func ranked(_ nodes: [NodeID], within sites: [SiteID]?, in state: ClusterState) throws -> [NodeID] {
-        let contactedNode = AuditedOperation.present?.origin.agent ?? service.node
+        let contactedNode = AuditedOperation.currentRequest?.origin.agent ?? service.node
         let allowedNodes = state.members.filter { $0.state == .active && $0.isInAllowedSites(sites) }
         if let sites, state.node(contactedNode)?.isInAllowedSites(sites) != true {
             let names = sites.map(\.rawValue).joined(separator: ", ")

@@ -37,7 +37,7 @@ struct ArchiveController: LeaderController {
     let name = "job.archive"
     let limits: StateLimits
 
-    func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool {
+    func isTriggered(by jobs: [JobID], in state: ClusterState) -> Bool {
         state.surplusJobCount >= JobTable.archiveLimit
     }
 

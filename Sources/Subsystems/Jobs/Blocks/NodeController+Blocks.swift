@@ -9,7 +9,7 @@ extension NodeController {
             case let count = blockSizes.followerCount(for: array), count > 0
         else { return [] }
         let command = Command.flow(.leaseTasks(after: record.id, count: count, node: node, time: now()))
-        return state.objection(to: command) == nil ? [command] : []
+        return state.versionRefusal(to: command) == nil ? [command] : []
     }
 
     /// Whether a task that waits in a block may still start without a new decision of the scheduler.

@@ -268,7 +268,7 @@ import Telemetry
             code: .checkpointOutdated,
             time: now()
         )
-        if await newestState.objection(to: .checkpoint(.restoreFailed(failure))) != nil {
+        if await newestState.versionRefusal(to: .checkpoint(.restoreFailed(failure))) != nil {
             // Older agents drop a checkpoint only if it is damaged. The earlier checkpoints are then tried in turn.
             failure.isDamaged = true
             failure.isOutside = nil

@@ -38,7 +38,7 @@ struct GPUSupervisor: Service {
                 try? await Ticker.wait(.seconds(60))
             } else {
                 let period = controller.settings.period
-                try? await controller.replica.idleBackoff.wait(period, minding: runnersWithGPUs.isEmpty ? .jobs : nil)
+                try? await controller.replica.idleBackoff.wait(period, wakingOn: runnersWithGPUs.isEmpty ? .jobs : nil)
             }
         }
     }

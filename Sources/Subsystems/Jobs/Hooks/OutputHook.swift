@@ -72,7 +72,7 @@ struct OutputHook: JobHook {
         let incarnation = key.incarnation
         let fails = report.failure != nil || !missingRequired.isEmpty
         let warning = Command.flow(.warnOfOutput(job: job, incarnation: incarnation, sentence: sentence, time: now()))
-        if state.objection(to: warning) == nil {
+        if state.versionRefusal(to: warning) == nil {
             commands.append(warning)
         } else if !fails {
             commands.append(note(JobEvent(.warned, sentence)))

@@ -12,7 +12,7 @@ struct DrainController: LeaderController {
     /// The minimum time between passes, because jobs change often and few changes allow another migration.
     let pause = Duration.milliseconds(100)
 
-    func isConcerned(by jobs: [JobID], in state: ClusterState) -> Bool { state.hasCheckpoints(ofAny: jobs) }
+    func isTriggered(by jobs: [JobID], in state: ClusterState) -> Bool { state.hasCheckpoints(ofAny: jobs) }
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
         guard view.state.keepsCopies else { return [] }

@@ -16,7 +16,7 @@ extension JobRunner {
             // history.
             .flow(.warnOfOutput(job: job, incarnation: incarnation, sentence: text, time: now())),
         ]
-        guard let command = commands.first(where: { state.objection(to: $0) == nil }) else {
+        guard let command = commands.first(where: { state.versionRefusal(to: $0) == nil }) else {
             return await note(.filesInDoubt(text))
         }
         await report([command])
