@@ -67,7 +67,7 @@ struct ArchiveTests {
             try await agents[0].replica.propose(commands(count: 6, bench) + [other, .job(.archive)])
             let request = WirePortOpenRequest.with { ($0.job, $0.port) = ("j2", 80) }
             let refusal = await failure { _ = try await agents[0].ask(.portOpen, request) }
-            #expect(refusal?.message.contains("job 'j2' does not run") == true, "\(refusal as Any)")
+            #expect(refusal?.message.contains("job 'j2' is not running") == true, "\(refusal as Any)")
         }
     }
 

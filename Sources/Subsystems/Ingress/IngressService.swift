@@ -10,7 +10,7 @@ import Synchronization
 
 /// Keeps this node's proxy serving the routes of all services, and reports its traffic.
 package actor IngressService: Service, ProxyTrafficSource {
-    package nonisolated let news: AsyncStream<Void>
+    package nonisolated let reportRequests: AsyncStream<Void>
 
     private let node: NodeID
     private let isEnabled: Bool
@@ -28,7 +28,7 @@ package actor IngressService: Service, ProxyTrafficSource {
 
     /// The wake-ups that the proxy's threads send to this actor and to the traffic reporter.
     private final class Signals: Sendable {
-        let news = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+        let reportRequests = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         let proxyExits = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         /// Whether the last sample had no traffic; the reporter then sleeps until it is woken.
         let isQuiet = Atomic(true)
@@ -52,12 +52,12 @@ package actor IngressService: Service, ProxyTrafficSource {
         certificates = RouteCertificates(isEnabled: settings.httpsPort != 0, now: now, fetch: fetch)
         let signals = Signals()
         self.signals = signals
-        news = signals.news.stream
+        reportRequests = signals.reportRequests.stream
         proxy = ProxyProcess(settings) { event in
             if event == .ended {
                 signals.proxyExits.continuation.yield()
             } else if signals.isQuiet.exchange(false, ordering: .relaxed) || event == .waiting {
-                signals.news.continuation.yield()
+                signals.reportRequests.continuation.yield()
             }
         }
     }
@@ -154,7 +154,7 @@ package actor IngressService: Service, ProxyTrafficSource {
                 logger.error("ingress.problem", metadata: ["reason": "\(problem)"])
             }
             problemLines = result.problems
-            signals.news.continuation.yield()
+            signals.reportRequests.continuation.yield()
             failureCount = result.isSettled ? 0 : failureCount + 1
             guard !result.isSettled else { continue }
             let pause = Backoff(first: .milliseconds(100), maximum: .seconds(5)).delay(attempt: failureCount)

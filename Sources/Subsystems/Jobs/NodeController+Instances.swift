@@ -4,14 +4,14 @@ import ResourceSamples
 
 /// The counters of a service instance when its usage was last reported.
 struct UsageSnapshot {
-    /// The minimum time between two marks, because a shorter measurement is too noisy.
+    /// The minimum time between two snapshots, because a shorter measurement is too noisy.
     static let minimumInterval = Duration.milliseconds(100)
 
     var sample: CgroupSample
     /// The CPU time of each thread, which is read only while the instance is busy.
     var threads: [Int32: Duration] = [:]
 
-    /// The usage between this mark and a later one.
+    /// The usage between this snapshot and a later one.
     func usage(until next: UsageSnapshot) -> InstanceUsage {
         let seconds = (next.sample.time - sample.time).inSeconds
         var usage = InstanceUsage()

@@ -104,7 +104,7 @@ extension CRIULog {
     struct Cause {
         /// The substrings that a log line must contain, in this order.
         var patterns: [String]
-        /// The message template; here and in `remedy`, `%N` is the text between marks N and N + 1.
+        /// The message template; here and in `remedy`, `%N` is the text between patterns N and N + 1.
         var reason: String
         var remedy: String
         var isOutside = false

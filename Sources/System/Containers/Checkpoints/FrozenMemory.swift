@@ -29,7 +29,7 @@ extension CheckpointOptions {
 /// The source side of a post-copy migration: CRIU serves the pages of a frozen container whose other state it has
 /// dumped.
 ///
-/// CRIU holds the container until ``complete()`` or ``abort()``. If the agent dies first, the ``DumpWatchdog`` aborts the
+/// CRIU holds the container until ``complete()`` or ``abort()``. If the agent dies first, ``DumpWatchdog`` aborts the
 /// dump, and the next agent finds the container frozen and intact. A restored copy then gets no more pages and is
 /// killed.
 ///
@@ -69,7 +69,7 @@ package final class FrozenMemory: PageSource {
         self.socket = Mutex(socket)
     }
 
-    // Releasing the guard closes its pipe, which aborts the dump.
+    // Releasing the watchdog closes its pipe, which aborts the dump.
     deinit { if let socket = takeSocket() { Glibc.close(socket) } }
 
     package func read(process: UInt64, address: UInt64, pageCount: UInt64, into output: inout [UInt8]) throws -> Int {
@@ -116,7 +116,7 @@ package final class FrozenMemory: PageSource {
     /// to die.
     package func complete() async throws {
         guard let socket = takeSocket() else { return }
-        // Dismiss the guard first, so that its abort message cannot follow the close message.
+        // Dismiss the watchdog first, so that its abort message cannot follow the close message.
         await watchdog.dismiss()
         let answer = await onThread { [timeout] () -> [UInt8]? in
             defer { Glibc.close(socket) }

@@ -45,7 +45,7 @@ package actor ImageCache {
     ///   - securityContext: the paths that may be read, and as which Unix user; nil allows all but Godwit's own.
     ///   - access: the job's credentials and further sources.
     /// - Returns: the image, unpacked.
-    /// - Throws: ``ContainerError``. Its code is `imageMissing` if neither the node nor the source has the pinned image.
+    /// - Throws: ``ContainerError``, with `imageMissing` if neither the node nor the source has the pinned image.
     package func prepare(
         _ source: JobSpecification.ImageSource,
         pinned: PinnedImage? = nil,
