@@ -46,8 +46,11 @@ struct SitePlanTests {
     /// The timeout that node 2 applies, and the one that the leader assumes.
     private var times: [Double] {
         let state = bench.state
-        return [state.partitionTimeout(usedBy: Bench.node(2), member: 2, at: south), state.partitionTimeout(assumedFor: state.nodes[1])]
-            .map(\.inSeconds)
+        return [
+            state.partitionTimeout(usedBy: Bench.node(2), member: 2, at: south),
+            state.partitionTimeout(assumedFor: state.nodes[1]),
+        ]
+        .map(\.inSeconds)
     }
 
     @Test mutating func allNodesConfirmALongerTimeoutAndOnlyTheSiteAShorterOne() {
