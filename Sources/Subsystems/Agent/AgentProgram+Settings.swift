@@ -64,7 +64,8 @@ extension AgentProgram {
         network: NodeNetwork?
     ) throws -> NodeControllerSettings {
         let own = VCPUCount(Double(Machine.processorCount))
-        let jobCapacity = configuration.qos.capacity > .zero ? configuration.qos.capacity : own - configuration.qos.reserve
+        let jobCapacity =
+            configuration.qos.capacity > .zero ? configuration.qos.capacity : own - configuration.qos.reserve
         guard jobCapacity.rawValue >= 0.1 else {
             throw Failure("qos.reserve leaves \(jobCapacity) of \(own) vCPUs for jobs; reserve less", exitCode: 78)
         }

@@ -180,7 +180,8 @@ extension FileService {
         return try await storeResult(folder, of: job, specification)
     }
 
-    private func collectResponses(for job: JobRecord, _ specification: JobSpecification, in folder: String) async throws {
+    private func collectResponses(for job: JobRecord, _ specification: JobSpecification, in folder: String) async throws
+    {
         guard let function = specification.function else { return }
         let inputs = try await inputs(of: job, specification)
         try FileSystem.createFolder(folder, mode: 0o700)

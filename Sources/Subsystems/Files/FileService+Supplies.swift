@@ -134,7 +134,8 @@ extension FileService: JobSupplier {
         let total = files.reduce(0) { min($0 + min($1.status.size.rawValue, 1 << 60), 1 << 60) }
         // For a function call show only the bucket, because the path contains the input's name, which is private.
         let shownDestination = job.role.returnsResult ? "s3://\(place.bucket)" : "\(place)"
-        try await Progress.reporting({ await self.recordEvent(id, .storingOutput(in: shownDestination, progress: $0)) }) {
+        try await Progress.reporting({ await self.recordEvent(id, .storingOutput(in: shownDestination, progress: $0)) })
+        {
             progress in
             var done: Int64 = 0
             for file in files {

@@ -139,9 +139,11 @@ extension FileService {
             let queriedNodes =
                 peers.filter { $0.record.site == site && $0.record.owner == nil }.prefix(16).map(\.name)
                 + peers.filter { $0.votes || $0.record.owner != nil }.map(\.name)
-            if let holder = await holders(among: queriedNodes, { _ = try await self.link.call(.fileFind, request, on: $0) })
-                .first
-            {
+            if let holder = await holders(
+                among: queriedNodes,
+                { _ = try await self.link.call(.fileFind, request, on: $0) }
+            )
+            .first {
                 return holder
             }
             throw FileProblem(

@@ -79,7 +79,9 @@ struct ResultDelivery {
                 existingFiles?[path] = .epoch
             }
         } else {
-            existingFiles = try? await BucketListing(of: place, secret: secret, named: login).modificationTimes(through: http)
+            existingFiles = try? await BucketListing(of: place, secret: secret, named: login).modificationTimes(
+                through: http
+            )
         }
         let links = try await files.upload(folder, to: place, in: storage, for: call)
         let staleFiles = existingFiles?.filter { newFiles[$0.key] == nil }
@@ -87,7 +89,11 @@ struct ResultDelivery {
         for path in (staleFiles ?? [:]).keys where obstacle == nil {
             if try await !send("DELETE", path, accepting: [403]) { obstacle = "its key may not delete objects" }
         }
-        return warnings(obstacle, overwritten: newFiles.keys.count { existingFiles?[$0] != nil }, staleFiles: staleFiles)
+        return warnings(
+            obstacle,
+            overwritten: newFiles.keys.count { existingFiles?[$0] != nil },
+            staleFiles: staleFiles
+        )
             + (links.isEmpty ? [] : ["Storage cannot hold links; \(links.count) are left out."])
     }
 
@@ -110,7 +116,9 @@ struct ResultDelivery {
         guard staleFiles.values.allSatisfy({ $0 + BucketListing.timeResolution >= function.submitted }) else {
             return "its folder has files that are older than the function"
         }
-        if !staleFiles.isEmpty, (try? await hasInputsBelow()) != false { return "other inputs may have results below it" }
+        if !staleFiles.isEmpty, (try? await hasInputsBelow()) != false {
+            return "other inputs may have results below it"
+        }
         return nil
     }
 

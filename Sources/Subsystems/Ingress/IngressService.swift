@@ -143,8 +143,13 @@ package actor IngressService: Service, ProxyTrafficSource {
             let state = await replica.state
             // The proxy sees the responses, so it serves a restricted service only within that service's sites.
             let localNode = state.node(node)
-            let services = state.services.filter { $0.allowedSites == nil || localNode?.isInAllowedSites($0.allowedSites) == true }
-            let newConfiguration = ProxyConfiguration(services, certificates: await certificates.want(services, state.secrets))
+            let services = state.services.filter {
+                $0.allowedSites == nil || localNode?.isInAllowedSites($0.allowedSites) == true
+            }
+            let newConfiguration = ProxyConfiguration(
+                services,
+                certificates: await certificates.want(services, state.secrets)
+            )
             guard newConfiguration != configuration || isRetryDue else { continue }
             timer?.cancel()
             configuration = newConfiguration

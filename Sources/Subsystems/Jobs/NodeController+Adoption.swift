@@ -29,7 +29,9 @@ extension NodeController {
                 await self.runner(for: own.record.id).adopt(own.container, own.record, stored: stored)
             }
         }
-        try await missingJobs.concurrentMap(limit: limit) { await self.runner(for: $0.id).reportGone($0, stored: stored) }
+        try await missingJobs.concurrentMap(limit: limit) {
+            await self.runner(for: $0.id).reportGone($0, stored: stored)
+        }
         if let storeProblem {
             logger.error("checkpoints.absent", metadata: ["reason": "\(storeProblem)"])
         } else {

@@ -47,7 +47,9 @@ extension NodeController {
             for job in startedJobs { runners[job]?.operation = nil }
             // Reconciling starts the jobs or frees their claims. The task is detached, so that its writes are not
             // attributed to the submitter.
-            if !startedJobs.isEmpty { Task.detached(name: "job.begin") { [startedJobs] in await self.reconcile(startedJobs) } }
+            if !startedJobs.isEmpty {
+                Task.detached(name: "job.begin") { [startedJobs] in await self.reconcile(startedJobs) }
+            }
         }
         let outcomes = try await replica.propose(batch + leases, in: term)
         return positions.map { outcomes[$0] }

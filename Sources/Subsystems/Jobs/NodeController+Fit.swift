@@ -9,7 +9,8 @@ extension NodeController {
         let network = job.hasOnlyLoopback ? "\(job.name) gets \(JobEvent.onlyLoopbackText)" : nil
         let checkpoints = job.checkpointObstacle.map { "\(job.name) cannot be checkpointed or migrated: \($0)" }
         let savesSeveralGPUs = job.resources.gpus > 1 && !job.resources.hasUnsavableGPUs
-        let gpus = savesSeveralGPUs ? "\(job.name) has several GPUs, and may not survive a restore; test a restore early" : nil
+        let gpus =
+            savesSeveralGPUs ? "\(job.name) has several GPUs, and may not survive a restore; test a restore early" : nil
         let warnings = [cpuWarning(job, state), network, gpus, job.needsHostAccess ? checkpoints : nil].compactMap(
             \.self
         )

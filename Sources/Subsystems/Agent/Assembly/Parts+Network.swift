@@ -49,7 +49,9 @@ extension Parts {
             ]
         ) {
             guard let host = cluster.advertised?.host else { return nil }
-            if let cached = resolved.withLock(\.self), cached.host == host, cached.address != nil { return cached.address }
+            if let cached = resolved.withLock(\.self), cached.host == host, cached.address != nil {
+                return cached.address
+            }
             let address = try underlay(of: host)
             resolved.withLock { $0 = (host, address) }
             return address
@@ -63,8 +65,12 @@ extension Parts {
 func underlay(of host: String) throws -> IPAddress? {
     let resolvedAddress = try SocketAddress.makeAddressResolvingHost(host, port: 0).ipAddress.flatMap { IPAddress($0) }
     // Debian's /etc/hosts maps a machine's own name to a loopback address, which other nodes cannot use.
-    if IPAddress(host) == nil, let resolvedAddress, resolvedAddress.ipv4?.isUnicastHost == false || resolvedAddress == IPAddress("::1") {
-        throw LoopbackAddressError(description: "\(host) is \(resolvedAddress) on this machine, which other nodes cannot reach")
+    if IPAddress(host) == nil, let resolvedAddress,
+        resolvedAddress.ipv4?.isUnicastHost == false || resolvedAddress == IPAddress("::1")
+    {
+        throw LoopbackAddressError(
+            description: "\(host) is \(resolvedAddress) on this machine, which other nodes cannot reach"
+        )
     }
     return resolvedAddress
 }

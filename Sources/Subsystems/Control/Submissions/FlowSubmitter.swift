@@ -68,7 +68,10 @@ struct FlowSubmitter: Sendable {
         all[0].flow?.steps = nil
         all[0].flow?.templates = jobs.map(\.id)
         all[0] = try await resolved(all[0], after: [])
-        all[0].admission = AdmissionSummary(verdict: .bestEffort, reason: "\(sizeMessage) \(all[0].admission?.reason ?? "")")
+        all[0].admission = AdmissionSummary(
+            verdict: .bestEffort,
+            reason: "\(sizeMessage) \(all[0].admission?.reason ?? "")"
+        )
         for position in all.indices.dropFirst() {
             let jobName = all[position].specification.name
             let reason = "It runs in each run of '\(name)', as \(jobName)[NUMBER]."
@@ -132,7 +135,8 @@ struct FlowSubmitter: Sendable {
             let tasks = array.indices.count == 1 ? "one task" : "\(array.indices.count) tasks"
             sentences.append("It has \(tasks)\(array.atOnce.map { ", \($0) at once" } ?? "").")
         }
-        if earlier.isEmpty, var plan = await controller.estimator.admission(ofArray: result, mayGuarantee: mayGuarantee) {
+        if earlier.isEmpty, var plan = await controller.estimator.admission(ofArray: result, mayGuarantee: mayGuarantee)
+        {
             guard !plan.verdict.isAdmitted else {
                 plan.reason = ([plan.reason] + sentences).joined(separator: " ")
                 result.admission = plan
@@ -165,8 +169,10 @@ struct FlowSubmitter: Sendable {
         let found = try await replica.resolve(reference, for: viewer)
         // A mistyped name such as `a` may match the prefix of some job's ID.
         let baseName = String(reference.prefix { $0 != "[" })
-        let isNumber = JobNumber(baseName) != nil && !found.id.rawValue.hasPrefix(baseName) || Int(baseName) ?? 0 == found.number
-        guard found.specification.name.prefix(while: { $0 != "[" }) == baseName || baseName.count >= 12 || isNumber else {
+        let isNumber =
+            JobNumber(baseName) != nil && !found.id.rawValue.hasPrefix(baseName) || Int(baseName) ?? 0 == found.number
+        guard found.specification.name.prefix(while: { $0 != "[" }) == baseName || baseName.count >= 12 || isNumber
+        else {
             throw Refusal(.notFound, "There is no job of that name. Write a whole name or ID.")
         }
         let (record, index) = try await lookup.arrayOrItself(found)

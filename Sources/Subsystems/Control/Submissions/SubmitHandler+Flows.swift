@@ -39,7 +39,8 @@ extension SubmitHandler {
         }
         guard let record else { throw Refusal(.conflict, "Not accepted.") }
         // Report the admission result of the array's deadline, since the array's own message only counts its tasks.
-        let deadlineMessage = record.tasks != nil && record.specification.objective != nil ? record.admission?.reason : nil
+        let deadlineMessage =
+            record.tasks != nil && record.specification.objective != nil ? record.admission?.reason : nil
         let warning = await sizeWarning(work)
         return .with {
             $0.sizeWarning = warning
@@ -50,7 +51,8 @@ extension SubmitHandler {
             if let estimate = dryRun?.estimate { $0.estimate = estimate.wire }
             if let reason = record.waitReason ?? dryRun?.reason?.reason { $0.waitReason = reason.wire }
             let wait = dryRun?.reason.map { " \($0.message)" } ?? ""
-            $0.waitsFor = (record.hasAdmittedDeadline ? "" : "Was submitted. ") + (deadlineMessage ?? record.message + wait)
+            $0.waitsFor =
+                (record.hasAdmittedDeadline ? "" : "Was submitted. ") + (deadlineMessage ?? record.message + wait)
         }
     }
 
@@ -60,7 +62,8 @@ extension SubmitHandler {
         _ call: RPCCall
     ) async throws -> (JobRecord?, DryRun?) {
         var newJobs = try await submissions(of: work, .submission, call)
-        if !request.allowInfeasible, let (cause, message) = await obstacle(to: newJobs, searches: request.refuseMissing) {
+        if !request.allowInfeasible, let (cause, message) = await obstacle(to: newJobs, searches: request.refuseMissing)
+        {
             throw RPCFailure.infeasible(nil, cause: Reason(cause, node: node.node), message)
         }
         newJobs[0].idempotencyKey = request.idempotencyKey.isEmpty ? nil : request.idempotencyKey
@@ -77,7 +80,9 @@ extension SubmitHandler {
         let remark = try await checks.dryRun(newJobs, mayBeSubmitted: maySubmit)
         var admission = newJobs[0].admission
         let dryRun = await forecaster.dryRun(ofArray: newJobs[0], isThorough: true)
-        if newJobs[0].specification.objective == nil, let wait = dryRun?.reason { admission?.reason += " \(wait.message)" }
+        if newJobs[0].specification.objective == nil, let wait = dryRun?.reason {
+            admission?.reason += " \(wait.message)"
+        }
         admission?.reason += remark
         if let reason = await obstacle(to: newJobs, searches: maySubmit)?.message {
             admission = AdmissionSummary(verdict: .infeasible, reason: reason)

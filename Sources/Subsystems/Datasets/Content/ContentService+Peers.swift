@@ -96,7 +96,9 @@ extension ContentService {
                             progress.note(total - size + pipeline.received, of: total)
                         }
                     }
-                    let metadata: Logger.Metadata = ["version": "\(version.id)", "from": "\(source)", "bytes": "\(size)"]
+                    let metadata: Logger.Metadata = [
+                        "version": "\(version.id)", "from": "\(source)", "bytes": "\(size)",
+                    ]
                     self.logger.info("dataset.fetched", metadata: metadata)
                 }
             }

@@ -88,7 +88,9 @@ extension ClusterState {
             let key = MountKey.volume(mount.name, of: job.submitter)
             let name = "volume '\(mount.name)'"
             let storage = folder.storage
-            paths.append(RequiredPath(key: key, path: mountSentinel(storage), absence: .storage(storage.name), name: name))
+            paths.append(
+                RequiredPath(key: key, path: mountSentinel(storage), absence: .storage(storage.name), name: name)
+            )
             if folder.volume.measurement != nil {
                 paths.append(RequiredPath(key: key, path: folder.path, absence: .ambiguous, name: name))
             }

@@ -12,7 +12,9 @@ package final class MountMonitor: Sendable {
     private let faults = Mutex<[MountFault]>([])
 
     /// Creates a monitor that checks each path with `probe`, which must throw only when it is cancelled.
-    package init(probe: @escaping @Sendable (String) async throws -> PathState = { _ in .present }) { self.probe = probe }
+    package init(probe: @escaping @Sendable (String) async throws -> PathState = { _ in .present }) {
+        self.probe = probe
+    }
 
     /// The node labels with which placement keeps the affected jobs away.
     package var labels: [Label] { MountKey.labels(for: faults.withLock { $0.map(\.key) }) }
@@ -45,8 +47,12 @@ package final class MountMonitor: Sendable {
         var seen: Set<String> = []
         for job in jobs {
             for requiredPath in state.requiredPaths(of: job, on: node) where seen.insert(requiredPath.path).inserted {
-                let pathState = try await CurrentJob.$id.withValue(job.id) { [probe] in try await probe(requiredPath.path) }
-                if case .unresponsive = pathState { remember(MountFault(need: requiredPath, state: pathState, job: job.id)) }
+                let pathState = try await CurrentJob.$id.withValue(job.id) { [probe] in
+                    try await probe(requiredPath.path)
+                }
+                if case .unresponsive = pathState {
+                    remember(MountFault(need: requiredPath, state: pathState, job: job.id))
+                }
             }
         }
     }

@@ -68,7 +68,8 @@ package final class PathProbe: Sendable {
 
     /// The first path that is missing; nil if all exist, or if the check times out.
     func firstMissing(of paths: [String], within limit: Duration = .seconds(2)) async -> String? {
-        guard !paths.isEmpty, lookups.withLock({ $0.values.count { $0.hungMount == nil } }) < Self.concurrentLookupLimit else {
+        guard !paths.isEmpty, lookups.withLock({ $0.values.count { $0.hungMount == nil } }) < Self.concurrentLookupLimit
+        else {
             return nil
         }
         let search = Task<String?, any Error>(name: "paths.search") {

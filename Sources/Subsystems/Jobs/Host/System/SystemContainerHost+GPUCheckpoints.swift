@@ -150,7 +150,8 @@ extension SystemContainerHost: GPUCheckpointHost {
         var mapping: [String: String] = [:]
         if stored.processes == nil { mapping = try await gpuMapping(stored, onto: indexes, processes: processes) }
         let transition = GPUTransition(processes, to: .running(devices: mapping), timeouts: gpuTimeouts(stored))
-        let resumedCount = try await helper.carryOut(transition, isMember: { try group.processes().contains($0) }) { request in
+        let resumedCount = try await helper.carryOut(transition, isMember: { try group.processes().contains($0) }) {
+            request in
             // Restoring onto a device without enough free memory would corrupt the process.
             if case .restore = request { _ = try await gpuMapping(stored, onto: indexes, processes: processes) }
         }
