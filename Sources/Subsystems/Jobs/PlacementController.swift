@@ -47,7 +47,9 @@ struct ReservationController: LeaderController {
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
         guard !view.state.shares.reservations.isEmpty else { return [] }
-        return ReservationPlan.commands(view.state, suspects: view.unresponsiveNodes, now: view.now).map { .propose($0) }
+        return ReservationPlan.commands(view.state, suspects: view.unresponsiveNodes, now: view.now).map {
+            .propose($0)
+        }
     }
 }
 

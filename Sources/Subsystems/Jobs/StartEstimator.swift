@@ -93,7 +93,13 @@ package actor StartEstimator: Service {
         let suspects = suspects
         let now = now()
         return await Self.inBackground {
-            Placement.admission(ofArray: submission, mayGuarantee: mayGuarantee, in: state, suspects: suspects, now: now)
+            Placement.admission(
+                ofArray: submission,
+                mayGuarantee: mayGuarantee,
+                in: state,
+                suspects: suspects,
+                now: now
+            )
         }
     }
 
@@ -120,7 +126,8 @@ package actor StartEstimator: Service {
     /// and end the refusal's message.
     package func requireDeadlinesKept(by commands: [Command], outcome: String, remedy: String) async throws {
         await syncScheduler()
-        guard let conflict = await Self.inBackground({ [scheduler] in scheduler.admittedJob(brokenBy: commands) }) else {
+        guard let conflict = await Self.inBackground({ [scheduler] in scheduler.admittedJob(brokenBy: commands) })
+        else {
             return
         }
         guard await replica.visibility.includes(conflict.admittedJob) else {

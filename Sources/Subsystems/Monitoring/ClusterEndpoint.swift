@@ -76,7 +76,9 @@ package struct ClusterEndpoint: Sendable {
         let leader = NodeID(rawValue: name)
         guard !localServices.isEmpty, !name.isEmpty, leader != own.node else { return localServices }
         let leaderServices = try? await link.call(.serviceList, .init(), on: leader, timeout: .seconds(2)).services
-        guard let leaderServices, await replica.state.visibility(for: user.viewer).isRestricted else { return leaderServices ?? localServices }
+        guard let leaderServices, await replica.state.visibility(for: user.viewer).isRestricted else {
+            return leaderServices ?? localServices
+        }
         // The leader answered with this agent's permissions, so remove the services that the user may not see.
         return leaderServices.filter { service in localServices.contains { $0.id == service.id } }
     }

@@ -90,7 +90,9 @@ struct LogArchive: Sendable {
         _ present: () -> [(incarnation: Incarnation, folder: String)]
     ) -> [(incarnation: Incarnation, folder: String)] {
         let liveLogs = present()
-        let archived = incarnations(of: job).filter { incarnation in !liveLogs.contains { $0.incarnation == incarnation } }
+        let archived = incarnations(of: job).filter { incarnation in
+            !liveLogs.contains { $0.incarnation == incarnation }
+        }
         return (archived.map { ($0, "\(folder)/\(job)/\($0)") } + liveLogs).sorted { $0.incarnation < $1.incarnation }
     }
 

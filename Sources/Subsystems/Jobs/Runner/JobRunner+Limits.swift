@@ -32,7 +32,12 @@ extension JobRunner {
         if let refused {
             let previousLimit = status.memoryLimit ?? record.specification.resources.memory
             // A memory limit of zero means none.
-            let undo = Resize(job: record.id, memory: previousLimit ?? .zero, by: UserID(rawValue: node.rawValue), time: now())
+            let undo = Resize(
+                job: record.id,
+                memory: previousLimit ?? .zero,
+                by: UserID(rawValue: node.rawValue),
+                time: now()
+            )
             // After a restore the current limit may be unknown. Revert to the job file's limit only if that is larger.
             let isLarger = previousLimit.map { $0 > refused } ?? true
             guard status.memoryLimit != nil || isLarger else { return failure }

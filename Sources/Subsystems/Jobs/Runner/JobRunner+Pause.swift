@@ -18,7 +18,9 @@ extension JobRunner {
         guard !isReported || !isApplied else { return false }
         operate(.pause) { [self] in
             guard !isReported, isApplied || !shouldPause else { return await setPaused(shouldPause, of: key) }
-            await report([.steer(.frozen(job: key.job, incarnation: key.incarnation, isFrozen: shouldPause, time: now()))])
+            await report([
+                .steer(.frozen(job: key.job, incarnation: key.incarnation, isFrozen: shouldPause, time: now()))
+            ])
         }
         return true
     }

@@ -62,7 +62,9 @@ package actor UnknownDataService: Service {
         nextScan = .now + .seconds(600)
         let reply = await list("")
         let kinds = Set(reply.items.compactMap(\.kind))
-        if !kinds.isSubset(of: foundKinds) { logger.warning("unknown.kept", metadata: ["items": "\(reply.items.count)"]) }
+        if !kinds.isSubset(of: foundKinds) {
+            logger.warning("unknown.kept", metadata: ["items": "\(reply.items.count)"])
+        }
         foundKinds = kinds
         if !kinds.isEmpty || !reply.warnings.isEmpty { nextScan = min(nextScan, .now + .seconds(30)) }
     }
@@ -99,7 +101,8 @@ package actor UnknownDataService: Service {
             case .delete:
                 try await store.delete(item)
                 logger.notice("unknown.deleted", metadata: ["item": "\(item.id)"])
-            case .list, .UNRECOGNIZED: throw RPCFailure(.unimplemented, "node \(node) does not support this operation; upgrade it")
+            case .list, .UNRECOGNIZED:
+                throw RPCFailure(.unimplemented, "node \(node) does not support this operation; upgrade it")
             }
         } catch { throw RPCFailure(refusing: error) ?? RPCFailure(.conflict, "node \(node): \(error)") }
         return reply
@@ -168,7 +171,9 @@ extension WireUnknownReply {
         }
         var reply = self
         reply.items = Array(items.sorted { rank($0) < rank($1) }.prefix(UnknownDataService.itemLimit))
-        if reply.items.count < items.count { reply.warnings.append("The list is truncated to \(UnknownDataService.itemLimit) items.") }
+        if reply.items.count < items.count {
+            reply.warnings.append("The list is truncated to \(UnknownDataService.itemLimit) items.")
+        }
         reply.warnings = Array(Set(reply.warnings).sorted().prefix(100))
         return reply
     }

@@ -40,7 +40,8 @@ package struct UnknownCheckpoints: UnknownDataStore {
     }
 
     package func adoptionRecord(of item: WireUnknownItem) async throws -> Data {
-        let completeCheckpoints = try await records()[JobID(rawValue: item.name)]?.filter { $0.state == .complete } ?? []
+        let completeCheckpoints =
+            try await records()[JobID(rawValue: item.name)]?.filter { $0.state == .complete } ?? []
         return try JSONEncoder().encode(completeCheckpoints.map { CatalogEntry($0, on: node, completedIterations: 0) })
     }
 

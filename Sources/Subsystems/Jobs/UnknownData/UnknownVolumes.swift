@@ -39,7 +39,9 @@ package actor UnknownVolumes: UnknownDataStore {
         }
         let deadline = ContinuousClock.now + .seconds(10)
         while let pendingStorage = storages.first(where: { rootsBeingListed.contains($0.root) }) {
-            guard .now < deadline else { throw RPCFailure(.unavailable, "storage '\(pendingStorage.name)' does not answer") }
+            guard .now < deadline else {
+                throw RPCFailure(.unavailable, "storage '\(pendingStorage.name)' does not answer")
+            }
             try await Task.sleep(for: .milliseconds(20))
         }
         // A volume may have been created or deleted meanwhile.

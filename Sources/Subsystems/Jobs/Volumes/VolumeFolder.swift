@@ -27,7 +27,9 @@ struct VolumeFolder: Sendable {
         // Any user of any image may write. The parent folders keep out the node's users.
         try FileSystem.setMode(path, 0o777)
         // The folder must be durable before the volume's record says that it exists.
-        for created in [storage.root, FileSystem.parent(of: path), path] { try FileSystem.synchronizeFolder(of: created) }
+        for created in [storage.root, FileSystem.parent(of: path), path] {
+            try FileSystem.synchronizeFolder(of: created)
+        }
     }
 
     /// Throws if the owner has an unrecorded folder from an earlier volume with the same name.
