@@ -46,7 +46,9 @@ package struct Notifier: Sendable {
         of job: JobRecord,
         to decrypted: JobSpecification.Notify? = nil
     ) async -> Outcome {
-        guard let notify = decrypted ?? job.specification.notify else { return .refused("the job requests no notification") }
+        guard let notify = decrypted ?? job.specification.notify else {
+            return .refused("the job requests no notification")
+        }
         // Check again: the job may have been submitted to a leader with other rules.
         if let refusal = rules.refusal(of: notify, by: notification.channel) { return .refused(refusal) }
         let key = "\(job.id).\(notification.end.rawValue)"

@@ -45,7 +45,10 @@ enum JobPort {
             guard localAddress.count == 2, UInt16(localAddress[1], radix: 16) == port else { return nil }
             var bytes = ByteBuffer()
             for start in stride(from: 0, to: localAddress[0].count, by: 8) {
-                bytes.writeInteger(UInt32(localAddress[0].dropFirst(start).prefix(8), radix: 16) ?? 0, endianness: .host)
+                bytes.writeInteger(
+                    UInt32(localAddress[0].dropFirst(start).prefix(8), radix: 16) ?? 0,
+                    endianness: .host
+                )
             }
             let address =
                 localAddress[0].allSatisfy { $0 == "0" }

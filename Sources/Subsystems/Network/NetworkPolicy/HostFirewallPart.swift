@@ -37,7 +37,9 @@ package actor HostFirewallPart: NetworkPart {
                 HostRule("INPUT", "-d \(plan.settings.gateway)/32 -p \($0) -m \($0) --dport \(port)", isIPv4Only: true)
             }
         }
-        if let lastApplied, lastApplied.rules == rules, lastApplied.at.duration(to: .now) < Self.checkInterval { return }
+        if let lastApplied, lastApplied.rules == rules, lastApplied.at.duration(to: .now) < Self.checkInterval {
+            return
+        }
         try await firewall.allow(rules)
         lastApplied = (rules, .now)
     }

@@ -44,7 +44,10 @@ private struct NetworkPolicyEndpoint: Sendable {
     let replica: Replica
     let now: @Sendable () -> Timestamp
 
-    private static let alreadyRemoved = RPCFailure(.conflict, "it was added, but has already been removed; add it again")
+    private static let alreadyRemoved = RPCFailure(
+        .conflict,
+        "it was added, but has already been removed; add it again"
+    )
 
     func addRule(_ request: WireSiteRule, _ call: RPCCall) async throws -> WireSiteRule {
         func read<Value: LosslessStringConvertible>(_ text: String, _ forms: String) throws -> Value {

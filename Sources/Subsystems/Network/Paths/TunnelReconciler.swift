@@ -104,7 +104,11 @@ struct TunnelReconciler {
             set.dropOldKey()
             context.logger.info("tunnel.key.replaced")
         }
-        var desired = TunnelSet.DesiredState(prefixes: prefixes, mtu: plan.settings.mtu, address: IPAddress(plan.own.address))
+        var desired = TunnelSet.DesiredState(
+            prefixes: prefixes,
+            mtu: plan.settings.mtu,
+            address: IPAddress(plan.own.address)
+        )
         for (node, known) in peerAdverts where known.attachment.site != plan.own.site {
             desired.keys[known.attachment.site, default: [:]][node] = known.keys
         }
@@ -122,7 +126,9 @@ struct TunnelReconciler {
         var routes: Set<KernelRoute> = []
         for (site, prefixes) in prefixes {
             guard let device = exits[site].flatMap({ set.tunnels[$0] })?.device else { continue }
-            routes.formUnion(prefixes.map { KernelRoute($0, device: device, source: $0.address.isIPv6 ? ipv6Source : ipv4Source) })
+            routes.formUnion(
+                prefixes.map { KernelRoute($0, device: device, source: $0.address.isIPv6 ? ipv6Source : ipv4Source) }
+            )
         }
         if let routed, routed.routes == routes, ProbeLoop.now - routed.at < .seconds(5) { return }
         routed = nil

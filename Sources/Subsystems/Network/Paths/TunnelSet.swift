@@ -129,7 +129,9 @@ struct TunnelSet {
         _ desired: DesiredState
     ) throws {
         // A gateway that advertises another one's key must not replace that peer on the interface.
-        let usedDevices = Set(tunnels.filter { $0.value.site == site || $0.key.far.key == id.far.key }.map(\.value.device))
+        let usedDevices = Set(
+            tunnels.filter { $0.value.site == site || $0.key.far.key == id.far.key }.map(\.value.device)
+        )
         let device = try devices.first { $0.key == own && !usedDevices.contains($0.name) } ?? addDevice(own, desired)
         tunnels[id] = OpenTunnel(
             device: device.name,

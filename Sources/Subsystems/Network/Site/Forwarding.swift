@@ -11,10 +11,14 @@ struct Forwarding {
     let path: String
 
     var hasSaved: Bool { FileSystem.exists(path) }
-    var familiesThatWereOff: [String] { changedSysctls.filter(Self.forwardingSysctls.contains).map { String($0.prefix(4)) } }
+    var familiesThatWereOff: [String] {
+        changedSysctls.filter(Self.forwardingSysctls.contains).map { String($0.prefix(4)) }
+    }
 
     /// The sysctls that Godwit has changed.
-    private var changedSysctls: [String] { ((try? FileSystem.readText(path)) ?? "").split(separator: "\n").map(String.init) }
+    private var changedSysctls: [String] {
+        ((try? FileSystem.readText(path)) ?? "").split(separator: "\n").map(String.init)
+    }
 
     /// Records which sysctls ``enable()`` will change, unless that is recorded already.
     func saveOriginal() throws {

@@ -82,9 +82,11 @@ final class GatewayFailover: Sendable {
 
     var problems: [String] {
         state.withLock { state in
-            let silentGateways = state.lastHeartbeats.filter { $0.value.duration(to: .now) > .seconds(10) }.keys.sorted()
+            let silentGateways = state.lastHeartbeats.filter { $0.value.duration(to: .now) > .seconds(10) }.keys
+                .sorted()
             // A single dead gateway is reported by the other gateways, not by every worker.
-            let isReported = !silentGateways.isEmpty && (state.own.isGateway || silentGateways.count == state.lastHeartbeats.count)
+            let isReported =
+                !silentGateways.isEmpty && (state.own.isGateway || silentGateways.count == state.lastHeartbeats.count)
             let names = silentGateways.map(\.rawValue).joined(separator: ", ")
             let line = "It receives nothing from gateway \(names). Allow UDP port \(NetworkNames.port) within the site."
             return [state.failure, isReported ? line : nil].compactMap(\.self)

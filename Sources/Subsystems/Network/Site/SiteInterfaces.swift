@@ -104,7 +104,9 @@ struct SiteInterfaces {
         try kernel.ensureLink(name, .macvlan(parent: parent.index), mtu: parent.mtu)
         // The reverse path filter drops all packets to an interface without an address, as during a failover.
         try kernel.setAddresses([IPAddress(plan.own.address)], on: name)
-        guard let link = try kernel.link(name) else { throw NetworkProblem("Another program has removed the interface \(name).") }
+        guard let link = try kernel.link(name) else {
+            throw NetworkProblem("Another program has removed the interface \(name).")
+        }
         return FloatingInterface(link: name, hardwareAddress: link.hardwareAddress, addresses: [address])
     }
 }
