@@ -167,17 +167,17 @@ final class InMemoryCheckpointStore: CheckpointStore {
         return record
     }
 
-    func absence() async -> String? { state.withLock(\.absence) }
+    func mountProblem() async -> String? { state.withLock(\.absence) }
 
     func catalog() async throws -> [CheckpointRecord] {
-        guard await absence() == nil else { return [] }
+        guard await mountProblem() == nil else { return [] }
         return state.withLock { $0.records.values.sorted { ($0.job, $0.generation) < ($1.job, $1.generation) } }
     }
 
     func check(job: JobID, generation: CheckpointGeneration) async throws {
         let key = Key(job: job, generation: generation)
         let (record, damage) = state.withLock { ($0.records[key], $0.indexDamage[key]) }
-        if let absence = await absence() { throw RestoreProblem.unavailable(reason: absence) }
+        if let absence = await mountProblem() { throw RestoreProblem.unavailable(reason: absence) }
         if let damage { throw RestoreProblem.damaged(reason: damage) }
         if record == nil { throw RestoreProblem.damaged(reason: "its files are gone") }
     }
@@ -384,7 +384,7 @@ final class InMemoryCheckpointStore: CheckpointStore {
         let store: InMemoryCheckpointStore
         let key: Key
         let held: [CheckpointGeneration] = []
-        let spared: UInt64 = 0
+        let reusedBytes: UInt64 = 0
         private let count = Mutex(UInt64(0))
         private let begun = Mutex<(seal: ImageSeal?, kept: UInt64)>((nil, 0))
         var kept: UInt64 { begun.withLock(\.kept) }

@@ -131,7 +131,7 @@ struct OtherNodesTests {
         var state = ClusterState()
         _ = state.apply(Bench().submission(JobID(rawValue: "j")))
         let record = try #require(state.jobs.first)
-        let places = JobPlaces(
+        let places = JobNodeHistory(
             of: record,
             history: [
                 decision(.placed, "Goes to n5, the only node that can run it now (0 of 2 vCPUs promised)."),
@@ -145,19 +145,19 @@ struct OtherNodesTests {
             among: nodes
         )
         #expect(places.nodes.map(\.rawValue) == ["n5", "n3", "n2", "n1"])
-        #expect(places.certain.map(\.rawValue).sorted() == ["n1", "n2", "n3"])
+        #expect(places.nodesWithData.map(\.rawValue).sorted() == ["n1", "n2", "n3"])
         #expect(places.stays.map(\.node.rawValue) == ["n5", "n1", "n3", "n2", "n1"])
         #expect(places.stays.map(\.until?.seconds) == [nil, 200, nil, nil, nil])
         #expect(places.stays.map(\.from?.seconds) == [nil, nil, nil, nil, 200])
         let cause = "Node n5 is lost: it has not answered. It goes on from checkpoint 1, which is on node n4."
-        let loss = JobPlaces(of: record, history: [decision(.restarted, cause)], among: nodes)
+        let loss = JobNodeHistory(of: record, history: [decision(.restarted, cause)], among: nodes)
         #expect(loss.lost.map(\.rawValue) == ["n5"])
 
         // With a reason, the sentence does not count.
         var history = [decision(.migrated, cause), decision(.restarted, cause)]
         history[0].reason = Reason(.migrationResumed, node: nodes[1], names: ["source": "n1"])
         history[1].reason = Reason(.nodeLost, node: nodes[1])
-        let coded = JobPlaces(of: record, history: history, among: nodes)
+        let coded = JobNodeHistory(of: record, history: history, among: nodes)
         #expect(coded.nodes == [nodes[0], nodes[1]] && coded.lost == [nodes[1]])
     }
 
@@ -173,13 +173,13 @@ struct OtherNodesTests {
         (record.node, record.incarnationStarted) = (machine, Timestamp(seconds: 10))
         var arrival = Decision(time: Timestamp(seconds: 30), job: record.id, kind: .migrated, sentence: "Migrated.")
         arrival.reason = Reason(.migrationResumed, node: machine, names: ["source": "burst-2"])
-        let places = JobPlaces(of: record, history: [arrival], among: [machine, keeper], machines: machines)
+        let places = JobNodeHistory(of: record, history: [arrival], among: [machine, keeper], machines: machines)
         #expect(places.stays.map(\.node) == [machine])
         #expect(places.unfetched.isEmpty)
 
         var loss = MachineDecision(revision: machines.revision, time: Timestamp(seconds: 40))
         loss.keepers = [OutputKeeper(machine: machine, keeper: machine, until: loss.time)]
         try machines.take(loss)
-        #expect(JobPlaces(of: record, history: [arrival], among: [machine], machines: machines).unfetched == [machine])
+        #expect(JobNodeHistory(of: record, history: [arrival], among: [machine], machines: machines).unfetched == [machine])
     }
 }

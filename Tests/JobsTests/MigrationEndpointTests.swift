@@ -49,7 +49,7 @@ struct MigrationEndpointTests {
     @Test func `A slow dump is not reported as missing`() async {
         let endpoint = makeEndpoint(dumpTimeout: .milliseconds(5))
         #expect(await ask(endpoint) == .notFound)
-        endpoint.learn(Self.move, of: Self.key.job)
+        endpoint.update(Self.move, of: Self.key.job)
         #expect(await ask(endpoint) == .unavailable)
         endpoint.withdraw(Self.key)
         #expect(await ask(endpoint) == .notFound)
@@ -60,7 +60,7 @@ struct MigrationEndpointTests {
             let endpoint = makeEndpoint()
             async let answer = ask(endpoint)
             await whenAsked(endpoint)
-            endpoint.learn(Self.move, of: Self.key.job)
+            endpoint.update(Self.move, of: Self.key.job)
             await whenAsked(endpoint)
             endpoint.offer(dump, memory: nil, Self.key)
             #expect(await answer == nil)
@@ -71,7 +71,7 @@ struct MigrationEndpointTests {
     func `A dump is complete only when the job's locks are released`(isReleased: Bool) async throws {
         try await withDump { dump in
             let endpoint = makeEndpoint()
-            endpoint.learn(Self.move, of: Self.key.job)
+            endpoint.update(Self.move, of: Self.key.job)
             endpoint.offer(dump, memory: nil, Self.key) { isReleased }
             #expect(await ask(endpoint) == (isReleased ? nil : .notFound))
         }
@@ -83,23 +83,23 @@ struct MigrationEndpointTests {
 
     @Test func `A waiting request fails at once when the dump is withdrawn`() async {
         let endpoint = makeEndpoint()
-        endpoint.learn(Self.move, of: Self.key.job)
+        endpoint.update(Self.move, of: Self.key.job)
         async let answer = ask(endpoint)
         await whenAsked(endpoint)
         endpoint.withdraw(Self.key)
         #expect(await answer == .notFound)
         // The state, which says the same as before, does not bring it back.
-        endpoint.learn(Self.move, of: Self.key.job)
+        endpoint.update(Self.move, of: Self.key.job)
         #expect(await ask(endpoint) == .notFound)
     }
 
     @Test(arguments: [nil, Migration.sample(4, of: key.job, to: destination)])
     func `A waiting request fails at once when the migration is aborted`(next: Migration?) async {
         let endpoint = makeEndpoint(knownWithin: .milliseconds(5))
-        endpoint.learn(Self.move, of: Self.key.job)
+        endpoint.update(Self.move, of: Self.key.job)
         async let answer = ask(endpoint)
         await whenAsked(endpoint)
-        endpoint.learn(next, of: Self.key.job)
+        endpoint.update(next, of: Self.key.job)
         #expect(await answer == .notFound)
     }
 
@@ -108,15 +108,15 @@ struct MigrationEndpointTests {
             let endpoint = makeEndpoint(knownWithin: .milliseconds(5))
             // An agent that was restarted may hold the container before its state names the move.
             endpoint.offer(dump, memory: nil, Self.key)
-            endpoint.learn(nil, of: Self.key.job)
+            endpoint.update(nil, of: Self.key.job)
             #expect(await ask(endpoint) == .notFound)
-            endpoint.learn(Self.move, of: Self.key.job)
+            endpoint.update(Self.move, of: Self.key.job)
             #expect(await ask(endpoint) == nil)
             #expect(await ask(endpoint, by: Self.stranger) == .notFound)
             let pages = PagesRequest(job: Self.key.job, number: Self.key.number, process: 1, runs: [])
             let failure = await #expect(throws: RPCFailure.self) { try await endpoint.pages(pages, to: Self.stranger) }
             #expect(failure?.message.contains("does not migrate") == true)
-            endpoint.learn(nil, of: Self.key.job)
+            endpoint.update(nil, of: Self.key.job)
             #expect(await ask(endpoint) == .notFound)
         }
     }

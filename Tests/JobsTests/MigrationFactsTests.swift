@@ -14,29 +14,29 @@ struct MigrationFactsTests {
     }
 
     @Test(arguments: [true, false])
-    func `Post-copy is offered only to a destination that supports it`(takesLazily: Bool) async throws {
+    func `Post-copy is offered only to a destination that supports it`(supportsPostCopy: Bool) async throws {
         let endpoint = MigrationEndpoint(bytesPerSecond: 0) { _ in MigrationFacts(memory: .gibibytes(1), isLazy: true) }
         let job = JobID(rawValue: "job1aaaaaaaa")
         let b = NodeID(rawValue: "b")
-        endpoint.learn(.sample(1, of: job, to: b), of: job)
+        endpoint.update(.sample(1, of: job, to: b), of: job)
         var request = MigrationRequest(job: job, number: 1)
         request.isInquiry = true
-        request.takesLazily = takesLazily
+        request.supportsPostCopy = supportsPostCopy
         var told: [Bool] = []
         try await endpoint.send(request, to: b) { part in told.append(try MigrationPart(part.wire).facts.isLazy) }
-        #expect(told == [takesLazily])
+        #expect(told == [supportsPostCopy])
     }
 
     @Test(arguments: [VCPUCount(0.25), nil])
-    func `The destination learns how many vCPUs the job can use`(width: VCPUCount?) async throws {
+    func `The destination learns how many vCPUs the job can use`(usableVCPUs: VCPUCount?) async throws {
         let endpoint = MigrationEndpoint(bytesPerSecond: 0) { _ in MigrationFacts() }
         let job = JobID(rawValue: "job1aaaaaaaa")
         let b = NodeID(rawValue: "b")
-        endpoint.learn(.sample(1, of: job, to: b), of: job, width: width)
+        endpoint.update(.sample(1, of: job, to: b), of: job, usableVCPUs: usableVCPUs)
         var told: [VCPUCount?] = []
         try await endpoint.send(MigrationRequest(job: job, number: 1, isInquiry: true), to: b) { part in
-            told.append(try MigrationPart(part.wire).facts.width)
+            told.append(try MigrationPart(part.wire).facts.usableVCPUs)
         }
-        #expect(told == [width])
+        #expect(told == [usableVCPUs])
     }
 }

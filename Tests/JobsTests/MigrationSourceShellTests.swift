@@ -32,7 +32,7 @@ struct MigrationSourceShellTests {
             proposals: .init(
                 handOver: { _ in .undecided },
                 // The destination has all already: nobody asked this agent for anything before it knew.
-                settle: { .released },
+                resolveOwner: { .released },
                 releaseLocks: { false },
                 keepDump: { false },
                 abort: { _ in }

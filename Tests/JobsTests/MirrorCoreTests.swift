@@ -12,7 +12,7 @@ private struct MirrorSimulation {
     var jobs: [BatchJob] = []
     /// Submissions that have not reached the queue yet.
     var inFlight: [Timestamp] = []
-    var traces = MirrorCore.Traces()
+    var markers = MirrorCore.MarkerFiles()
     var runs = 0
     var made = 0
     var stored = MirrorCore.Journal()
@@ -43,16 +43,16 @@ private struct MirrorSimulation {
         for _ in 0..<arrived { _ = enqueue() }
         for index in jobs.indices.reversed() where happens(0.3) {
             switch jobs[index].state {
-            case .pending where traces.claim == nil:
+            case .pending where markers.claim == nil:
                 jobs[index].state = .running
                 jobs[index].cpus = 4
-                traces.claim = (jobs[index].id, 4, now)
+                markers.claim = (jobs[index].id, 4, now)
                 runs += 1
             case .pending: (jobs[index].state, jobs[index].exitCode) = (.failed, 75)
             case .running:
                 jobs[index].state = code == 0 ? .completed : .failed
                 jobs[index].exitCode = Int(code)
-                traces.exit = (code, now)
+                markers.exit = (code, now)
             default: jobs.remove(at: index)
             }
         }
@@ -86,7 +86,7 @@ private struct MirrorSimulation {
         for step in 0..<2000 {
             let intent: MirrorCore.Intent = step >= cancellation ? .cancel : happens(0.1) ? .unknown : .run
             let effects =
-                intent != lastIntent ? core.receive(intent, now: now) : core.receive(jobs, listed: now, traces, intent)
+                intent != lastIntent ? core.receive(intent, now: now) : core.receive(jobs, listed: now, markers, intent)
             lastIntent = intent
             if carryOut(effects) {
                 stored = core.journal
@@ -159,15 +159,15 @@ struct MirrorCoreTests {
         var core = submitted()
         var job = BatchJob(id: "7", token: "t", state: .timeout)
         job.exitCode = 0
-        let traces = MirrorCore.Traces(claim: ("7", 1, Self.start), exit: (0, Self.start))
-        _ = core.receive([job], listed: Self.start + .seconds(90), traces, .run)
+        let markers = MirrorCore.MarkerFiles(claim: ("7", 1, Self.start), exit: (0, Self.start))
+        _ = core.receive([job], listed: Self.start + .seconds(90), markers, .run)
         #expect(core.journal.end?.exit == .exited(code: 1) && core.journal.progress?.status.state == "timeout")
     }
 
     @Test func aRequeuedJobIsNotOverAlthoughItsScriptHasExited() {
         var core = submitted()
-        let traces = MirrorCore.Traces(claim: ("7", 1, Self.start), exit: (143, Self.start))
-        let effects = core.receive([BatchJob(id: "7", token: "t", state: .pending)], listed: Self.start, traces, .run)
+        let markers = MirrorCore.MarkerFiles(claim: ("7", 1, Self.start), exit: (143, Self.start))
+        let effects = core.receive([BatchJob(id: "7", token: "t", state: .pending)], listed: Self.start, markers, .run)
         #expect(effects.isEmpty && core.journal.end == nil && core.journal.progress?.status.cpus == 0)
     }
 
@@ -175,8 +175,8 @@ struct MirrorCoreTests {
         var core = submitted()
         var job = BatchJob(id: "7", token: "t", state: .failed)
         job.exitCode = 1
-        let traces = MirrorCore.Traces(claim: ("7", 1, Self.start), exit: (0, Self.start))
-        _ = core.receive([job], listed: Self.start + .seconds(90), traces, .run)
+        let markers = MirrorCore.MarkerFiles(claim: ("7", 1, Self.start), exit: (0, Self.start))
+        _ = core.receive([job], listed: Self.start + .seconds(90), markers, .run)
         #expect(core.journal.end?.exit == .exited(code: 1))
     }
 

@@ -244,7 +244,7 @@ struct NodeControllerAdoptionTests {
             from node: NodeID,
             receiving receive: @escaping @Sendable (MigrationPart) async throws -> Void
         ) async throws {
-            try await receive(MigrationPart(facts: MigrationFacts(width: 0.25)))
+            try await receive(MigrationPart(facts: MigrationFacts(usableVCPUs: 0.25)))
         }
 
         func fetchFrames(
@@ -269,7 +269,7 @@ struct NodeControllerAdoptionTests {
         try await bench.start(link: Source(), host: BareHost(bench.host))
         let record = try await bench.until(id, "its migration is declined") { $0.migration == nil }
         #expect(record.state == .running && record.node != Bench.node)
-        #expect(record.failedMigrations?.reason == "\(MissingAbility.migration)")
+        #expect(record.failedMigrations?.reason == "\(UnsupportedHostFeature.migration)")
         await bench.stop()
     }
 

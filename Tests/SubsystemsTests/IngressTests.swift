@@ -67,10 +67,10 @@ struct IngressTests {
         let before = service(instance("x", .running, isReady: true))
         let after = service(instance("x", .running, isReady: true, isRetiring: true))
         func isEnabled(told: ServiceView) -> Bool? {
-            ProxyTraffic(of: after, PoolSample(), told: ProxyConfiguration([told], certificates: [:]))?
+            ProxyTraffic(of: after, PoolSample(), configuration: ProxyConfiguration([told], certificates: [:]))?
                 .servers[JobID(rawValue: "x")]?.isEnabled
         }
         #expect(isEnabled(told: before) == true && isEnabled(told: after) == false)
-        #expect(ProxyTraffic(of: before, PoolSample(), told: ProxyConfiguration()) == nil)
+        #expect(ProxyTraffic(of: before, PoolSample(), configuration: ProxyConfiguration()) == nil)
     }
 }

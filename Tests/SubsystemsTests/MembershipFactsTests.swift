@@ -123,7 +123,7 @@ struct MembershipFactsTests {
 
     /// Seconds after which each of these changes, shown every half second, is told; nil within two hours.
     private static func delay(members: Int = 10, _ change: (inout NodeFactsSummary, Int) -> Void) -> Double? {
-        var pace = NodeFactsPace()
+        var pace = NodeFactsRateLimiter()
         var facts = worker
         let isFirst = pace.mustPublish(facts, memberCount: members, now: start)
         #expect(isFirst)

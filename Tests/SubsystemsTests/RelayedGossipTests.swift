@@ -10,7 +10,7 @@ import Transport
 
 @testable import Gossip
 
-struct RelayedGossipTests {
+struct CrossSiteGossipTests {
     /// Both the port and the links; all but `far` have a way.
     private final class Recorder: PeerRoutes, GossipLink {
         typealias Attempt = @Sendable (PeerApproach) async throws -> RPCClient
@@ -39,14 +39,14 @@ struct RelayedGossipTests {
     @Test func `Gateways with the same address are told apart, and UDP is left for those without a way`() throws {
         let nodes: [(String, UInt16)] = [("a1", 1), ("a2", 2), ("b1", 1), ("c1", 1), ("far", 3)]
         let entries = nodes.map { name, port in
-            RelayedGossip.Entry(
+            CrossSiteGossip.Entry(
                 node: NodeID(rawValue: name),
                 site: SiteID(rawValue: String(name.prefix(1))),
                 endpoint: MemberEndpoint(ipv4: 1, port: port)
             )
         }
         let recorder = Recorder()
-        let gossip = RelayedGossip(own: entries[0].node, site: entries[0].site, ways: recorder)
+        let gossip = CrossSiteGossip(own: entries[0].node, site: entries[0].site, routes: recorder)
         gossip.follow(entries)
         #expect(gossip.endpoint(of: entries[0].node) == entries[0].endpoint)
         let link = gossip.link(beside: recorder, eventLoop: MultiThreadedEventLoopGroup.singleton.next())

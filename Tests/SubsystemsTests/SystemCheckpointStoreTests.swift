@@ -53,11 +53,11 @@ struct SystemCheckpointStoreTests {
                 spaceLimit: .gibibytes(1)
             )
         }
-        #expect(try open().disk.absence() == nil, "nothing was ever kept there")
+        #expect(try open().disk.mountProblem() == nil, "nothing was ever kept there")
         try FileSystem.move(folder, to: state + "/mounted")
         do {
             let store = try open()
-            let absence = try #require(store.disk.absence())
+            let absence = try #require(store.disk.mountProblem())
             #expect(absence.hasPrefix("\(folder) does not hold this node's checkpoints: mount the disk that does."))
             let first = CheckpointGeneration(rawValue: 1)
             await #expect(throws: RestoreProblem.unavailable(reason: absence)) {
@@ -72,12 +72,12 @@ struct SystemCheckpointStoreTests {
             #expect(await store.isNearlyFull())
             #expect(try FileSystem.list(folder) == [".lock"])
             try FileSystem.createFolder(folder + "/lost+found")
-            #expect(store.disk.absence() == absence, "a new disk is not the one that is missed")
+            #expect(store.disk.mountProblem() == absence, "a new disk is not the one that is missed")
             try FileSystem.removeAll(folder + "/lost+found")
             // The disk is mounted over it while the agent runs.
             try FileSystem.move(folder, to: state + "/below")
             try FileSystem.move(state + "/mounted", to: folder)
-            #expect(store.disk.absence() == nil)
+            #expect(store.disk.mountProblem() == nil)
             await #expect(throws: CopyProblem.self) {
                 _ = try await store.outgoing(job: Self.job, generation: first, held: [])
             }
@@ -86,11 +86,11 @@ struct SystemCheckpointStoreTests {
         try FileSystem.removeAll(folder)
         try FileSystem.move(state + "/below", to: folder)
         let disk = CheckpointDisk(folder: folder)
-        let command = try #require(disk.absence()?.split(separator: "`").dropFirst().first).split(separator: " ")
+        let command = try #require(disk.mountProblem()?.split(separator: "`").dropFirst().first).split(separator: " ")
         try #require(command.count == 2 && command[0] == "touch")
         try FileSystem.writeAtomically("", to: String(command[1]))
-        #expect(disk.absence() == nil)
+        #expect(disk.mountProblem() == nil)
         #expect(try FileSystem.list(folder).sorted() == [".disk", ".lock"])
-        #expect(CheckpointDisk(folder: folder).absence() == nil)
+        #expect(CheckpointDisk(folder: folder).mountProblem() == nil)
     }
 }

@@ -138,7 +138,7 @@ struct SystemAgent: Sendable {
                 port: NetworkSettings.isolatedDNSPort
             ),
             userDomain: { try host.userDomains.domain(of: $0) },
-            hasCheckpointDisk: { images.disk.absence() == nil },
+            hasCheckpointDisk: { images.disk.mountProblem() == nil },
             migrationFacts: { host.migrationFacts(of: $0) },
             containers: JobContainers(
                 processes: { host.processes(of: $0) },

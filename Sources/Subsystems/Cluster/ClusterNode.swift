@@ -98,14 +98,14 @@ package final class ClusterNode: CallRouting, Service {
     package func setAdvertisedAddress(_ address: PeerAddress, choice: GatewayAddress? = nil) {
         cache.withLock { $0.gatewayAddress = choice }
         directory.ownAddress = address
-        gossip.isReached(at: address)
+        gossip.setAdvertisedAddress(address)
     }
 
     /// Advertises a different address from now on.
     package func changeAddress(to address: PeerAddress) {
         guard address != advertised else { return }
         directory.ownAddress = address
-        gossip.isReached(at: address)
+        gossip.setAdvertisedAddress(address)
         logger.notice("cluster.address.changed", metadata: ["address": "\(address.text())"])
     }
 
@@ -466,7 +466,7 @@ package final class ClusterNode: CallRouting, Service {
         if leader == replica.member { return .here }
         if let node = leader.flatMap(directory.node(of:)) { return .at(node) }
         let voters = await replica.status.membership.voters
-        let reachableNodes = await gossip.heard()
+        let reachableNodes = await gossip.aliveNodes()
         let state = await replica.state
         let unreachableCount = voters.count { voter in
             let node = state.node(withMember: voter.rawValue)?.node

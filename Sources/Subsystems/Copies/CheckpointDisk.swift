@@ -21,7 +21,7 @@ package final class CheckpointDisk: Sendable {
     /// Explains that the checkpoint disk is missing, with the remedy; nil if it is present.
     ///
     /// It reads both markers at every call, because the disk may be mounted while the agent runs.
-    package func absence() -> String? {
+    package func mountProblem() -> String? {
         lock.withLock { _ in
             do throws(SystemError) {
                 if let expectedID = try name(at: outerMarker) {

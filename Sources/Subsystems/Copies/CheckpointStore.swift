@@ -19,7 +19,7 @@ package protocol CheckpointStore: Sendable {
     /// Explains that the checkpoint disk is not mounted, with the remedy; nil if it is.
     ///
     /// While the disk is absent, nothing can be stored, and a checkpoint that is not found does not count as lost.
-    func absence() async -> String?
+    func mountProblem() async -> String?
     /// Every complete generation, by job.
     func catalog() async throws -> [CheckpointRecord]
     /// Checks that index and data exist and match; throws a `RestoreProblem`.

@@ -174,7 +174,7 @@ actor CopyFetch {
             if UInt64(index.count) == indexLength {
                 let copy = try await openCopy()
                 let dataLength = try await copy.begin(index: index, seal: seal)
-                metrics?.spared.increment(by: Int64(clamping: copy.spared))
+                metrics?.spared.increment(by: Int64(clamping: copy.reusedBytes))
                 guard offset == 0 || earlyByteCount == 0 || copy.kept == earlyByteCount else {
                     receive(.prefixUnusable(number: number))
                     throw CancellationError()

@@ -26,7 +26,7 @@ package protocol IncomingCopy: Sendable {
     /// The earlier generations whose data is on this node and need not be sent.
     var held: [CheckpointGeneration] { get }
     /// The bytes that are reused from those generations; valid after `begin`.
-    var spared: UInt64 { get }
+    var reusedBytes: UInt64 { get }
     /// The bytes that arrived before the index and need not be sent again; valid after `begin`.
     var kept: UInt64 { get }
     /// Checks the index against the catalog's `seal`, and returns the length of the data.
@@ -74,9 +74,9 @@ struct TranslatedIncomingCopy: IncomingCopy {
     let copy: IncomingImage
     let job: JobID
     let generation: CheckpointGeneration
-    let keys: KeyLender
+    let keys: JobKeyProvider
     var held: [CheckpointGeneration] { copy.held }
-    var spared: UInt64 { copy.spared }
+    var reusedBytes: UInt64 { copy.spared }
     var kept: UInt64 { copy.kept }
 
     func begin(index: [UInt8], seal: ImageSeal) async throws -> UInt64 {
@@ -101,6 +101,6 @@ func translated<Result: Sendable>(_ body: () async throws -> Result) async throw
 package struct NoCopies: CopySource {
     package init() {}
     package func obtain(_ job: JobID, _ generation: CheckpointGeneration) async throws {}
-    package func foundDamage(_ job: JobID, _ generation: CheckpointGeneration, reason: String) async -> Bool { false }
+    package func reportDamagedCopy(_ job: JobID, _ generation: CheckpointGeneration, reason: String) async -> Bool { false }
     package func offer(_ job: JobID, _ generation: CheckpointGeneration) async {}
 }

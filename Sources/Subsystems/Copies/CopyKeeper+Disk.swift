@@ -32,7 +32,7 @@ extension CopyKeeper {
         full.withLock { $0 = isFull }
         await deleteStrays(among: storedRecords)
         let state = await replica.state
-        guard state.keepsCopies, await images.absence() == nil else { return }
+        guard state.keepsCopies, await images.mountProblem() == nil else { return }
         let keysOnDisk = Set(storedRecords.map { Key(job: $0.job, generation: $0.generation) })
         scrub.update(keysOnDisk.map { "\($0.job)/\($0.generation)" }, now: .now)
         await reportMissing(keysOnDisk, state)
@@ -146,7 +146,7 @@ extension CopyKeeper {
             metadata: ["job": "\(key.job)", "generation": "\(key.generation)", "reason": "\(reason)"]
         )
         metrics?.damaged.increment()
-        if await foundDamage(key.job, key.generation, reason: reason) {
+        if await reportDamagedCopy(key.job, key.generation, reason: reason) {
             metrics?.replaced.increment()
             return true
         }

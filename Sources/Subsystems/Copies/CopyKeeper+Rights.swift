@@ -15,7 +15,7 @@ extension CopyKeeper {
     /// Encryption is not enough: before state format 8, every node had the key. A checkpoint that is still being
     /// written is exempt, because it is encrypted with its job's own key and is sent before the leader has chosen its
     /// holders.
-    nonisolated func requireNeed(of caller: NodeID, isOwned: Bool, for request: CopyRequest) async throws {
+    nonisolated func requireCheckpointAccess(of caller: NodeID, isOwned: Bool, for request: CopyRequest) async throws {
         guard !request.isGrowing || isOwned else { return }
         // Retry, because the caller may have applied the log entry with its assignment before this node has.
         for _ in 0..<100 {

@@ -20,7 +20,7 @@ extension CopyKeeper {
 
     /// The stored checkpoints with this verdict; nil while the disk is unmounted or the local replica lags.
     func checkpoints(_ verdict: DataVerdict, among stored: [CheckpointRecord]) async -> [CheckpointRecord]? {
-        guard await images.absence() == nil else { return nil }
+        guard await images.mountProblem() == nil else { return nil }
         do { try await unknownJobs.update(checkpointed: Set(stored.map(\.job))) } catch { logSaveFailure(error) }
         guard let unknown = await unknownJobs.all else { return nil }
         let state = await replica.state

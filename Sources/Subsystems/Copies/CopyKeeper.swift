@@ -17,7 +17,7 @@ package protocol CopySource: Sendable {
     /// Returns when a generation is on this node; throws a `RestoreProblem`.
     func obtain(_ job: JobID, _ generation: CheckpointGeneration) async throws
     /// Reports that the local copy is damaged, and returns whether another node has one.
-    func foundDamage(_ job: JobID, _ generation: CheckpointGeneration, reason: String) async -> Bool
+    func reportDamagedCopy(_ job: JobID, _ generation: CheckpointGeneration, reason: String) async -> Bool
     /// Announces a checkpoint that is being written to its likely holders, so that they can start copying.
     func offer(_ job: JobID, _ generation: CheckpointGeneration) async
 }
@@ -74,7 +74,7 @@ package actor CopyKeeper: CopySource, Service {
     }
     private var retries: CopyRetries
     /// Damaged copies that are about to be deleted; they must not satisfy a new request meanwhile.
-    var condemned: Set<Key> = []
+    var pendingDeletion: Set<Key> = []
     /// Checkpoints that the last sweep found on disk although they are deleted from the catalog.
     var strays: Set<Key> = []
     /// Checkpoints of the catalog that the last sweep did not find on disk.
@@ -120,7 +120,7 @@ package actor CopyKeeper: CopySource, Service {
             images: images,
             link: link,
             limit: settings.fetchLimit,
-            longest: settings.limits.store,
+            receiveTimeout: settings.limits.store,
             timeout: settings.earlyTimeout,
             clock: replica.clock,
             metrics: metrics,
@@ -187,7 +187,7 @@ package actor CopyKeeper: CopySource, Service {
     }
 
     private func start(_ key: Key, _ entry: CatalogEntry, _ state: ClusterState) {
-        guard fetches[key] == nil, !condemned.contains(key), let fetch = makeFetch(key, entry, state, isUrgent: false)
+        guard fetches[key] == nil, !pendingDeletion.contains(key), let fetch = makeFetch(key, entry, state, isUrgent: false)
         else { return }
         fetches[key] = (fetch, false)
         Task(name: "copy.keep") {
@@ -374,7 +374,7 @@ package actor CopyKeeper: CopySource, Service {
         try await waitUntil(every: .milliseconds(20)) { fetches[key] == nil }
         if let conflict = await conflict(with: key) { throw RestoreProblem.unavailable(reason: conflict) }
         if await images.contains(job: job, generation: generation) { return }
-        if let absence = await images.absence() { throw RestoreProblem.unavailable(reason: absence) }
+        if let diskProblem = await images.mountProblem() { throw RestoreProblem.unavailable(reason: diskProblem) }
         let state = await replica.state
         guard let entry = state.job(job)?.checkpoint(generation) else {
             throw RestoreProblem.damaged(reason: "it is not in the catalog")
@@ -392,13 +392,13 @@ package actor CopyKeeper: CopySource, Service {
         }
     }
 
-    package func foundDamage(_ job: JobID, _ generation: CheckpointGeneration, reason: String) async -> Bool {
+    package func reportDamagedCopy(_ job: JobID, _ generation: CheckpointGeneration, reason: String) async -> Bool {
         guard let entry = await replica.state.job(job)?.checkpoint(generation), entry.state == .complete,
             entry.holders.contains(where: { $0 != node })
         else { return false }
         let key = Key(job: job, generation: generation)
-        condemned.insert(key)
-        defer { condemned.remove(key) }
+        pendingDeletion.insert(key)
+        defer { pendingDeletion.remove(key) }
         guard entry.holders.contains(node) else {
             await delete(key)
             return true

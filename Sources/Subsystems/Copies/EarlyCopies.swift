@@ -25,7 +25,7 @@ final class EarlyCopies: Sendable {
     private let images: any CheckpointStore
     private let link: any PeerLink
     private let limit: Int
-    private let longest: Duration
+    private let receiveTimeout: Duration
     private let timeout: Duration
     private let clock: @Sendable () -> ContinuousClock.Instant
     private let metrics: CopyMetrics?
@@ -34,12 +34,12 @@ final class EarlyCopies: Sendable {
 
     /// At most `limit` early copies exist at once.
     ///
-    /// Each may receive for `longest`, and then waits for `timeout` to be claimed.
+    /// Each may receive for `receiveTimeout`, and then waits for `timeout` to be claimed.
     init(
         images: any CheckpointStore,
         link: any PeerLink,
         limit: Int,
-        longest: Duration,
+        receiveTimeout: Duration,
         timeout: Duration,
         clock: @escaping @Sendable () -> ContinuousClock.Instant,
         metrics: CopyMetrics?,
@@ -48,7 +48,7 @@ final class EarlyCopies: Sendable {
         self.images = images
         self.link = link
         self.limit = limit
-        self.longest = longest
+        self.receiveTimeout = receiveTimeout
         self.timeout = timeout
         self.clock = clock
         self.metrics = metrics
@@ -66,7 +66,7 @@ final class EarlyCopies: Sendable {
                     self.transfers.withLock { $0[key]?.end = end }
                     return copy
                 },
-                end: clock() + longest
+                end: clock() + receiveTimeout
             )
         }
     }

@@ -5,7 +5,7 @@ import ImageStore
 import Secrets
 
 /// Gives the image store a job's encryption key for the duration of one operation.
-struct KeyLender: Sendable {
+struct JobKeyProvider: Sendable {
     let keychain: CheckpointKeychain
     /// Returns the cluster's keys from the replicated state.
     let known: @Sendable () async -> [CheckpointKey]
@@ -36,7 +36,7 @@ struct KeyLender: Sendable {
 /// An imported archive, which is encrypted with the key of the job that adopts it.
 struct SealingArchive: IncomingArchive {
     let archive: ArchivedImage
-    let keys: KeyLender
+    let keys: JobKeyProvider
 
     func write(_ bytes: [UInt8]) async throws { try await archive.write(bytes) }
 

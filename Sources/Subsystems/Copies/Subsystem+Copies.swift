@@ -15,7 +15,7 @@ extension Subsystem {
                 Route(streaming: .copyFetch) { request, replies in
                     let caller = try replies.call.request.callingNode()
                     let isOwned = replies.call.peer.owner != nil
-                    try await keeper.requireNeed(of: caller, isOwned: isOwned, for: CopyRequest(request))
+                    try await keeper.requireCheckpointAccess(of: caller, isOwned: isOwned, for: CopyRequest(request))
                     try await keeper.requireResidency(of: CopyRequest(request).job, for: replies.call)
                     try await sender.send(CopyRequest(request)) { try await replies.send($0.wire) }
                 },

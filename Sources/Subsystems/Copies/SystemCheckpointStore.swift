@@ -11,7 +11,7 @@ package struct SystemCheckpointStore: CheckpointStore {
     package let disk: CheckpointDisk
     /// Bytes that all checkpoints together may take.
     private let spaceLimit: ByteCount
-    private let keys: KeyLender
+    private let keys: JobKeyProvider
     /// Whether every node can read checkpoints that share data with earlier ones.
     private let sharesData: @Sendable () async -> Bool
 
@@ -29,7 +29,7 @@ package struct SystemCheckpointStore: CheckpointStore {
         disk = CheckpointDisk(folder: store.folder)
         self.store = store
         self.spaceLimit = spaceLimit
-        self.keys = KeyLender(keychain: store.keychain, known: keys, open: openKey)
+        self.keys = JobKeyProvider(keychain: store.keychain, known: keys, open: openKey)
     }
 
     package func store(
@@ -39,7 +39,7 @@ package struct SystemCheckpointStore: CheckpointStore {
         moment: CheckpointMoment,
         onGrowing: @escaping @Sendable () -> Void
     ) async throws -> CheckpointRecord {
-        if let absence = disk.absence() { throw ImageStoreError(.system, absence) }
+        if let diskProblem = disk.mountProblem() { throw ImageStoreError(.system, diskProblem) }
         let used = try await store.totalStoredBytes()
         guard used < spaceLimit else {
             throw ImageStoreError(
@@ -64,7 +64,7 @@ package struct SystemCheckpointStore: CheckpointStore {
         }
     }
 
-    package func absence() async -> String? { disk.absence() }
+    package func mountProblem() async -> String? { disk.mountProblem() }
 
     /// Runs `body` with the job's key, and reports an unmounted disk instead of a missing checkpoint.
     private func reading<Result: Sendable>(
@@ -75,8 +75,8 @@ package struct SystemCheckpointStore: CheckpointStore {
         do { return try await keys.with(job, use, body) } catch let error as ImageStoreError
             where error.code == .notFound
         {
-            guard let absence = disk.absence() else { throw error }
-            throw ImageStoreError(.system, absence)
+            guard let diskProblem = disk.mountProblem() else { throw error }
+            throw ImageStoreError(.system, diskProblem)
         }
     }
 
@@ -180,7 +180,7 @@ package struct SystemCheckpointStore: CheckpointStore {
     }
 
     package func receiveArchive() async throws -> any IncomingArchive {
-        if let absence = disk.absence() { throw CopyProblem.unavailable(reason: absence) }
+        if let diskProblem = disk.mountProblem() { throw CopyProblem.unavailable(reason: diskProblem) }
         let used = try await store.totalStoredBytes()
         guard used < spaceLimit else {
             throw CopyProblem.unavailable(
@@ -196,7 +196,7 @@ package struct SystemCheckpointStore: CheckpointStore {
         generation: CheckpointGeneration,
         sharing: Bool
     ) async throws -> any IncomingCopy {
-        if let absence = disk.absence() { throw CopyProblem.unavailable(reason: absence) }
+        if let diskProblem = disk.mountProblem() { throw CopyProblem.unavailable(reason: diskProblem) }
         let used = try await store.totalStoredBytes()
         guard used < copyLimit else {
             throw CopyProblem.unavailable(
@@ -220,7 +220,7 @@ package struct SystemCheckpointStore: CheckpointStore {
     }
 
     package func isNearlyFull() async -> Bool {
-        if disk.absence() != nil { return true }
+        if disk.mountProblem() != nil { return true }
         guard let used = try? await store.totalStoredBytes() else { return true }
         return used.rawValue >= copyLimit.rawValue / 10 * 9 || !store.hasFreeSpace
     }

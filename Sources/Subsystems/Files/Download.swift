@@ -34,7 +34,7 @@ struct Download: Sendable {
         return try await store.withLock(entry) {
             if let expected, store.entry(expected, of: owner).hasContent { return expected }
             let request = try await request()
-            return try await retries.run(reached: { entry.partSize }) {
+            return try await retries.run(bytesSoFar: { entry.partSize }) {
                 let cachedFields = (entry[note: "known"] ?? "").split(separator: "\n").map(String.init)
                 let isCached = expected == nil && cachedFields.count == 2 && store.entry(cachedFields[0], of: owner).hasContent
                 guard try await download(request, into: entry, cachedVersion: isCached ? cachedFields[1] : nil, progress) else {
@@ -105,7 +105,7 @@ struct Download: Sendable {
         let length = head.headers["content-length"].flatMap { Int64($0) }.map { min(max(0, $0), 1 << 60) }
         try store.requireSpace(for: length ?? 0, of: entry.owner)
         guard head.status == 206 else {
-            let writer = try store.writer(to: entry, anew: true)
+            let writer = try store.writer(to: entry, truncating: true)
             let tag = head.headers["etag"].flatMap { Self.isETag($0) ? $0 : nil }
             try entry.set(note: "version", to: tag ?? head.headers["last-modified"] ?? "")
             return BodyState(writer: writer, total: length)

@@ -242,7 +242,7 @@ extension FileService {
     }
 
     /// Deletes old results, and the inputs that an agent left behind when it ended.
-    func collectCalls() async {
+    func cleanUpCalls() async {
         guard let nodeFiles else { return }
         await nodeFiles.keptOutputs.expireResults(now: now())
         for call in ((try? FileSystem.list(nodeFiles.callsFolder)) ?? []).map(JobID.init(rawValue:))

@@ -61,7 +61,7 @@ extension FileService {
     // MARK: Sending
 
     func offer(_ request: WireImageOfferRequest, _ call: RPCCall) async throws -> WireImageOfferReply {
-        let job = try await suppliedJob(request.job, call)
+        let job = try await authorizedJob(request.job, call)
         let securityContext = await replica.state.securityContext(of: job)
         let notFound = RPCFailure(.notFound, "node \(node) does not have the job's image")
         guard let nodeFiles else { throw notFound }
@@ -121,7 +121,7 @@ extension FileService {
         guard let images = nodeFiles?.images, await replica.state.mayUse(.peerImages) else { throw notFound }
         // A cluster member unpacks as root, so it never takes an image from a user-owned node.
         let isUserOwned = await replica.isView
-        let peers = await neighbours(for: job).filter { isUserOwned || $0.record.owner == nil }
+        let peers = await nearestPeers(for: job).filter { isUserOwned || $0.record.owner == nil }
         let trustedPeers = peers.filter { $0.votes || Self.maySupplyImage($0.record, to: job.specification) }
         @Sendable func ask(_ step: WireImageOfferRequest.Step, of other: NodeID) async throws -> WireImageOfferReply {
             try await link.call(

@@ -94,7 +94,7 @@ extension FileService {
     ) async throws {
         var order = selection
         order.id = KeptOutputs.id(ofResultOf: job.id)
-        let others = await neighbours(for: job)
+        let others = await nearestPeers(for: job)
         let hasBegun = Shared(false)
         let holders =
             others.filter { $0.name == job.node }

@@ -37,7 +37,7 @@ extension FileService {
             }
             try await store.withLock(entry) {
                 guard !entry.hasContent else { return }
-                let writer = try store.writer(to: entry, anew: entry.partSize > size)
+                let writer = try store.writer(to: entry, truncating: entry.partSize > size)
                 try await replies.send(.with { $0.offsetBytes = UInt64(writer.size) })
                 for try await piece in laterRequests {
                     guard Int64(piece.data.count) <= size - writer.size else {
@@ -93,14 +93,14 @@ extension FileService {
     }
 
     private func entry(ofJobIn request: WireFileFetchRequest, _ call: RPCCall) async throws -> FileStore.Entry? {
-        let job = try await suppliedJob(request.job, call)
+        let job = try await authorizedJob(request.job, call)
         let isNamed = job.specification.files.digests.contains(request.sha256)
         guard JobFiles.isDigest(request.sha256), await isPacked(request.sha256, for: job) || isNamed else { return nil }
         return store.entry(request.sha256, of: job.submitter)
     }
 
     /// Returns the requested job, or throws unless the calling node is a voter or needs the job's files.
-    func suppliedJob(_ id: String, _ call: RPCCall) async throws -> JobRecord {
+    func authorizedJob(_ id: String, _ call: RPCCall) async throws -> JobRecord {
         let caller = try call.request.callingNode()
         // The caller may have applied more of the log than this node.
         let state = try await replica.wait(within: .seconds(2)) { state in
@@ -132,7 +132,7 @@ extension FileService {
                 $0.job = job.id.rawValue
                 $0.sha256 = digest
             }
-            let peers = await neighbours(for: job)
+            let peers = await nearestPeers(for: job)
             let site = await replica.state.node(node)?.site
             // Nodes of this site are cheapest, and every voter gets the file soon. A file that was uploaded to a
             // user-owned node exists only there at first.
@@ -178,7 +178,7 @@ extension FileService {
         let entry = store.entry(file.sha256, of: owner)
         try await store.withLock(entry) {
             guard !entry.hasContent else { return }
-            try await tries.run(reached: { entry.partSize }) {
+            try await tries.run(bytesSoFar: { entry.partSize }) {
                 let holder = try await holder()
                 let writer = try store.writer(to: entry)
                 var request = file
@@ -203,14 +203,14 @@ extension FileService {
     }
 
     /// Another active node.
-    struct Neighbour {
+    struct Peer {
         let record: NodeRecord
         let votes: Bool
         var name: NodeID { record.node }
     }
 
     /// The nodes that may be asked about a job: this site before others, and voters first within each.
-    func neighbours(for job: JobRecord) async -> [Neighbour] {
+    func nearestPeers(for job: JobRecord) async -> [Peer] {
         let state = await replica.state
         let group = await replica.status.membership
         let site = state.node(node)?.site
@@ -218,9 +218,9 @@ extension FileService {
             $0.node != node && $0.state == .active
                 && ($0.owner == nil || $0.admits(job) && ($0.machineRank == nil || $0.node == job.node))
         }.map {
-            Neighbour(record: $0, votes: $0.owner == nil && group.isVoter(.init(rawValue: $0.member)))
+            Peer(record: $0, votes: $0.owner == nil && group.isVoter(.init(rawValue: $0.member)))
         }
-        func rank(_ other: Neighbour) -> Int { (other.record.site == site ? 0 : 2) + (other.votes ? 0 : 1) }
+        func rank(_ other: Peer) -> Int { (other.record.site == site ? 0 : 2) + (other.votes ? 0 : 1) }
         return all.sorted { rank($0) < rank($1) }
     }
 

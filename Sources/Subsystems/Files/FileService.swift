@@ -81,7 +81,7 @@ package final class FileService: Service {
                 if isVoter { watch.retry(await copyUploads(of: watch.jobsToCheck(in: state, now: .now)), now: .now) }
                 guard isDue else { continue }
                 await collect(in: state)
-                await collectCalls()
+                await cleanUpCalls()
                 nextCollection = .now + .seconds(600)
             }
         }

@@ -97,9 +97,9 @@ package final class FileStore: Sendable {
     /// Marks an entry as recently used.
     func touch(_ entry: Entry) { _ = unsafe utimes(entry.path, nil) }
 
-    /// Opens an entry's partial file for appending; `anew` truncates it.
-    func writer(to entry: Entry, anew: Bool = false) throws -> PartWriter {
-        let flags = O_WRONLY | O_CREAT | O_APPEND | (anew ? O_TRUNC : 0)
+    /// Opens an entry's partial file for appending; `truncating` truncates it.
+    func writer(to entry: Entry, truncating: Bool = false) throws -> PartWriter {
+        let flags = O_WRONLY | O_CREAT | O_APPEND | (truncating ? O_TRUNC : 0)
         return PartWriter(
             try OwnedDescriptor(opening: entry.part, flags),
             size: entry.partSize,

@@ -7,15 +7,15 @@ package struct TransferRetries: Sendable {
 
     package init(pauses: [Duration] = [1, 2, 4, 8, 15].map { .seconds($0) }) { self.pauses = pauses }
 
-    /// Runs `body` until it succeeds or the attempts are used up; `reached` returns the bytes transferred so far.
-    package func run<Value>(reached: () -> Int64 = { 0 }, _ body: () async throws -> Value) async throws -> Value {
+    /// Runs `body` until it succeeds or the attempts are used up; `bytesSoFar` returns the bytes transferred so far.
+    package func run<Value>(bytesSoFar: () -> Int64 = { 0 }, _ body: () async throws -> Value) async throws -> Value {
         var remainingPauses = pauses[...]
-        var furthestOffset = reached()
+        var furthestOffset = bytesSoFar()
         for _ in 0..<1000 {
             do { return try await body() } catch let problem as FileProblem where problem.isTransient {
-                if reached() > furthestOffset {
+                if bytesSoFar() > furthestOffset {
                     remainingPauses = pauses[...]
-                    furthestOffset = reached()
+                    furthestOffset = bytesSoFar()
                 }
                 guard let pause = remainingPauses.popFirst() else { throw FileProblem("\(problem) (\(pauses.count + 1) tries)") }
                 try await Task.sleep(for: pause)

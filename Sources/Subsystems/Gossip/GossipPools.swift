@@ -38,7 +38,7 @@ actor GossipPools {
         var begin: @Sendable () throws -> (incarnation: MemberIncarnation, session: GossipSeal.Session)
         var profile: GossipProfile
         /// Nil if gossip uses only UDP.
-        var relayed: RelayedGossip?
+        var crossSite: CrossSiteGossip?
     }
 
     /// A preset of SWIM timings.
@@ -161,12 +161,12 @@ actor GossipPools {
         _ plan: PoolPlan
     ) async throws {
         let (incarnation, session) = try base.begin()
-        let relayed = name == .common ? base.relayed : nil
+        let crossSite = name == .common ? base.crossSite : nil
         let lane = port.lane(for: name)
         var settings = MembershipSettings(
             cluster: base.cluster,
             node: base.own.node,
-            endpoint: relayed?.endpoint(of: base.own.node) ?? base.endpoint,
+            endpoint: crossSite?.endpoint(of: base.own.node) ?? base.endpoint,
             incarnation: incarnation,
             keyring: keyring,
             session: session,
@@ -176,7 +176,7 @@ actor GossipPools {
         settings.configuration = configuration
         let shell = try MembershipShell(
             settings,
-            link: relayed?.link(beside: lane, eventLoop: eventLoop) ?? lane,
+            link: crossSite?.link(beside: lane, eventLoop: eventLoop) ?? lane,
             streams: streams,
             eventLoop: eventLoop,
             registry: registry,
@@ -206,9 +206,9 @@ actor GossipPools {
         besides known: Set<NodeID>
     ) -> [MemberEndpoint] {
         let members = Set(plan.members[name, default: []]).subtracting(known).subtracting([base.own.node])
-        let relayed = name == .common ? base.relayed : nil
+        let crossSite = name == .common ? base.crossSite : nil
         return nodes.filter { members.contains($0.plan.node) }.compactMap { node in
-            node.endpoint.map { relayed?.endpoint(of: node.plan.node) ?? $0 }
+            node.endpoint.map { crossSite?.endpoint(of: node.plan.node) ?? $0 }
         }
     }
 
@@ -252,7 +252,7 @@ actor GossipPools {
         for shell in shells {
             let changes = shell.assumeIsolated { $0.takeChanges() }
             guard !changes.isEmpty else { continue }
-            for other in shells where other !== shell { other.assumeIsolated { $0.tell(changes) } }
+            for other in shells where other !== shell { other.assumeIsolated { $0.disseminate(changes) } }
         }
     }
 
@@ -286,7 +286,7 @@ actor GossipPools {
     /// - Throws: `DecodeError` for bytes that no shell writes; `MembershipShellError` when this node is not in that
     ///   pool.
     func answerExchange(_ envelope: [UInt8]) async throws -> [UInt8] {
-        let (tag, request) = PoolName.opening(envelope)
+        let (tag, request) = PoolName.splitEnvelope(envelope)
         guard let shell = pools.first(where: { $0.key.tag == tag })?.value.shell else {
             throw MembershipShellError.otherPool
         }

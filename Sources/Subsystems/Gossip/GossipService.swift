@@ -23,7 +23,7 @@ package final class GossipService: Service, GossipStreams {
     private let facts: OwnNode
     private let replica: Replica
     private let peers: any PeerLink
-    private let relayed: RelayedGossip?
+    private let crossSite: CrossSiteGossip?
     private let group: any EventLoopGroup
     private let profile: GossipConfiguration.Profile
     private let registry: MetricsRegistry
@@ -51,7 +51,7 @@ package final class GossipService: Service, GossipStreams {
         facts: OwnNode,
         replica: Replica,
         peers: any PeerLink,
-        ways: (any PeerRoutes)?,
+        routes: (any PeerRoutes)?,
         group: any EventLoopGroup,
         profile: GossipConfiguration.Profile,
         registry: MetricsRegistry,
@@ -64,7 +64,7 @@ package final class GossipService: Service, GossipStreams {
         self.peers = peers
         self.summary = summary
         self.profile = profile
-        relayed = ways.map { RelayedGossip(own: facts.node, site: facts.site, ways: $0) }
+        crossSite = routes.map { CrossSiteGossip(own: facts.node, site: facts.site, routes: $0) }
         self.group = group
         self.registry = registry
         self.logger = logger
@@ -72,7 +72,7 @@ package final class GossipService: Service, GossipStreams {
     }
 
     /// Records the address under which others reach this agent; datagrams use the same port.
-    package func isReached(at other: PeerAddress) { state.withLock { $0.address = other } }
+    package func setAdvertisedAddress(_ address: PeerAddress) { state.withLock { $0.address = address } }
 
     private var pools: GossipPools? { state.withLock { $0.pools } }
 
@@ -85,7 +85,7 @@ package final class GossipService: Service, GossipStreams {
     }
 
     /// The nodes that gossip considers alive and not suspect; empty while gossip is not running.
-    package func heard() async -> Set<NodeID> {
+    package func aliveNodes() async -> Set<NodeID> {
         Set(await view().filter { $0.member.status == .alive && !$0.mayHaveFailed }.map(\.member.node))
     }
 
@@ -151,7 +151,7 @@ package final class GossipService: Service, GossipStreams {
         let cluster = await replica.state
         let records = cluster.members
         // This node's endpoint in the pool depends on its position in the list.
-        guard relayed == nil || cluster.node(facts.node) != nil else { return }
+        guard crossSite == nil || cluster.node(facts.node) != nil else { return }
         // This runs twice a second, so the result is cached unless a name could not be resolved.
         let known = state.withLock { $0.cachedNodes }.flatMap { $0.records == records && $0.isComplete ? $0.nodes : nil }
         var nodes = known ?? []
@@ -161,7 +161,7 @@ package final class GossipService: Service, GossipStreams {
                 // A lost node still belongs to its pool, but is not used as a seed.
                 nodes.append(GossipNode(plan: plan, endpoint: record.state.isLive ? await endpoint(of: record) : nil))
             }
-            await relayed?.follow(entries(records))
+            await crossSite?.follow(entries(records))
             let liveCount = records.count { $0.state.isLive }
             let isComplete = nodes.count { $0.endpoint != nil } == liveCount
             state.withLock { $0.cachedNodes = (records, nodes, isComplete) }
@@ -171,13 +171,13 @@ package final class GossipService: Service, GossipStreams {
         }
     }
 
-    private func entries(_ records: [NodeRecord]) async -> [RelayedGossip.Entry] {
-        var entries: [RelayedGossip.Entry] = []
+    private func entries(_ records: [NodeRecord]) async -> [CrossSiteGossip.Entry] {
+        var entries: [CrossSiteGossip.Entry] = []
         for record in records.sorted(by: { ($0.joined, $0.node) < ($1.joined, $1.node) }) where record.state != .left {
             // This node's record may still have the address from before a restart.
             let own = record.node == facts.node ? state.withLock { $0.endpoint } : nil
             let endpoint = own == nil ? await endpoint(of: record) : own
-            entries.append(RelayedGossip.Entry(node: record.node, site: record.site, endpoint: endpoint))
+            entries.append(CrossSiteGossip.Entry(node: record.node, site: record.site, endpoint: endpoint))
         }
         return entries
     }
@@ -221,7 +221,7 @@ package final class GossipService: Service, GossipStreams {
                     return (incarnation, try .random(now: now()))
                 },
                 profile: profile == .lan ? .lan : profile == .wan ? .wan : .auto,
-                relayed: relayed
+                crossSite: crossSite
             ),
             keyring: keyring,
             port: gossipPort,
@@ -266,8 +266,8 @@ package final class GossipService: Service, GossipStreams {
 
     @concurrent func exchange(request: [UInt8], node: NodeID?, endpoint: MemberEndpoint) async throws -> [UInt8] {
         // SWIM knows only the address of a seed, so look up its name in the cluster's node list.
-        let isCommon = PoolName.opening(request).tag == 0
-        var peer = node ?? (isCommon ? relayed?.node(at: endpoint) : nil)
+        let isCommon = PoolName.splitEnvelope(request).tag == 0
+        var peer = node ?? (isCommon ? crossSite?.node(at: endpoint) : nil)
         if peer == nil {
             for record in await replica.state.members where await self.endpoint(of: record) == endpoint {
                 if isCommon || record.site == facts.site { peer = record.node }

@@ -55,7 +55,7 @@ actor MembershipShell {
     private var seeds: [MemberEndpoint] = []
     private var joinWaiters: [UInt64: CheckedContinuation<Int, any Error>] = [:]
     private var leaveWaiters: [UInt64: CheckedContinuation<Void, Never>] = [:]
-    private var factsLimiter = NodeFactsPace()
+    private var factsLimiter = NodeFactsRateLimiter()
     private var refusals: [String: UInt64] = [:]
     private var log: MembershipLog
     private var publishedStatistics: MembershipStatistics
@@ -234,7 +234,7 @@ actor MembershipShell {
         return try membership.answerExchange(request.span, now: now)
     }
 
-    /// Publishes this node's facts, at the rate that `NodeFactsPace` allows.
+    /// Publishes this node's facts, at the rate that `NodeFactsRateLimiter` allows.
     func setFacts(_ facts: NodeFactsSummary) {
         let now = now
         guard factsLimiter.mustPublish(facts, memberCount: membership.liveCount, now: now) else { return }
@@ -270,7 +270,7 @@ actor MembershipShell {
     }
 
     /// Disseminates entries from the agent's other pool in this one.
-    func tell(_ entries: [PoolEntry]) {
+    func disseminate(_ entries: [PoolEntry]) {
         guard isOpen, !isClosed, !entries.isEmpty else { return }
         membership.mergeBridged(entries, now: now)
         runEffects()
@@ -458,7 +458,7 @@ extension PoolName {
     }
 
     /// Splits a request into its pool's tag and its payload.
-    static func opening(_ request: [UInt8]) -> (tag: UInt32, request: [UInt8]) {
+    static func splitEnvelope(_ request: [UInt8]) -> (tag: UInt32, request: [UInt8]) {
         guard request.first == 2, request.count > 5 else { return (0, request) }
         return (request[1..<5].reduce(0) { $0 << 8 | UInt32($1) }, Array(request[5...]))
     }

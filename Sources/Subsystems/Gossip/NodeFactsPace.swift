@@ -6,15 +6,15 @@ import ClusterModel
 /// take 20 kB/s per node. So only changes other than load are sent at once. A load change of a fifth of the capacity is
 /// sent once it has persisted, and a smaller change at most once an hour. The leader gets current loads from the nodes'
 /// reports instead.
-struct NodeFactsPace: Sendable {
+struct NodeFactsRateLimiter: Sendable {
     /// How long a load change must last before it is sent.
-    static let holding: Duration = .seconds(5)
+    static let debounceTime: Duration = .seconds(5)
     /// The minimum interval between load updates in a pool of up to 100 members; proportionally longer in larger pools.
     static let loadPeriod: Duration = .seconds(20)
     /// The minimum interval for load changes of less than a fifth.
-    static let smallMovePeriod: Duration = .seconds(3_600)
+    static let smallChangePeriod: Duration = .seconds(3_600)
     /// The smallest load change that is ever sent, as a fraction of the capacity.
-    static let leastMove = 0.05
+    static let minimumLoadChange = 0.05
 
     private var published: NodeFactsSummary?
     private var publishedAt: ContinuousClock.Instant?
@@ -23,17 +23,17 @@ struct NodeFactsPace: Sendable {
     /// Whether these facts must be sent now; if so, they are recorded as sent.
     mutating func mustPublish(_ facts: NodeFactsSummary, memberCount: Int, now: ContinuousClock.Instant) -> Bool {
         guard let published, let publishedAt else { return markPublished(facts, now) }
-        guard !facts.differsBesideLoad(from: published) else { return markPublished(facts, now) }
-        let change = facts.largestMove(from: published)
+        guard !facts.differsExceptInLoad(from: published) else { return markPublished(facts, now) }
+        let change = facts.largestLoadChange(from: published)
         let poolScale = max(1, Double(memberCount) / 100)
         guard change >= 0.2 else {
             changedAt = nil
-            guard change >= Self.leastMove, now - publishedAt >= Self.smallMovePeriod * poolScale else { return false }
+            guard change >= Self.minimumLoadChange, now - publishedAt >= Self.smallChangePeriod * poolScale else { return false }
             return markPublished(facts, now)
         }
         let since = changedAt ?? now
         changedAt = since
-        guard now - since >= Self.holding, now - publishedAt >= Self.loadPeriod * poolScale else { return false }
+        guard now - since >= Self.debounceTime, now - publishedAt >= Self.loadPeriod * poolScale else { return false }
         return markPublished(facts, now)
     }
 
@@ -47,12 +47,12 @@ struct NodeFactsPace: Sendable {
 
 extension NodeFactsSummary {
     /// Whether anything other than the load differs.
-    func differsBesideLoad(from published: NodeFactsSummary) -> Bool { short != published.short }
+    func differsExceptInLoad(from published: NodeFactsSummary) -> Bool { short != published.short }
 
     /// The largest change of any load, as a fraction of the capacity.
     ///
     /// A change between idle and busy (the first or last container) counts as 1.
-    func largestMove(from published: NodeFactsSummary) -> Double {
+    func largestLoadChange(from published: NodeFactsSummary) -> Double {
         func relativeChange(_ new: Double, _ old: Double, of capacity: Double) -> Double { capacity > 0 ? abs(new - old) / capacity : 0 }
         let vcpus = load.capacity.rawValue
         var changes = [

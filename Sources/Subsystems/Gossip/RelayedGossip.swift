@@ -5,7 +5,7 @@ import SWIM
 import Synchronization
 
 /// Sends the datagrams of the cross-site gossip pool over the links between sites, or by UDP if there is no route.
-final class RelayedGossip: Sendable {
+final class CrossSiteGossip: Sendable {
     /// A member of the cluster, and its own address.
     struct Entry: Sendable {
         let node: NodeID
@@ -22,13 +22,13 @@ final class RelayedGossip: Sendable {
 
     private let own: NodeID
     private let site: SiteID
-    private let ways: any PeerRoutes
+    private let routes: any PeerRoutes
     private let table = Mutex(Table())
 
-    init(own: NodeID, site: SiteID, ways: any PeerRoutes) {
+    init(own: NodeID, site: SiteID, routes: any PeerRoutes) {
         self.own = own
         self.site = site
-        self.ways = ways
+        self.routes = routes
     }
 
     /// A placeholder in the discard prefix 100::/64, for a node that shares its address with an older node at another
@@ -61,13 +61,13 @@ final class RelayedGossip: Sendable {
     }
 
     private struct Link: GossipLink {
-        let gossip: RelayedGossip
+        let gossip: CrossSiteGossip
         let port: any GossipLink
         let eventLoop: any EventLoop
 
         func start(_ receive: @escaping @Sendable ([UInt8], MemberEndpoint) -> Void) {
             port.start(receive)
-            gossip.ways.receiveDatagrams { bytes, node in
+            gossip.routes.receiveDatagrams { bytes, node in
                 if let source = gossip.endpoint(of: node) { eventLoop.execute { receive(bytes, source) } }
             }
         }
@@ -78,7 +78,7 @@ final class RelayedGossip: Sendable {
             }
             // With an alias, UDP would deliver the datagram or its reply to the other node that has this address.
             let isAliased = destination == alias(entry.node) || gossip.endpoint(of: gossip.own) == alias(gossip.own)
-            if isAliased || entry.site != gossip.site, gossip.ways.send(bytes, to: entry.node) { return }
+            if isAliased || entry.site != gossip.site, gossip.routes.send(bytes, to: entry.node) { return }
             guard let endpoint = entry.endpoint,
                 entry.site == gossip.site || !gossip.table.withLock({ $0.local.contains(endpoint) })
             else { return }
@@ -86,7 +86,7 @@ final class RelayedGossip: Sendable {
         }
 
         func close() async {
-            gossip.ways.receiveDatagrams { _, _ in }
+            gossip.routes.receiveDatagrams { _, _ in }
             await port.close()
         }
     }

@@ -96,7 +96,7 @@ package actor IngressService: Service, ProxyTrafficSource {
         var traffic: [JobID: ProxyTraffic] = [:]
         for service in await replica.state.services where !service.settings.routes.isEmpty {
             let sample = samples[service.record.id.rawValue] ?? PoolSample()
-            traffic[service.record.id] = ProxyTraffic(of: service, sample, told: lastConfiguration)
+            traffic[service.record.id] = ProxyTraffic(of: service, sample, configuration: lastConfiguration)
         }
         if traffic.values.contains(where: { $0.servers.values.contains { $0.requests > 0 } }) {
             signals.isQuiet.store(false, ordering: .relaxed)
@@ -148,7 +148,7 @@ package actor IngressService: Service, ProxyTrafficSource {
             }
             let newConfiguration = ProxyConfiguration(
                 services,
-                certificates: await certificates.want(services, state.secrets)
+                certificates: await certificates.reconcile(services, state.secrets)
             )
             guard newConfiguration != configuration || isRetryDue else { continue }
             timer?.cancel()

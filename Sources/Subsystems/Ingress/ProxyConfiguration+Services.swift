@@ -47,8 +47,8 @@ extension ProxyTraffic {
     /// Extracts a service's traffic from a sample; nil if there is nothing to report.
     ///
     /// A retiring instance is always listed. It counts as drained only if it is enabled neither in the sample nor in
-    /// the configuration `told`.
-    init?(of service: ServiceView, _ sample: PoolSample, told: ProxyConfiguration) {
+    /// `configuration`.
+    init?(of service: ServiceView, _ sample: PoolSample, configuration: ProxyConfiguration) {
         self.init()
         waiting = sample.waiting
         latencies = sample.latencies
@@ -60,7 +60,7 @@ extension ProxyTraffic {
             server.inFlight = serverSample.inFlight
             server.isEnabled =
                 serverSample.isEnabled
-                || told.pools.contains { pool in
+                || configuration.pools.contains { pool in
                     pool.owner == service.record.id.rawValue
                         && pool.servers.contains { $0.isEnabled && $0.name == instance.id.rawValue }
                 }

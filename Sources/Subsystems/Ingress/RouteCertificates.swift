@@ -43,7 +43,7 @@ actor RouteCertificates {
     var problems: [String] { entries.sorted { $0.key < $1.key }.compactMap(\.value.problem) }
 
     /// Records which certificates these services need, and returns those already fetched, by host name.
-    func want(_ services: [ServiceView], _ secrets: SecretTable) -> [String: String] {
+    func reconcile(_ services: [ServiceView], _ secrets: SecretTable) -> [String: String] {
         guard isEnabled else { return [:] }
         var newEntries: [String: Entry] = [:]
         for service in services {

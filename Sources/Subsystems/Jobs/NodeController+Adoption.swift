@@ -16,7 +16,7 @@ extension NodeController {
     package func open() async throws {
         let found = try await quarantineCrashingJobs(among: host.adopt())
         // Check for the disk before listing it, because it may be mounted in between.
-        let storeProblem = await images.absence()
+        let storeProblem = await images.mountProblem()
         let stored = try await images.catalog()
         await adoptBlocks(among: found)
         let state = await newestState

@@ -58,7 +58,7 @@ extension NodeController {
                 if onDisk?.isUnread == true { continue }
                 let reason = onDisk == nil ? "its files are gone from the store." : onDisk?.damage
                 guard let reason else { continue }
-                if await copies.foundDamage(record.id, entry.generation, reason: reason) { continue }
+                if await copies.reportDamagedCopy(record.id, entry.generation, reason: reason) { continue }
                 await writer.report([
                     .checkpoint(
                         .checkpointDamaged(job: record.id, generation: entry.generation, reason: reason, time: now())

@@ -41,7 +41,7 @@ extension NodeController {
             runner(for: job).operation = .init(kind: .report)
             batch.append(beginCommand(job, specification, at: time))
             startedJobs.append(job)
-            if let record { leases += leasing(after: record, state) }
+            if let record { leases += leaseCommands(after: record, state) }
         }
         defer {
             for job in startedJobs { runners[job]?.operation = nil }
@@ -81,7 +81,7 @@ extension NodeController {
         }
         claim(record)
         let runner = runner(for: record.id)
-        let lease = leasing(after: record, state)
+        let lease = leaseCommands(after: record, state)
         runner.operate(.report) { [self] in
             let outcomes = await runner.report([beginCommand(record.id, record.specification, at: moment)] + lease)
             guard outcomes.first?.refusal != nil else { return }

@@ -301,7 +301,7 @@ package import Waiting
     package var storageProblem: String? {
         get async {
             if let problem = writer.problem ?? settings.diskProblem() { return problem }
-            return await images.absence()
+            return await images.mountProblem()
         }
     }
 }

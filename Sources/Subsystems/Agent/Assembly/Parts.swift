@@ -99,7 +99,7 @@ struct Parts: Sendable {
             facts: settings.facts,
             replica: base.replica,
             peers: dependencies.link,
-            ways: dependencies.relay,
+            routes: dependencies.relay,
             group: dependencies.group,
             profile: settings.gossip,
             registry: base.registry,

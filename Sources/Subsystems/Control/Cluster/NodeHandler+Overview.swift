@@ -25,7 +25,7 @@ extension NodeHandler {
             if count > 0 { reply.jobCounts[jobState.rawValue] = UInt32(clamping: count) }
         }
         await addNodes(of: state, to: &reply)
-        var earliestDeadlines = FirstOf<JobSortKey>(Self.deadlineLimit, by: <)
+        var earliestDeadlines = TopK<JobSortKey>(Self.deadlineLimit, by: <)
         for group in [JobGroup.active, .waitingDeadline] {
             state.visit(group) { job in
                 if let deadline = job.deadline, visibility.includes(job) {

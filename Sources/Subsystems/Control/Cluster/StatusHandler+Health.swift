@@ -20,13 +20,13 @@ extension StatusHandler {
         /// One entry for each node that was asked.
         var answers: [NodeID: OtherNodes.StatusProbe] = [:]
         /// The nodes that the leader reports as unreachable.
-        var unheard: Set<String> = []
+        var outOfContact: Set<String> = []
 
         /// Whether a node does not answer; nil when it was not asked.
         ///
         /// A node that answers this agent may still be rejected by the others.
         func isSilent(_ node: NodeID) -> Bool? {
-            answers[node].map { $0.pingError != nil || $0.isOutsideGroup || unheard.contains(node.rawValue) }
+            answers[node].map { $0.pingError != nil || $0.isOutsideGroup || outOfContact.contains(node.rawValue) }
         }
 
         /// The nodes that are rejected because their certificates have expired, sorted by name.
@@ -40,7 +40,7 @@ extension StatusHandler {
 
     /// Asks the other agents for their status: voters first, then workers that take no jobs, then the rest.
     func survey(_ state: ClusterState, _ group: ReplicaStatus, for call: RPCCall) async -> Survey {
-        guard let others = others?.asked(by: call) else { return Survey() }
+        guard let others = others?.fanOut(for: call) else { return Survey() }
         let nodes = state.members.filter {
             $0.state.isLive && $0.node != node.node && !state.isExpectedOffline($0.node)
         }
@@ -53,7 +53,7 @@ extension StatusHandler {
         if let leader = group.leader, let name = state.node(withMember: leader.rawValue)?.node,
             let health = survey.answers[name]?.status?.health
         {
-            survey.unheard = Set(health.silentVoters + health.suspectNodes)
+            survey.outOfContact = Set(health.silentVoters + health.suspectNodes)
         }
         return survey
     }
@@ -66,11 +66,11 @@ extension StatusHandler {
         health.voterCount = UInt32(group.membership.voters.count)
         health.learnerCount = UInt32(group.membership.learners.count)
         let gossipSuspects = await liveness.gossip?.suspects() ?? []
-        let unheard = Set(group.peers.filter { $0.contact.duration(to: moment) > .seconds(2) }.map(\.id))
+        let outOfContact = Set(group.peers.filter { $0.contact.duration(to: moment) > .seconds(2) }.map(\.id))
         let silentVoters = group.membership.voters.filter { voter in
             guard voter != group.member else { return false }
             // Only the leader is in contact with every voter.
-            if group.isLeader, unheard.contains(voter) { return true }
+            if group.isLeader, outOfContact.contains(voter) { return true }
             // A voter has no record if its node has rejoined under another Raft member ID.
             guard let record = state.members.first(where: { $0.member == voter.rawValue }) else { return true }
             if record.state == .lost { return true }

@@ -67,7 +67,7 @@ struct FunctionHandler: Sendable {
         submission.account = account
         submission.admission = AdmissionSummary(verdict: .bestEffort, reason: "A function; each of its calls is a job.")
         if !request.allowInfeasible, !specification.isWarm,
-            let (cause, message) = await jobs.obstacle(to: [submission], searches: true)
+            let (cause, message) = await jobs.infeasibility(to: [submission], checksPaths: true)
         {
             throw RPCFailure.infeasible(nil, cause: Reason(cause), message)
         }
@@ -127,7 +127,7 @@ struct FunctionHandler: Sendable {
 
     private func warnings(about function: JobSpecification, of owner: UserID, _ state: ClusterState) async -> [String] {
         guard let name = function.function?.service else {
-            return [await jobs.sizeWarning(Work(jobs: [function]))].filter { !$0.isEmpty }
+            return [await jobs.sizeWarning(JobFileContents(jobs: [function]))].filter { !$0.isEmpty }
         }
         let exists = state.jobs(in: .services).contains { $0.submitter == owner && $0.specification.name == name }
         return exists

@@ -114,7 +114,7 @@ struct JobDetailHandler: Sendable {
             reply.job = await summaries.summaries([record], summaries.statuses(of: [record], for: call))[0]
         }
         reply.checkpointRule = await checkpointRule(record)
-        reply.cutOff = await liveness.cutOff(record)
+        reply.cutOff = await liveness.partitionMessage(record)
         let (samples, unreachableNodes) = try await samples(of: record, for: call)
         let stride = max(1, samples.count / 4000)
         reply.samples = samples.enumerated().filter { $0.offset % stride == 0 || $0.offset == samples.count - 1 }
@@ -145,12 +145,12 @@ struct JobDetailHandler: Sendable {
     func samples(of record: JobRecord, for call: RPCCall) async throws -> ([WireSample], unreachableNodes: [NodeID]) {
         let bufferedSamples = await controller.unwrittenSamples.filter { $0.job == record.id }
         // Reading the history also flushes the replica's buffered writes.
-        let places = try await replica.places(of: record, forOutput: false)
+        let nodeHistory = try await replica.nodeHistory(of: record, forOutput: false)
         // The limit is ample: a chart shows a few thousand points, and a long job's history is downsampled.
         var samples = (try await store.samples(of: record.id, from: .epoch, limit: 20_000) + bufferedSamples).map(\.wire)
         var unreachableNodes: [NodeID] = []
-        if let others = others?.asked(by: call) {
-            let queriedNodes = places.nodes.filter { $0 != node.node }
+        if let others = others?.fanOut(for: call) {
+            let queriedNodes = nodeHistory.nodes.filter { $0 != node.node }
             let nodeRequest = WireJobExplainRequest.with {
                 $0.job.nameOrID = record.id.rawValue
                 $0.limit = 1
@@ -159,7 +159,7 @@ struct JobDetailHandler: Sendable {
                 try await others.ask(.jobExplain, nodeRequest, of: node).samples
             }
             samples += reported.values.joined()
-            unreachableNodes = queriedNodes.filter { reported[$0] == nil && places.certain.contains($0) }.sorted()
+            unreachableNodes = queriedNodes.filter { reported[$0] == nil && nodeHistory.nodesWithData.contains($0) }.sorted()
         }
         samples.sort { $0.timeUnixSeconds < $1.timeUnixSeconds }
         var last = -Double.infinity

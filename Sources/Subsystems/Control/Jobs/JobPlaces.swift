@@ -5,7 +5,7 @@ import Replication
 /// The nodes that a job has run on, in order; its logs and usage samples remain on them.
 ///
 /// The job's record names only the last node. The others are read from its history.
-struct JobPlaces: Equatable {
+struct JobNodeHistory: Equatable {
     /// One uninterrupted period on a node.
     struct Stay: Equatable {
         var node: NodeID
@@ -21,7 +21,7 @@ struct JobPlaces: Equatable {
     /// The nodes that are known to have data: the current node, and both ends of each migration.
     ///
     /// The history also names nodes on which the job never started, and nodes that were lost with their data.
-    private(set) var certain: Set<NodeID> = []
+    private(set) var nodesWithData: Set<NodeID> = []
     /// The nodes that were lost while they ran the job; their logs are missing until they return.
     private(set) var lost: Set<NodeID> = []
     /// Machines that were stopped before their output could be fetched.
@@ -46,7 +46,7 @@ struct JobPlaces: Equatable {
                 if keeper == name { unfetched.insert(name) }
                 let place = keeper ?? name
                 add(place, since: decision.time)
-                if decision.kind == .migrated { certain.insert(place) }
+                if decision.kind == .migrated { nodesWithData.insert(place) }
                 if decision.kind == .restarted, decision.cause == Reason(.nodeLost, node: name) { lost.insert(name) }
             }
         }
@@ -56,7 +56,7 @@ struct JobPlaces: Equatable {
             let arrival = history.last { $0.kind == .migrated && $0.reason?.node == last }?.time ?? .epoch
             let place = machines.keeper(of: last, since: max(record.incarnationStarted ?? moment, arrival)) ?? last
             add(place, since: moment)
-            certain.insert(place)
+            nodesWithData.insert(place)
         }
         separateStays()
     }
@@ -98,10 +98,10 @@ extension Replica {
     /// The nodes to ask for a job's output or usage samples.
     ///
     /// They differ because only the output is collected from a machine before it is stopped.
-    nonisolated func places(of record: JobRecord, forOutput: Bool) async throws -> JobPlaces {
+    nonisolated func nodeHistory(of record: JobRecord, forOutput: Bool) async throws -> JobNodeHistory {
         let history = try await decisions(of: record.id, after: 0, limit: 10_000).map(\.decision)
         let state = await self.state
-        return JobPlaces(
+        return JobNodeHistory(
             of: record,
             history: history,
             among: state.nodes.map(\.node),

@@ -41,7 +41,7 @@ struct JobQuery {
 
     /// The keys of the first matching jobs in the state.
     func firstKeys(in state: ClusterState, limit: Int) -> [JobOrder.Key] {
-        var topKeys = FirstOf(limit, by: order.precedes)
+        var topKeys = TopK(limit, by: order.precedes)
         // Groups are sorted by submission, so in that order only the jobs up to the end of the page are read.
         let isSorted = order.field == .submitted
         // Parent jobs are stored in the waiting group, even those that are shown as running.

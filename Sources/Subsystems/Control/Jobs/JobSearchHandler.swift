@@ -61,7 +61,7 @@ struct JobSearchHandler: Sendable {
     private func head(of query: JobQuery, in state: ClusterState, limit: Int) async -> [JobOrder.Key] {
         let jobs = query.waitingJobs(in: state)
         let positions = await summaries.controller.estimator.estimates(of: jobs).map { $0?.position ?? .max }
-        var topIndices = FirstOf<Int>(limit) { (positions[$0], $0) < (positions[$1], $1) }
+        var topIndices = TopK<Int>(limit) { (positions[$0], $0) < (positions[$1], $1) }
         for index in jobs.indices { topIndices.add(index) }
         return topIndices.elements.compactMap { state.job(jobs[$0]) }
             // An array whose tasks have all started has left the queue.

@@ -96,7 +96,7 @@ extension OutputHandler {
         nodeRequest.tailLines = 0
         while true {
             let sink = MemberSink(of: member, after: position, emit)
-            guard memberNode != node.node, let others = others?.asked(by: call) else {
+            guard memberNode != node.node, let others = others?.fanOut(for: call) else {
                 return try await sendOwnOutput(
                     of: member,
                     nodeRequest,

@@ -60,14 +60,14 @@ struct OutputHandler: Sendable {
         }
         try await replica.requireResidency(of: record, on: node.node, for: call)
         if record.role.isGang { return try await sendOutput(ofGang: record, request, call) }
-        let places = try await replica.places(of: record, forOutput: true)
-        if !request.noStderr, others?.asked(by: call) != nil { try await warn(ofUnfetched: places, call) }
-        guard let others = others?.asked(by: call), let last = places.stays.last, places.nodes != [node.node] else {
+        let nodeHistory = try await replica.nodeHistory(of: record, forOutput: true)
+        if !request.noStderr, others?.fanOut(for: call) != nil { try await warn(ofUnfetched: nodeHistory, call) }
+        guard let others = others?.fanOut(for: call), let last = nodeHistory.stays.last, nodeHistory.nodes != [node.node] else {
             return try await sendOwnOutput(of: record, request, call)
         }
         var missing: [(node: NodeID, why: RPCFailure)] = []
         // Probe the nodes concurrently, so that the timeouts of unreachable ones do not add up.
-        let unreachable = await others.unreachable(among: places.nodes.filter { $0 != node.node })
+        let unreachable = await others.unreachable(among: nodeHistory.nodes.filter { $0 != node.node })
         func read(_ place: NodeID, _ nodeRequest: WireJobLogsRequest, _ sink: any RPCSink) async throws {
             do {
                 if place == node.node {
@@ -79,13 +79,13 @@ struct OutputHandler: Sendable {
                     try await others.listen(.jobLogs, nodeRequest, to: place, until: call.deadline, sink)
                 }
             } catch let failure as RPCFailure where failure.code != .cancelled && place != node.node {
-                if places.certain.contains(place) {
+                if nodeHistory.nodesWithData.contains(place) {
                     if !missing.contains(where: { $0.node == place }) { missing.append((place, failure)) }
-                } else if places.lost.contains(place), !nodeRequest.noStderr {
+                } else if nodeHistory.lost.contains(place), !nodeRequest.noStderr {
                     // Mark the gap, as for a rotated log. The request does not fail.
                     let line = WireLogLine.gap(
                         on: place,
-                        at: places.stays.last { $0.node == place }?.since.seconds ?? 0
+                        at: nodeHistory.stays.last { $0.node == place }?.since.seconds ?? 0
                     )
                     let reply = WireJobLogsReply.with { $0.lines = [line] }
                     try await sink.send(ByteBuffer(bytes: try reply.serializedBytes() as [UInt8]))
@@ -98,7 +98,7 @@ struct OutputHandler: Sendable {
         nodeRequest.follow = false
         if request.tailLines > 0 {
             var lines: [WireLogLine] = []
-            for place in places.nodes {
+            for place in nodeHistory.nodes {
                 let buffer = BufferingSink()
                 try await read(place, nodeRequest, buffer)
                 // With `follow`, the last node streams the lines of the current stay below.
@@ -121,7 +121,7 @@ struct OutputHandler: Sendable {
                 try await read(last.node, nodeRequest, StaySink(stay: last, sent: sent, sink: call.sink))
             }
         } else {
-            for stay in places.stays.dropLast() {
+            for stay in nodeHistory.stays.dropLast() {
                 try await read(stay.node, nodeRequest, StaySink(stay: stay, sent: sent, sink: call.sink))
             }
             nodeRequest.follow = request.follow
@@ -133,8 +133,8 @@ struct OutputHandler: Sendable {
     /// Warns of machines that were stopped before their output was fetched.
     ///
     /// Otherwise a new machine with the same name would just report an empty log.
-    private func warn(ofUnfetched places: JobPlaces, _ call: RPCCall) async throws {
-        for stay in places.stays where places.unfetched.contains(stay.node) {
+    private func warn(ofUnfetched nodeHistory: JobNodeHistory, _ call: RPCCall) async throws {
+        for stay in nodeHistory.stays where nodeHistory.unfetched.contains(stay.node) {
             let text = "godwit: machine \(stay.node) was stopped before its output was fetched, so lines may be missing"
             var line = WireLogLine.gap(on: stay.node, at: stay.since.seconds)
             line.text = Data(text.utf8)
@@ -223,11 +223,11 @@ private final class BufferingSink: RPCSink {
 
 /// Forwards only the lines that a job wrote during one uninterrupted period on a node.
 private struct StaySink: RPCSink {
-    let stay: JobPlaces.Stay
+    let stay: JobNodeHistory.Stay
     let sent: SentLines
     let sink: any RPCSink
 
-    static func contains(_ stay: JobPlaces.Stay, _ line: WireLogLine) -> Bool {
+    static func contains(_ stay: JobNodeHistory.Stay, _ line: WireLogLine) -> Bool {
         line.timeUnixSeconds >= stay.from?.seconds ?? -.infinity
             && line.timeUnixSeconds < stay.until?.seconds ?? .infinity
     }

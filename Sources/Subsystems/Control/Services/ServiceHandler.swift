@@ -89,7 +89,7 @@ struct ServiceHandler: Sendable {
             let template = state.template(of: existing, version: existing.status.target)
         {
             reply.changedKeys = try await changedKeys(from: template, to: specification, account: account)
-            guard !reply.changedKeys.isEmpty else { return reply.about(existing, "unchanged", state) }
+            guard !reply.changedKeys.isEmpty else { return reply.describing(existing, "unchanged", state) }
         }
         var submission = jobs.submitter.submission(of: specification, by: owner)
         submission.account = account
@@ -105,7 +105,7 @@ struct ServiceHandler: Sendable {
         // Check feasibility without the network: if it was just enabled, nodes may not have addresses yet.
         var trial = submission
         trial.specification.network = nil
-        if !allowsInfeasible, let (cause, message) = await jobs.obstacle(to: [trial], searches: true) {
+        if !allowsInfeasible, let (cause, message) = await jobs.infeasibility(to: [trial], checksPaths: true) {
             throw RPCFailure.infeasible(nil, cause: Reason(cause), message)
         }
         submission = try await jobs.secrets.sealed(submission)
@@ -119,7 +119,7 @@ struct ServiceHandler: Sendable {
         }
         let service = try Self.service(parsedFile.name, in: state)
         reply.warnings += service.updateWarnings(in: state, now: jobs.now())
-        return reply.about(service, existing == nil ? "created" : "updated", state)
+        return reply.describing(service, existing == nil ? "created" : "updated", state)
     }
 
     /// Refuses a file of another project; returns a warning if the service has had no project so far.
@@ -187,7 +187,7 @@ struct ServiceHandler: Sendable {
     }
 
     private func warnings(about specification: JobSpecification, _ state: ClusterState) async -> [String] {
-        let size = await jobs.sizeWarning(Work(jobs: [specification]))
+        let size = await jobs.sizeWarning(JobFileContents(jobs: [specification]))
         let ingress = state.missingIngressMessage(
             for: specification.service?.routes ?? [],
             within: specification.allowedSites
@@ -309,7 +309,7 @@ struct ServiceHandler: Sendable {
 }
 
 extension WireServiceApplyReply {
-    fileprivate func about(_ service: ServiceView, _ change: String, _ state: ClusterState) -> Self {
+    fileprivate func describing(_ service: ServiceView, _ change: String, _ state: ClusterState) -> Self {
         var reply = self
         reply.service = service.wire(in: state)
         reply.change = change

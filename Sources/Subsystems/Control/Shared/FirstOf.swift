@@ -1,5 +1,5 @@
 /// Keeps the first `limit` elements in sort order (the top k) of an unsorted stream.
-struct FirstOf<Element> {
+struct TopK<Element> {
     let limit: Int
     let precedes: (Element, Element) -> Bool
     private var candidates: [Element] = []

@@ -114,7 +114,7 @@ package struct JobSummaries: Sendable {
     private func containerStatuses(of records: [JobRecord], for call: RPCCall) async -> [JobID: JobRuntimeStatus] {
         let own = await controller.allRuntimeStatuses
         let remoteJobs = records.withContainers.filter { $0.node != nil && $0.node != node.node }
-        guard let others = others?.asked(by: call), !remoteJobs.isEmpty else { return own }
+        guard let others = others?.fanOut(for: call), !remoteJobs.isEmpty else { return own }
         let reports = await others.reports(of: Set(remoteJobs.compactMap(\.node)).sorted())
         let state = await replica.state
         let trustedSummaries = reports.flatMap { name, report in

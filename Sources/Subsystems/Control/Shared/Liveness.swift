@@ -36,7 +36,7 @@ package struct Liveness: Sendable {
     }
 
     /// Describes the partition of a job's site and its effect on the job; empty if there is no partition.
-    func cutOff(_ record: JobRecord) async -> String {
+    func partitionMessage(_ record: JobRecord) async -> String {
         let state = await replica.state
         let raftStatus = await replica.status
         guard record.state.mayHaveContainer, let site = record.node.flatMap(state.node)?.site else { return "" }

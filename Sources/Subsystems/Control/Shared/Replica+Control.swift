@@ -55,5 +55,5 @@ extension RPCCall {
 
 extension OtherNodes {
     /// The other nodes to query for a request; nil if the caller is an agent, which gets only this node's data.
-    func asked(by call: RPCCall) -> OtherNodes? { call.peer.node == nil ? self : nil }
+    func fanOut(for call: RPCCall) -> OtherNodes? { call.peer.node == nil ? self : nil }
 }

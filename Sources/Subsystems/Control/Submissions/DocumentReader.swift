@@ -7,7 +7,7 @@ import Transport
 import YAML
 
 /// The contents of a job file: one job, or the jobs of a workflow.
-struct Work {
+struct JobFileContents {
     var workflow: String?
     var jobs: [JobSpecification]
     /// The workflow's schedule.
@@ -28,18 +28,18 @@ struct DocumentReader: Sendable {
     }
 
     /// Reads a document that describes a job or a workflow.
-    func work(_ bytes: [UInt8], baseFolder: String) throws -> Work {
+    func work(_ bytes: [UInt8], baseFolder: String) throws -> JobFileContents {
         let document = try YAMLDocument.read(bytes)
         let folder = baseFolder.hasPrefix("/") ? baseFolder : "/"
         let now = WallClock.now()
         if let workflow = try Workflow(document, folder: folder, now: now) {
-            return Work(workflow: workflow.name, jobs: workflow.jobs, schedule: workflow.schedule)
+            return JobFileContents(workflow: workflow.name, jobs: workflow.jobs, schedule: workflow.schedule)
         }
-        return Work(jobs: [try JobSpecificationParser.parse(document, folder: folder, now: now)])
+        return JobFileContents(jobs: [try JobSpecificationParser.parse(document, folder: folder, now: now)])
     }
 
     /// Reads a job or a workflow, with the document's attachments.
-    func work(_ document: WireDocument) throws -> Work {
+    func work(_ document: WireDocument) throws -> JobFileContents {
         let work = try read(document)
         if let service = work.jobs.first(where: { $0.service != nil }) {
             throw RPCFailure(.invalid, "'\(service.name)' is a service; use `godwit service apply`")
@@ -77,7 +77,7 @@ struct DocumentReader: Sendable {
         )
     }
 
-    private func read(_ document: WireDocument) throws -> Work {
+    private func read(_ document: WireDocument) throws -> JobFileContents {
         do {
             var work = try self.work([UInt8](document.content), baseFolder: document.workingDirectory)
             if !document.enclosures.isEmpty {

@@ -13,7 +13,7 @@ import Waiting
 
 // Arrays, schedules, workflows and jobs with dependencies.
 extension SubmitHandler {
-    func submit(_ work: Work, _ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
+    func submit(_ work: JobFileContents, _ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
         let key = request.idempotencyKey
         var dryRun: DryRun?
         // A retried request is not checked again: its runs may be over, and its names may now mean other jobs.
@@ -57,12 +57,12 @@ extension SubmitHandler {
     }
 
     private func submit(
-        new work: Work,
+        new work: JobFileContents,
         _ request: WireJobSubmitRequest,
         _ call: RPCCall
     ) async throws -> (JobRecord?, DryRun?) {
         var newJobs = try await submissions(of: work, .submission, call)
-        if !request.allowInfeasible, let (cause, message) = await obstacle(to: newJobs, searches: request.refuseMissing)
+        if !request.allowInfeasible, let (cause, message) = await infeasibility(to: newJobs, checksPaths: request.refuseMissing)
         {
             throw RPCFailure.infeasible(nil, cause: Reason(cause, node: node.node), message)
         }
@@ -74,7 +74,7 @@ extension SubmitHandler {
         return (record, dryRun)
     }
 
-    func plan(_ work: Work, _ call: RPCCall) async throws -> WireJobPlanReply {
+    func plan(_ work: JobFileContents, _ call: RPCCall) async throws -> WireJobPlanReply {
         let maySubmit = (try? call.require(.submit)) != nil
         let newJobs = try await submissions(of: work, maySubmit ? .submission : .preview, call)
         let remark = try await checks.dryRun(newJobs, mayBeSubmitted: maySubmit)
@@ -84,7 +84,7 @@ extension SubmitHandler {
             admission?.reason += " \(wait.message)"
         }
         admission?.reason += remark
-        if let reason = await obstacle(to: newJobs, searches: maySubmit)?.message {
+        if let reason = await infeasibility(to: newJobs, checksPaths: maySubmit)?.message {
             admission = AdmissionSummary(verdict: .infeasible, reason: reason)
         }
         let warning = await sizeWarning(work)
@@ -97,12 +97,12 @@ extension SubmitHandler {
     }
 
     /// A warning about the first job that is larger than every node; empty if there is none.
-    func sizeWarning(_ work: Work) async -> String {
+    func sizeWarning(_ work: JobFileContents) async -> String {
         let state = await replica.state
         return work.jobs.compactMap { controller.sizeWarning($0, state) }.first ?? ""
     }
 
-    private func submissions(of work: Work, _ entry: AdmissionChain.Entry, _ call: RPCCall) async throws -> [Submission]
+    private func submissions(of work: JobFileContents, _ entry: AdmissionChain.Entry, _ call: RPCCall) async throws -> [Submission]
     {
         var newJobs: [Submission] = []
         for job in work.jobs {
@@ -121,7 +121,7 @@ extension SubmitHandler {
     }
 
     /// The reason that one of the submissions can never start, if that is already known.
-    func obstacle(to submissions: [Submission], searches: Bool) async -> (cause: Reason.Code, message: String)? {
+    func infeasibility(to submissions: [Submission], checksPaths: Bool) async -> (cause: Reason.Code, message: String)? {
         // Limit the total time, because a workflow has many jobs and each path check may wait for other nodes.
         let checkDeadline = ContinuousClock.now + PathCheck.timeout
         var checkedPaths: Set<[String]> = []
@@ -131,7 +131,7 @@ extension SubmitHandler {
                 return (.noEligibleNode, "'\(job.name)' can never run here: \(problem).")
             }
             // Skip dependent jobs, whose paths may be created later, and confined users, since the check runs as root.
-            guard searches, submission.account == nil, job.after == nil, ContinuousClock.now < checkDeadline,
+            guard checksPaths, submission.account == nil, job.after == nil, ContinuousClock.now < checkDeadline,
                 checkedPaths.insert(job.pathsOnNode).inserted
             else { continue }
             if let missingPath = await paths.missingPath(of: job, on: nil) {

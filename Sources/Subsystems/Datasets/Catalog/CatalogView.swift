@@ -13,11 +13,11 @@ struct CatalogView {
     let time: Timestamp
 
     /// Whether the caller sees a data set's grants and all its uses: as its owner, an administrator or an auditor.
-    func oversees(_ name: DatasetID) -> Bool {
+    func mayAudit(_ name: DatasetID) -> Bool {
         viewer.seesAll || viewer.user != nil && state.datasets[name]?.owner == viewer.user
     }
 
-    func sees(_ name: DatasetID) -> Bool { oversees(name) || state.datasets[name].flatMap(access) != nil }
+    func sees(_ name: DatasetID) -> Bool { mayAudit(name) || state.datasets[name].flatMap(access) != nil }
 
     /// Whether the caller may see a version.
     ///
@@ -54,7 +54,7 @@ struct CatalogView {
     func details(_ dataset: Dataset) -> WireDataset {
         var wire = summary(dataset)
         wire.versions = bounded(dataset.versions.reversed())
-        if oversees(dataset.name) { wire.grants = dataset.grants.map(WireDatasetGrant.init) }
+        if mayAudit(dataset.name) { wire.grants = dataset.grants.map(WireDatasetGrant.init) }
         state.visit(.usingDatasets) { job in
             let reads = job.specification.datasets?.contains { $0.reference.name == dataset.name } == true
             if reads || job.specification.outputDataset == dataset.name, job.countsAsJob { wire.liveJobs += 1 }

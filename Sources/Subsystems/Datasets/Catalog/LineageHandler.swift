@@ -38,9 +38,9 @@ struct LineageHandler: Sendable {
         let ancestors = request.direction == "down" ? [] : table.ancestry(of: starts.up)
         let descendants = request.direction == "up" ? [] : table.descendants(of: starts.down)
         // An owner sees every version derived from their data, no matter who created it.
-        let overseen = Set(table.descendants(of: descendants.map(\.id).filter { view.oversees($0.name) }).map(\.id))
-        let visibleDescendants = descendants.filter { overseen.contains($0.id) || view.sees($0) }
-        try await page.fill(above: ancestors, below: visibleDescendants, overseen: overseen)
+        let auditable = Set(table.descendants(of: descendants.map(\.id).filter { view.mayAudit($0.name) }).map(\.id))
+        let visibleDescendants = descendants.filter { auditable.contains($0.id) || view.sees($0) }
+        try await page.fill(ancestors: ancestors, descendants: visibleDescendants, auditable: auditable)
         page.reply.cluster = call.peer.cluster.rawValue
         page.reply.warning = try await replica.warning(about: .provenance)
         return page.reply
@@ -68,7 +68,7 @@ struct LineageHandler: Sendable {
                 user: view.viewer.seesAll ? nil : view.viewer.user
             )
         }
-        if let found, view.seesJob(found) || found.inputs.contains(where: { view.oversees($0.name) }) { return found }
+        if let found, view.seesJob(found) || found.inputs.contains(where: { view.mayAudit($0.name) }) { return found }
         throw RPCFailure(
             .notFound,
             "no job '\(reference.prefix(100))' has started with a data set; check its name or ID"

@@ -60,17 +60,17 @@ struct LineagePage {
         remainingCount -= 1
     }
 
-    /// Fills the page with ancestors (`above`), descendants (`below`) and the jobs that read the descendants.
+    /// Fills the page with ancestors, descendants and the jobs that read the descendants.
     ///
-    /// For a version that is not in `overseen`, only the caller's own jobs are listed.
-    mutating func fill(above: [DatasetVersion], below: [DatasetVersion], overseen: Set<DatasetVersionID>) async throws {
-        let descendantIDs = Set(below.map(\.id))
+    /// For a version that is not in `auditable`, only the caller's own jobs are listed.
+    mutating func fill(ancestors: [DatasetVersion], descendants: [DatasetVersion], auditable: Set<DatasetVersionID>) async throws {
+        let descendantIDs = Set(descendants.map(\.id))
         let caller = view.viewer.user
-        func user(for id: DatasetVersionID) -> UserID? { overseen.contains(id) ? nil : caller }
-        let liveReadersByVersion = liveReaders { id, job in descendantIDs.contains(id) && (overseen.contains(id) || job.submitter == caller)
+        func user(for id: DatasetVersionID) -> UserID? { auditable.contains(id) ? nil : caller }
+        let liveReadersByVersion = liveReaders { id, job in descendantIDs.contains(id) && (auditable.contains(id) || job.submitter == caller)
         }
         var seen: Set<DatasetVersionID> = []
-        for version in (above + below).filter({ seen.insert($0.id).inserted }).dropFirst(position.versions) {
+        for version in (ancestors + descendants).filter({ seen.insert($0.id).inserted }).dropFirst(position.versions) {
             guard hasSpace() else { return }
             try await add(version)
             guard descendantIDs.contains(version.id) else { continue }
@@ -82,7 +82,7 @@ struct LineagePage {
             if let record = try await record(of: id) { add(record) }
             position.liveReader = id.rawValue
         }
-        try await addEndedReaders(of: below.map { (id: $0.id, user: user(for: $0.id)) })
+        try await addEndedReaders(of: descendants.map { (id: $0.id, user: user(for: $0.id)) })
     }
 
     private mutating func add(_ version: DatasetVersion) async throws {

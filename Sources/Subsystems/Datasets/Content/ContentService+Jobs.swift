@@ -49,7 +49,7 @@ extension ContentService: DatasetSupplier {
             try await tryOnThread { try SourceFolder(HeldFile(folder)).manifest { _, _ in try check() } }
         }
         let dataset = try await dataset(name)
-        try await keep(manifest, of: dataset, adopting: folder) { target, missing, _ in
+        try await storeContent(manifest, of: dataset, adopting: folder) { target, missing, _ in
             try await self.copy(missing, from: folder, into: target)
         }
         let content = DatasetContent(manifest)

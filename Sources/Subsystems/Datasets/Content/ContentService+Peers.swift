@@ -23,7 +23,7 @@ extension ContentService {
 
     func find(_ request: WireDatasetReadRequest, _ call: RPCCall) async throws -> WireDatasetPiece {
         let caller = try call.request.callingNode()
-        let version = try await checked { try $0.version(for: request, of: caller) }
+        let version = try await retryingCheck { try $0.version(for: request, of: caller) }
         try requirePresent(version)
         if request.verify { beginVerification(of: version) }
         return WireDatasetPiece()
@@ -31,7 +31,7 @@ extension ContentService {
 
     func send(_ request: WireDatasetReadRequest, _ replies: Replies<WireDatasetPiece>) async throws {
         let caller = try replies.call.request.callingNode()
-        let version = try await checked { try $0.version(for: request, of: caller) }
+        let version = try await retryingCheck { try $0.version(for: request, of: caller) }
         try requirePresent(version)
         try await mappingErrors {
             try await stream(version, request, to: replies) { _ = try $0.version(for: request, of: caller) }
@@ -84,8 +84,8 @@ extension ContentService {
             let manifest = try await manifest(of: version, for: job, tries: tries)
             guard version.isStored else { return }
             let total = manifest.size
-            try await fromPeers(version, for: job, tries: tries, reached: { progress.done }) { source in
-                try await keep(manifest, of: keeping(version)) { target, missing, requireSpace in
+            try await fromPeers(version, for: job, tries: tries, bytesSoFar: { progress.done }) { source in
+                try await storeContent(manifest, of: requireUnpurged(version)) { target, missing, requireSpace in
                     let size = missing.size(in: manifest)
                     var request = WireDatasetReadRequest(version.id, for: job)
                     request.files = missing.wire
@@ -120,12 +120,12 @@ extension ContentService {
             guard manifest.digest == version.content.manifest else { throw ContentError("the manifest is damaged") }
             return manifest
         }
-        try await keep(manifest, of: keeping(version))
+        try await storeContent(manifest, of: requireUnpurged(version))
         return manifest
     }
 
     /// Returns a version's current data set, or throws if the version was purged and must not be written again.
-    func keeping(_ version: DatasetVersion) async throws -> Dataset {
+    func requireUnpurged(_ version: DatasetVersion) async throws -> Dataset {
         let dataset = try await dataset(version.id.name)
         guard dataset.version(version.id.number)?.keepsFiles == true else {
             throw FileProblem("it was withdrawn or removed")
@@ -146,12 +146,12 @@ extension ContentService {
         _ version: DatasetVersion,
         for job: JobID?,
         tries: TransferRetries,
-        reached: () -> Int64 = { 0 },
+        bytesSoFar: () -> Int64 = { 0 },
         _ body: (NodeID) async throws -> Value
     ) async throws -> Value {
         let request = WireDatasetReadRequest(version.id, for: job)
-        return try await tries.run(reached: reached) {
-            let holders = try await keeping(version).version(version.id.number)?.holders ?? []
+        return try await tries.run(bytesSoFar: bytesSoFar) {
+            let holders = try await requireUnpurged(version).version(version.id.number)?.holders ?? []
             let members = await replica.state.members
             let site = await replica.state.node(node)?.site
             let others = members.filter { $0.node != node && $0.state == .active && $0.isInAllowedSites(version.sites) }

@@ -82,7 +82,7 @@ extension ContentService {
     func scan(_ order: WireDatasetOrder, _ replies: Replies<WireDatasetScanReply>) async throws {
         let user = UserID(rawValue: order.user)
         let origin = try DatasetContent.Origin(order.source)
-        let dataset = try await writable(order.name, by: user)
+        let dataset = try await writableDataset(order.name, by: user)
         let progress = Progress()
         let reporter = Task(name: "dataset.scan") {
             while true {
@@ -118,8 +118,8 @@ extension ContentService {
             // Files may have been withdrawn during the scan.
             let current = try await self.dataset(dataset.name)
             if !order.allowWithdrawn { try current.refuseWithdrawnFiles(in: manifest) }
-            try await keep(manifest, of: current)
-            offer(Draft(user: user, name: dataset.name, content: DatasetContent(manifest, origin: origin)))
+            try await storeContent(manifest, of: current)
+            recordDraft(Draft(user: user, name: dataset.name, content: DatasetContent(manifest, origin: origin)))
             return manifest.digest
         }
         reporter.cancel()
@@ -185,7 +185,7 @@ extension ContentService {
         let isConfined = version.content.isConfined == true
         let bucket = try await files.bucket(place, key: key, named: login, of: version.creator, isConfined: isConfined)
         let manifest = try await entry(of: version).manifest()
-        try await keep(manifest, of: keeping(version)) { target, missing, requireSpace in
+        try await storeContent(manifest, of: requireUnpurged(version)) { target, missing, requireSpace in
             progress.note(0, of: missing.size(in: manifest) + missing.offset)
             try await missing.indices.concurrentMap(limit: Self.objectsAtOnce) { index in
                 try await TransferRetries().run {

@@ -24,7 +24,7 @@ extension ContentService {
             throw RPCFailure(.invalid, "an upload begins with the size of its manifest, which is at most 256 MiB")
         }
         let user = replies.call.requester
-        let dataset = try await writable(request.name, by: user)
+        let dataset = try await writableDataset(request.name, by: user)
         try await transferring(for: user, showsNames: true) {
             try await replies.send(WireDatasetUploadReply())
             var pieces = laterRequests.makeAsyncIterator()
@@ -34,7 +34,7 @@ extension ContentService {
             }
             let manifest = try await tryOnThread { [bytes] in try Manifest(bytes: bytes) }
             if !request.allowWithdrawn { try dataset.refuseWithdrawnFiles(in: manifest) }
-            try await keep(manifest, of: dataset) { target, missing, requireSpace in
+            try await storeContent(manifest, of: dataset) { target, missing, requireSpace in
                 try await replies.send(.with { $0.missing = missing.wire })
                 try await WritePipeline.fill(target, with: missing) { pipeline in
                     while let piece = try await pieces.next(isolation: #isolation) {
@@ -43,7 +43,7 @@ extension ContentService {
                     }
                 }
             }
-            offer(Draft(user: user, name: dataset.name, content: DatasetContent(manifest)))
+            recordDraft(Draft(user: user, name: dataset.name, content: DatasetContent(manifest)))
         }
         try await replies.send(.with { $0.isComplete = true })
     }
@@ -129,15 +129,15 @@ extension ContentService {
     ) async throws -> String {
         let manifest = try await tryOnThread { try Manifest(entries: entries) }
         if base.isStored {
-            // `keep` has hard-linked the files, so only those at the file system's link limit are copied.
-            try await keep(manifest, of: dataset) { target, missing, _ in
+            // `storeContent` has hard-linked the files, so only those at the file system's link limit are copied.
+            try await storeContent(manifest, of: dataset) { target, missing, _ in
                 try await self.copy(missing, from: self.entry(of: base).tree, into: target)
             }
         } else {
-            try await keep(manifest, of: dataset)
+            try await storeContent(manifest, of: dataset)
         }
         let content = DatasetContent(manifest, origin: base.content.origin)
-        offer(Draft(user: user, name: dataset.name, content: content, base: base.id.number))
+        recordDraft(Draft(user: user, name: dataset.name, content: content, base: base.id.number))
         return manifest.digest
     }
 
@@ -154,7 +154,7 @@ extension ContentService {
         if order.version != 0 {
             let reference = DatasetReference(name, Int(order.version))
             try await mappingErrors {
-                let version = try await checked { try $0.readableVersion(reference, for: user, at: now()) }
+                let version = try await retryingCheck { try $0.readableVersion(reference, for: user, at: now()) }
                 try requirePresent(version)
                 if order.verify { return beginVerification(of: version) }
                 _ = try await sharedFolder(of: version)

@@ -99,7 +99,7 @@ package final class ContentService: Sendable {
     }
 
     /// Repeats a check for up to two seconds: the caller may have seen more of the log than this node.
-    func checked<Value>(_ check: (ClusterState) throws -> Value) async throws -> Value {
+    func retryingCheck<Value>(_ check: (ClusterState) throws -> Value) async throws -> Value {
         if let state = try await replica.wait(within: .seconds(2), until: { (try? check($0)) != nil }) {
             return try check(state)
         }
@@ -107,8 +107,8 @@ package final class ContentService: Sendable {
     }
 
     /// Returns the data set, or throws if the user may not add a version on this node.
-    func writable(_ name: String, by user: UserID) async throws -> Dataset {
-        try await checked { state in
+    func writableDataset(_ name: String, by user: UserID) async throws -> Dataset {
+        try await retryingCheck { state in
             let dataset = try state.dataset(DatasetID(rawValue: name), for: user, to: .write, at: now())
             guard state.node(node)?.isInAllowedSites(dataset.sites) == true else {
                 throw RPCFailure(.forbidden, "node \(node) is outside the sites of data set '\(name)'")
@@ -142,7 +142,7 @@ package final class ContentService: Sendable {
     }
 
     /// Lets a user commit a manifest.
-    func offer(_ draft: Draft) {
+    func recordDraft(_ draft: Draft) {
         drafts.withLock { $0[draft.user] = ($0[draft.user, default: []] + [draft]).suffix(Self.recordLimit) }
     }
 
@@ -150,7 +150,7 @@ package final class ContentService: Sendable {
     ///
     /// `fill` must write the files that no other version on this node has, and repeat the space check as it does.
     /// `output` is a folder owned by the agent that already has all the files, which are then hard-linked.
-    func keep(
+    func storeContent(
         _ manifest: Manifest,
         of dataset: Dataset,
         adopting output: String? = nil,

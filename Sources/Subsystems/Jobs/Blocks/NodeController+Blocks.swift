@@ -4,7 +4,7 @@ import ClusterState
 // Leases blocks (batches of short array tasks) to this node, and requeues unstarted tasks; see `BlockTaskDriver`.
 extension NodeController {
     /// The command that leases more tasks to run after this one; empty unless the array's tasks are known to be short.
-    func leasing(after record: JobRecord, _ state: ClusterState) -> [Command] {
+    func leaseCommands(after record: JobRecord, _ state: ClusterState) -> [Command] {
         guard record.fitsBlock, record.resumption == nil, let array = record.parent,
             case let count = blockSizes.followerCount(for: array), count > 0
         else { return [] }

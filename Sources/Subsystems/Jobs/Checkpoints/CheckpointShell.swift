@@ -35,7 +35,7 @@ actor CheckpointShell {
         var specification: JobSpecification
         var cpuLimit: VCPUCount?
         /// The CPU time of the job's earlier containers.
-        var settled: Duration
+        var earlierCPUTime: Duration
         /// The first file journal segment that the job's oldest checkpoint needs.
         var oldestSegment: SegmentID?
     }
@@ -100,7 +100,7 @@ actor CheckpointShell {
         case .prepare:
             begin(.requested, then: .prepared) { [self] in
                 // Check the store first, so that the job is not frozen in vain.
-                if let absence = await images.absence() { throw CopyProblem.unavailable(reason: absence) }
+                if let diskProblem = await images.mountProblem() { throw CopyProblem.unavailable(reason: diskProblem) }
                 await keep(try await host.prepareCheckpoint(key, specification: subject.specification))
             }
         case .freeze:
@@ -198,7 +198,7 @@ actor CheckpointShell {
 
     private func didFreeze() async {
         taken = now()
-        ledger = subject.settled + (host.sample(subject.key)?.cpuTime ?? .zero)
+        ledger = subject.earlierCPUTime + (host.sample(subject.key)?.cpuTime ?? .zero)
         await onFreeze(true)
     }
 

@@ -106,7 +106,7 @@ import Telemetry
     ) async -> (outcome: RestoreOutcome, awaited: ByteCount?, obstacle: String?, code: Reason.Code) {
         // Nothing is wrong with the checkpoint, so the job keeps it and waits.
         guard let host = host.checkpoints, plan.network == nil || host.network != nil else {
-            let missing: MissingAbility = self.host.checkpoints == nil ? .checkpoints : .network
+            let missing: UnsupportedHostFeature = self.host.checkpoints == nil ? .checkpoints : .network
             return (.failed(reason: "\(missing)", skippedCheckpoints: []), nil, nil, .restoreUnsupported)
         }
         do { try await runner.checkMounts(of: record) } catch {
@@ -184,7 +184,7 @@ import Telemetry
     /// Whether this node is the checkpoint's only holder, and its store is readable but lacks the checkpoint.
     private func isLostEverywhere(_ checkpoint: CheckpointRecord) async -> Bool {
         let entry = await newestState.job(checkpoint.job)?.checkpoint(checkpoint.generation)
-        guard entry?.holders == [node], await images.absence() == nil, let stored = try? await images.catalog() else {
+        guard entry?.holders == [node], await images.mountProblem() == nil, let stored = try? await images.catalog() else {
             return false
         }
         return !stored.contains { $0.job == checkpoint.job && $0.generation == checkpoint.generation }
@@ -192,7 +192,7 @@ import Telemetry
 
     /// Writes into the catalog that a generation is damaged, or only that this node's copy of it is.
     private func noteDamage(_ generation: CheckpointGeneration, _ reason: String) async {
-        if await copies.foundDamage(job, generation, reason: reason) {
+        if await copies.reportDamagedCopy(job, generation, reason: reason) {
             runner.hasDamagedCopy = true
             return
         }
@@ -361,7 +361,7 @@ import Telemetry
                 logger: logger,
                 // Post-copy would tie the clone's life to another job's checkpoint.
                 lazyObstacle: "it is a clone",
-                onDamage: { [copies] in _ = await copies.foundDamage(source, $0, reason: $1) }
+                onDamage: { [copies] in _ = await copies.reportDamagedCopy(source, $0, reason: $1) }
             )
             await runner.onAbort { shell.abort($0) }
             switch await shell.run() {

@@ -42,7 +42,7 @@ extension ContainerBasedDriver {
         // A separate task, so that a stop can cancel a start that waits for its image.
         let startTask = Task(name: "container.start") { [initialPlan = plan] in
             var plan = initialPlan
-            if plan.network != nil, host.network == nil { throw MissingAbility.network }
+            if plan.network != nil, host.network == nil { throw UnsupportedHostFeature.network }
             if let deniedAccess = settings.hostAccess.denial(of: plan.specification) {
                 throw RPCFailure(.forbidden, "node \(node) does not allow \(deniedAccess)")
             }

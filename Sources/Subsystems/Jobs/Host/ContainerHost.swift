@@ -250,7 +250,7 @@ extension ContainerHost {
 }
 
 /// The error for a request that needs a feature which this node's container host lacks.
-enum MissingAbility: Error, CustomStringConvertible {
+enum UnsupportedHostFeature: Error, CustomStringConvertible {
     case checkpoints, migration, network
 
     var description: String {

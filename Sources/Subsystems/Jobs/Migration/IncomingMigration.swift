@@ -16,7 +16,7 @@ import Telemetry
         let job = record.id
         let number = migration.number
         guard let host = host.migration, record.address == nil || host.network != nil else {
-            let missing: MissingAbility = self.host.migration == nil ? .migration : .network
+            let missing: UnsupportedHostFeature = self.host.migration == nil ? .migration : .network
             return runner.operate(.migrate) { [self] in await decline(number, "\(missing)") }
         }
         if runner.claim == nil,
@@ -32,7 +32,7 @@ import Telemetry
         runner.operate(.migrate) { [self] in
             let prepareTask = Task(name: "migration.prepare") {
                 let facts = try await factsOfSource(migration, host)
-                runner.width = facts.width
+                runner.width = facts.usableVCPUs
                 // Ignore a missing folder here, because `prepareDestination` reports it.
                 do { try await runner.checkMounts(of: record) } catch let fault as MountFault
                     where fault.code == .mountMissing
@@ -70,7 +70,7 @@ import Telemetry
             job: job,
             number: migration.number,
             isInquiry: true,
-            takesLazily: record != nil && host.lazyRestoreObstacle == nil && obstacle == nil && !locksHostNetwork
+            supportsPostCopy: record != nil && host.lazyRestoreObstacle == nil && obstacle == nil && !locksHostNetwork
         )
         let box = FactsBox()
         try await controller.link.fetchMigration(request, from: migration.source) { part in await box.set(part.facts)

@@ -62,13 +62,13 @@ package struct MigrationFacts: Sendable, Equatable {
     /// Whether the memory is transferred by post-copy.
     var isLazy: Bool
     /// The vCPUs that the job can keep busy in the long run, estimated from its usage; nil if unknown.
-    var width: VCPUCount?
+    var usableVCPUs: VCPUCount?
 
-    package init(image: PinnedImage? = nil, memory: ByteCount = .zero, isLazy: Bool = false, width: VCPUCount? = nil) {
+    package init(image: PinnedImage? = nil, memory: ByteCount = .zero, isLazy: Bool = false, usableVCPUs: VCPUCount? = nil) {
         self.image = image
         self.memory = memory
         self.isLazy = isLazy
-        self.width = width
+        self.usableVCPUs = usableVCPUs
     }
 
     /// The minimum memory for post-copy.
@@ -113,7 +113,7 @@ package final class MigrationEndpoint: Sendable {
         /// The dump may be offered before that.
         var destination: NodeID?
         /// The vCPUs that the job can keep busy; see ``MigrationFacts``.
-        var width: VCPUCount?
+        var usableVCPUs: VCPUCount?
         var destinationSupportsPostCopy = false
         var stage = Stage.pending
         var whenSent: (@Sendable () async -> Bool)?
@@ -150,8 +150,8 @@ package final class MigrationEndpoint: Sendable {
     /// The number of waiting requests.
     var waitingCount: Int { waiters.count }
 
-    /// Records a job's outgoing migration as the state shows it, or nil for none; `width` is passed to the destination.
-    func learn(_ migration: Migration?, of job: JobID, width: VCPUCount? = nil) {
+    /// Records a job's outgoing migration as the state shows it, or nil for none; `usableVCPUs` is passed to the destination.
+    func update(_ migration: Migration?, of job: JobID, usableVCPUs: VCPUCount? = nil) {
         let (previousNumber, isNew) = migrations.withLock { migrations -> (UInt64?, Bool) in
             let existing = migrations[job]
             guard let migration else {
@@ -161,10 +161,10 @@ package final class MigrationEndpoint: Sendable {
             }
             if existing?.number == migration.number {
                 migrations[job]?.destination = migration.destination
-                migrations[job]?.width = width
+                migrations[job]?.usableVCPUs = usableVCPUs
                 return (nil, existing?.destination == nil)
             }
-            migrations[job] = Outgoing(number: migration.number, destination: migration.destination, width: width)
+            migrations[job] = Outgoing(number: migration.number, destination: migration.destination, usableVCPUs: usableVCPUs)
             return (existing?.number, true)
         }
         if let previousNumber { waiters.wake(Key(job: job, number: previousNumber)) }
@@ -172,7 +172,7 @@ package final class MigrationEndpoint: Sendable {
     }
 
     /// Whether the destination has said that it supports post-copy.
-    func takesLazily(_ key: Key) -> Bool { outgoing(key)?.destinationSupportsPostCopy ?? false }
+    func supportsPostCopy(_ key: Key) -> Bool { outgoing(key)?.destinationSupportsPostCopy ?? false }
 
     /// Starts serving a dump, and the memory that it omits.
     ///
@@ -206,10 +206,10 @@ package final class MigrationEndpoint: Sendable {
         try await waiters.wait(for: key, within: knownWithin) { mayBecomeKnown(key) }
         try check(key, node)
         if request.isInquiry {
-            if request.takesLazily { note(lazyTaker: key) }
+            if request.supportsPostCopy { recordPostCopySupport(for: key) }
             var facts = facts(request.job)
-            facts.isLazy = facts.isLazy && request.takesLazily
-            facts.width = outgoing(key)?.width
+            facts.isLazy = facts.isLazy && request.supportsPostCopy
+            facts.usableVCPUs = outgoing(key)?.usableVCPUs
             return try await sink(MigrationPart(facts: facts))
         }
         let dump = try await dump(key)
@@ -282,7 +282,7 @@ package final class MigrationEndpoint: Sendable {
         }
     }
 
-    private func note(lazyTaker key: Key) {
+    private func recordPostCopySupport(for key: Key) {
         migrations.withLock { migrations in
             if migrations[key.job]?.number == key.number { migrations[key.job]?.destinationSupportsPostCopy = true }
         }

@@ -18,7 +18,7 @@ package struct MigrationRequest: Sendable, Equatable {
     /// Whether only the ``MigrationFacts`` are requested, which are known before the dump.
     var isInquiry = false
     /// In an inquiry, whether the destination supports post-copy.
-    var takesLazily = false
+    var supportsPostCopy = false
 }
 
 /// One message in the stream of a dump.
@@ -38,7 +38,7 @@ extension MigrationRequest {
             request.number = number
             request.skip = UInt32(clamping: skip)
             request.inquiry = isInquiry
-            request.lazy = takesLazily
+            request.lazy = supportsPostCopy
         }
     }
 
@@ -49,7 +49,7 @@ extension MigrationRequest {
             number: wire.number,
             skip: Int(wire.skip),
             isInquiry: wire.inquiry,
-            takesLazily: wire.lazy
+            supportsPostCopy: wire.lazy
         )
     }
 }
@@ -61,7 +61,7 @@ extension MigrationPart {
             reply.digest = facts.image?.registryDigest ?? ""
             reply.memory = UInt64(max(0, facts.memory.rawValue))
             reply.lazy = facts.isLazy
-            reply.widthVcpus = facts.width?.rawValue ?? 0
+            reply.widthVcpus = facts.usableVCPUs?.rawValue ?? 0
             reply.files = files.map { file in
                 .with { wire in
                     wire.name = file.name
@@ -91,7 +91,7 @@ extension MigrationPart {
             image: wire.image.isEmpty ? nil : image,
             memory: memory,
             isLazy: wire.lazy,
-            width: wire.widthVcpus > 0 ? VCPUCount(wire.widthVcpus) : nil
+            usableVCPUs: wire.widthVcpus > 0 ? VCPUCount(wire.widthVcpus) : nil
         )
         files = try wire.files.map { file in
             guard file.mode <= 0o7777 else { throw Self.unreadable }

@@ -27,7 +27,7 @@ actor MigrationSourceShell {
     struct Proposals: Sendable {
         var handOver: @Sendable (Migration.Handover) async -> MigrationVerdict
         /// Finds out through the log whether a previous agent has handed the job over.
-        var settle: @Sendable () async -> MigrationVerdict
+        var resolveOwner: @Sendable () async -> MigrationVerdict
         /// Kills the container to release its file locks; false if the destination must not restore the job.
         var releaseLocks: @Sendable () async -> Bool
         /// Keeps the dump if a rollback needs it, and returns whether it did.
@@ -210,7 +210,7 @@ actor MigrationSourceShell {
                 consumed: consumed
             )
             propose("it was refused") { await $0.handOver(handover) }
-        case .resolveOwner: propose("the agent was restarted") { await $0.settle() }
+        case .resolveOwner: propose("the agent was restarted") { await $0.resolveOwner() }
         case .giveUp(let reason):
             let proposals = proposals
             currentTask = Task(name: "migration.give-up") { [events, currentTask] in

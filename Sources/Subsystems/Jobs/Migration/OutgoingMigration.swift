@@ -14,7 +14,7 @@ import ResourceSamples
             let abort = MigrationCommand.abortMigration(
                 job: job,
                 number: migration.number,
-                reason: "\(MissingAbility.migration)",
+                reason: "\(UnsupportedHostFeature.migration)",
                 declinedBy: nil,
                 time: now()
             )
@@ -29,7 +29,7 @@ import ResourceSamples
             number: migration.number,
             incarnation: key.incarnation,
             isLazy: MigrationFacts.isLazy(memory, obstacle: host.lazyRestoreObstacle)
-                && controller.endpoint.takesLazily(endpointKey) && !host.holdsLocks(key),
+                && controller.endpoint.supportsPostCopy(endpointKey) && !host.holdsLocks(key),
             hasAddress: record.address != nil,
             expectedBytes: memory
         )
@@ -122,7 +122,7 @@ import ResourceSamples
                 )
                 return await proposeUntilDecided([command], key, migration: number)
             },
-            settle: { [self] in
+            resolveOwner: { [self] in
                 let command = Command.job(.adopted(job: key.job, incarnation: key.incarnation, time: now()))
                 return await proposeUntilDecided([command], key, migration: number)
             },

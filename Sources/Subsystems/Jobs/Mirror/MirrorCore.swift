@@ -27,7 +27,7 @@ struct MirrorCore: Sendable {
     }
 
     /// The marker files of the wrapper script, which remain after the batch system has forgotten the job.
-    struct Traces: Sendable {
+    struct MarkerFiles: Sendable {
         /// The batch job that created the claim file, and so is the only one that runs the script.
         var claim: (id: String, cpus: Int, time: Timestamp)?
         var exit: (code: Int32, time: Timestamp)?
@@ -84,20 +84,20 @@ struct MirrorCore: Sendable {
     }
 
     /// Handles a queue listing: the batch jobs with this job's token, and the marker files as read after the listing.
-    mutating func receive(_ jobs: [BatchJob], listed time: Timestamp, _ traces: Traces, _ intent: Intent) -> [Effect] {
+    mutating func receive(_ jobs: [BatchJob], listed time: Timestamp, _ markers: MarkerFiles, _ intent: Intent) -> [Effect] {
         guard journal.end == nil else { return [] }
         // The clock was set back.
         if lastAttempt - time > .seconds(3600) { lastAttempt = time }
         let liveJobs = jobs.filter { !$0.state.isFinal }
-        let claimingJob = jobs.first { $0.id == traces.claim?.id }
+        let claimingJob = jobs.first { $0.id == markers.claim?.id }
         let isRecordedJob = { [journal] (job: BatchJob) in job.id == journal.progress?.status.id }
         // Once a batch job has claimed the script, ignore the end of any duplicate submission.
-        let endedJob = traces.claim == nil ? jobs.first(where: isRecordedJob) ?? jobs.first : nil
+        let endedJob = markers.claim == nil ? jobs.first(where: isRecordedJob) ?? jobs.first : nil
         guard let job = claimingJob ?? liveJobs.first(where: isRecordedJob) ?? liveJobs.first ?? endedJob
-        else { return time < lastAttempt ? [] : receiveAbsence(at: time, traces, intent) }
+        else { return time < lastAttempt ? [] : receiveAbsence(at: time, markers, intent) }
         // An older listing may lack the last submission.
         guard time >= lastAttempt || claimingJob != nil || isRecordedJob(job) else { return [] }
-        updateProgress(job, traces, at: time)
+        updateProgress(job, markers, at: time)
         guard liveJobs.isEmpty else {
             endedSince = nil
             // Cancel duplicates only once one has claimed the script, since until then any of them may run it.
@@ -105,9 +105,9 @@ struct MirrorCore: Sendable {
             return jobsToCancel.map { .cancel(id: $0.id) }
         }
         let hasExited = job.state == .completed || job.state == .failed && job.signal == nil
-        if hasExited, traces.exit == nil, !hasBeenEnded(for: Self.fileDelay, at: time) { return [] }
+        if hasExited, markers.exit == nil, !hasBeenEnded(for: Self.fileDelay, at: time) { return [] }
         // Trust the exit file only if the batch system agrees, since after a requeue it may be from an earlier run.
-        if hasExited, let exit = traces.exit, job.exitCode.map({ $0 == exit.code }) ?? true,
+        if hasExited, let exit = markers.exit, job.exitCode.map({ $0 == exit.code }) ?? true,
             job.state == .completed || exit.code != 0
         {
             conclude(exit)
@@ -120,14 +120,14 @@ struct MirrorCore: Sendable {
     }
 
     /// Handles a listing without this job, which the batch system either never received or has forgotten.
-    private mutating func receiveAbsence(at time: Timestamp, _ traces: Traces, _ intent: Intent) -> [Effect] {
-        if let claim = traces.claim {
+    private mutating func receiveAbsence(at time: Timestamp, _ markers: MarkerFiles, _ intent: Intent) -> [Effect] {
+        if let claim = markers.claim {
             var progress = journal.progress ?? Progress(status: MirrorStatus(id: claim.id, state: "running"))
             if progress.status.cpus == 0 { progress.status.cpus = claim.cpus }
             progress.started = progress.started ?? claim.time
             journal.progress = progress
         }
-        if let exit = traces.exit {
+        if let exit = markers.exit {
             conclude(exit)
         } else if journal.progress != nil {
             if intent == .cancel || hasBeenEnded(for: Self.fileDelay, at: time) { end(.lost, at: time) }
@@ -150,7 +150,7 @@ struct MirrorCore: Sendable {
         return []
     }
 
-    private mutating func updateProgress(_ job: BatchJob, _ traces: Traces, at time: Timestamp) {
+    private mutating func updateProgress(_ job: BatchJob, _ markers: MarkerFiles, at time: Timestamp) {
         var progress = Progress(status: MirrorStatus(id: job.id, state: job.state.rawValue))
         progress.started = journal.progress?.started
         if job.state == .pending {
@@ -159,11 +159,11 @@ struct MirrorCore: Sendable {
             let before = journal.progress?.status.estimatedStart
             let isClose = before.flatMap { old in job.start.map { abs(($0 - old).inSeconds) < 300 } } ?? false
             progress.status.estimatedStart = isClose ? before : job.start
-        } else if job.state == .running || traces.claim != nil {
-            progress.started = progress.started ?? job.start ?? traces.claim?.time ?? time
+        } else if job.state == .running || markers.claim != nil {
+            progress.started = progress.started ?? job.start ?? markers.claim?.time ?? time
             // While a job ends, Slurm counts only the cores that it has not yet released.
             let before = job.state == .running ? 0 : journal.progress?.status.cpus ?? 0
-            progress.status.cpus = min(max(job.cpus, before, job.cpus > 0 ? 0 : traces.claim?.cpus ?? 1), 1 << 24)
+            progress.status.cpus = min(max(job.cpus, before, job.cpus > 0 ? 0 : markers.claim?.cpus ?? 1), 1 << 24)
         }
         journal.progress = progress
     }

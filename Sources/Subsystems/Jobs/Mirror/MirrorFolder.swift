@@ -29,7 +29,7 @@ struct MirrorFolder: Sendable {
         try FileSystem.writeAtomically([UInt8](JSONEncoder().encode(journal)), to: journalFile, mode: 0o600)
     }
 
-    func traces() throws -> MirrorCore.Traces {
+    func markers() throws -> MirrorCore.MarkerFiles {
         // A line without a newline is still being written.
         func read(_ name: String) throws -> (fields: [Substring], time: Timestamp)? {
             guard let line = try text(of: "\(path)/\(name)"), line.hasSuffix("\n"),
@@ -37,14 +37,14 @@ struct MirrorFolder: Sendable {
             else { return nil }
             return (line.prefix(200).split(whereSeparator: \.isWhitespace), time)
         }
-        var traces = MirrorCore.Traces()
+        var markers = MirrorCore.MarkerFiles()
         if let (fields, time) = try read("exit"), let code = fields.first.flatMap({ UInt8($0) }) {
-            traces.exit = (Int32(code), time)
+            markers.exit = (Int32(code), time)
         }
         if let (fields, time) = try read("claim"), fields.count == 2 {
-            traces.claim = (escapingControls(String(fields[0])), Int(UInt16(fields[1]) ?? 1), time)
+            markers.claim = (escapingControls(String(fields[0])), Int(UInt16(fields[1]) ?? 1), time)
         }
-        return traces
+        return markers
     }
 
     /// Reads a file; nil if it does not exist.

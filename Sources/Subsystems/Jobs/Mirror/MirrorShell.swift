@@ -38,12 +38,12 @@ import Waiting
                 do {
                     let listing = try await mirroring.queue.listing()
                     if listing.began != lastListing {
-                        let traces = try await tryOnThread { [folder] in try folder.traces() }
+                        let markers = try await tryOnThread { [folder] in try folder.markers() }
                         lastListing = listing.began
                         let effects = core.receive(
                             listing.jobs[token] ?? [],
                             listed: listing.began,
-                            traces,
+                            markers,
                             await intent()
                         )
                         failures = await carryOut(effects, in: &core)

@@ -73,7 +73,7 @@ extension JobRunner {
 
     func take(_ open: OpenCheckpoint, of record: JobRecord, _ key: ContainerKey) async {
         guard let host = host.checkpoints else {
-            return await checkpointFailed(open.generation, "\(MissingAbility.checkpoints)", isInterrupted: false)
+            return await checkpointFailed(open.generation, "\(UnsupportedHostFeature.checkpoints)", isInterrupted: false)
         }
         let gpus = await suspendGPUs(record, key)
         if let failure = gpus.failure {
@@ -96,7 +96,7 @@ extension JobRunner {
                 key: key,
                 specification: record.specification,
                 cpuLimit: record.cpuLimit,
-                settled: record.ledger.endedContainersTime,
+                earlierCPUTime: record.ledger.endedContainersTime,
                 oldestSegment: record.catalog.first?.segment
             ),
             limits: settings.checkpointLimits,

@@ -104,10 +104,10 @@ import Waiting
         // The CPU policy forgets jobs that do not run here, but a suspended job may resume.
         if record?.state == .suspended { width = knownWidth }
         // Update the endpoint first, because the destination asks as soon as it sees the migration.
-        controller.endpoint.learn(
+        controller.endpoint.update(
             record?.migration.flatMap { $0.source == node ? $0 : nil },
             of: job,
-            width: knownWidth
+            usableVCPUs: knownWidth
         )
         if let record { for hook in controller.hooks { hook.update(record, in: hookContext) } }
         if let operation {

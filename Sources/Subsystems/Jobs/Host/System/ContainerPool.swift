@@ -96,7 +96,7 @@ struct ContainerPool {
     }
 
     /// Retires a container that has reached the idle limit, and returns whether it is retired and runs no task.
-    mutating func isSpent(_ id: ContainerID) -> Bool {
+    mutating func isRetiredAndIdle(_ id: ContainerID) -> Bool {
         guard let container = containers[id], container.task == nil else { return false }
         if container.lastUse + Self.idleLimit <= .now { containers[id]?.shape = nil }
         return containers[id]?.shape == nil

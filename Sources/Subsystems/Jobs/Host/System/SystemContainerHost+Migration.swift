@@ -133,7 +133,7 @@ extension SystemContainerHost: MigrationHost {
     ) async throws {
         try runtime.requireRestorable()
         try securityContext?.check(specification)
-        try await isolatingBlocks(of: specification) { [runtime] in
+        try await offloadingBlockingIO(of: specification) { [runtime] in
             try runtime.userFiles.requireMounts(specification.mounts, under: securityContext)
         }
         for mount in specification.mounts where try await PathProbe.shared.state(of: mount.source) == .missing {

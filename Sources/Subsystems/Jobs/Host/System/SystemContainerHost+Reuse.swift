@@ -76,7 +76,7 @@ extension SystemContainerHost {
                 ownID(key),
                 variables: changedVariables.map { "\($0.name)=\($0.value)" },
                 arguments: prefix + job.command + job.arguments,
-                earlierCPUTime: container.counters?.foreignTime ?? .zero
+                earlierCPUTime: container.counters?.unchargedCPUTime ?? .zero
             )
         } catch {
             logger.warning(
@@ -113,15 +113,15 @@ extension SystemContainerHost {
         open.withLock { $0[key] = nil }
         // Retire the container after an OOM kill, since the kernel counts kills per container and not per task.
         let isReusable = taskExit?.memoryKillCount == 0
-        let isSpent = pool.withLock { pool in
+        let isRetiredAndIdle = pool.withLock { pool in
             if !isReusable { pool.retire(containerOf: key) }
             pool.processes[key]?.lastSample = finalSample
-            pool.containers[id]?.counters?.foreignTime += finalSample?.cpuTime ?? .zero
+            pool.containers[id]?.counters?.unchargedCPUTime += finalSample?.cpuTime ?? .zero
             pool.containers[id]?.task = nil
             pool.containers[id]?.lastUse = .now
-            return pool.isSpent(id)
+            return pool.isRetiredAndIdle(id)
         }
-        if isSpent { await kill(id) }
+        if isRetiredAndIdle { await kill(id) }
         return Self.exit(ofTask: taskExit, in: containerExit, isMachineOutOfMemory: finalSample?.isMachineOutOfMemory ?? false)
     }
 
@@ -149,7 +149,7 @@ extension SystemContainerHost {
     /// logs.
     private func removeWhenRetired(_ id: ContainerID) {
         Task(name: "container.reused") {
-            while !pool.withLock({ $0.isSpent(id) }) { try? await Task.sleep(for: ContainerPool.idleLimit / 2) }
+            while !pool.withLock({ $0.isRetiredAndIdle(id) }) { try? await Task.sleep(for: ContainerPool.idleLimit / 2) }
             await kill(id)
             while pool.withLock({ $0.processes.values.contains { $0.container == id } }) {
                 try? await Task.sleep(for: ContainerPool.idleLimit / 2)
@@ -177,7 +177,7 @@ extension SystemContainerHost {
             let isUnfinished = entry.exit == nil && position == entries.count - 1
             if isUnfinished, case .running = adopted.state {
                 container.counters = try counters(of: id)
-                container.counters?.foreignTime = entry.earlierCPUTime
+                container.counters?.unchargedCPUTime = entry.earlierCPUTime
                 pool.withLock { $0.place(key, in: id) }
                 watch(key, in: container)
                 found.devices = adopted.devices
@@ -202,7 +202,7 @@ extension SystemContainerHost {
     }
 
     /// The logs of a job that are not archived yet.
-    func presentLogs(of job: JobID) -> [(incarnation: Incarnation, folder: String)] {
+    func unarchivedLogs(of job: JobID) -> [(incarnation: Incarnation, folder: String)] {
         let keys = pool.withLock { $0.processes.keys.filter { $0.job == job } }
         let reused = keys.compactMap { key in
             reusedLogs(of: key).map { (incarnation: key.incarnation, folder: $0.folder) }

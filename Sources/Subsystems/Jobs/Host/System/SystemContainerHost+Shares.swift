@@ -5,9 +5,9 @@ import Synchronization
 
 extension SystemContainerHost {
     /// Turns the weights of containers without a cgroup into limits, at most twice a second.
-    func shareProcessors() {
+    func rebalanceProcessors() {
         let now = MonotonicClock.nanoseconds()
-        let isDue = lastSharing.withLock { last in
+        let isDue = lastRebalance.withLock { last in
             guard now - last >= 500_000_000 else { return false }
             last = now
             return true

@@ -35,7 +35,7 @@ extension SystemContainerHost {
     }
 
     private func streams(of job: JobID, afterIterations count: Int) -> [RecordedStreams] {
-        let logs = archive.folders(of: job) { presentLogs(of: job) }
+        let logs = archive.folders(of: job) { unarchivedLogs(of: job) }
         return logs.map { RecordedStreams.afterIterations(count, in: $0.folder) }.filter(\.exists)
     }
 

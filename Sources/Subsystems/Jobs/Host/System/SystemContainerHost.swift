@@ -32,7 +32,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     let open = Mutex<[ContainerKey: OpenContainer]>([:])
     let pool = Mutex(ContainerPool())
     /// When the CPUs were last divided among containers without a cgroup.
-    let lastSharing = Mutex<Int64>(0)
+    let lastRebalance = Mutex<Int64>(0)
     let isSweepingJournals = Mutex(false)
 
     var images: ImageCache { nodeFiles.images }
@@ -42,7 +42,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         let group: any ProcessGroup
         let read: @Sendable () throws -> CgroupSample
         /// The cgroup's CPU time that is not charged to the job: that of CRIU's restore, or of earlier tasks.
-        var foreignTime: Duration
+        var unchargedCPUTime: Duration
     }
 
     /// Locates the runtime's programs and creates the parent cgroup, or throws if containers cannot run here.
@@ -183,7 +183,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     package func missing(of paths: [String]) async -> String? { await PathProbe.shared.firstMissing(of: paths) }
 
     package func start(_ plan: ContainerPlan) async throws {
-        try await isolatingBlocks(of: plan.specification) { try await self.startContainer(plan) }
+        try await offloadingBlockingIO(of: plan.specification) { try await self.startContainer(plan) }
     }
 
     private func startContainer(_ plan: ContainerPlan) async throws {
@@ -234,7 +234,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         layer: String?,
         pages: (any PageSource)?
     ) async throws {
-        try await isolatingBlocks(of: plan.specification) { [self] in
+        try await offloadingBlockingIO(of: plan.specification) { [self] in
             try await restoringGPUs(plan, images: folder) {
                 try await restoreProcesses($0, images: folder, pages: pages)
             }
@@ -434,7 +434,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         let group = try runtime.group(of: id)
         // A container that has already ended may have no cgroup.
         guard let read = try? group.makeReader() else { return nil }
-        return OpenContainer(group: group, read: read, foreignTime: runtime.restoreTime(of: id))
+        return OpenContainer(group: group, read: read, unchargedCPUTime: runtime.restoreTime(of: id))
     }
 
     /// Containers whose counters can be read.
@@ -453,9 +453,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     package func sample(_ key: ContainerKey) -> CgroupSample? {
         guard let container = open.withLock({ $0[key] }) else { return pool.withLock { $0.processes[key]?.lastSample } }
-        if container.group is ProcessTree { shareProcessors() }
+        if container.group is ProcessTree { rebalanceProcessors() }
         guard var sample = try? container.read() else { return nil }
-        sample.cpuTime = max(.zero, sample.cpuTime - container.foreignTime)
+        sample.cpuTime = max(.zero, sample.cpuTime - container.unchargedCPUTime)
         return sample
     }
 
@@ -485,7 +485,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         isOver: @escaping @Sendable () async -> Bool,
         _ emit: @escaping @Sendable ([WireLogLine]) async throws -> Void
     ) async throws {
-        try await archive.read(query, present: { presentLogs(of: query.job) }, isOver: isOver, emit)
+        try await archive.read(query, present: { unarchivedLogs(of: query.job) }, isOver: isOver, emit)
     }
 
     /// The jobs that have logs or a pinned image here; ``forget(_:)`` deletes both.
