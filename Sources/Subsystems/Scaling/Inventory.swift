@@ -20,7 +20,8 @@ struct Inventory {
         case (.booting, .failed(let why)) where wasAccepted: return .failed(why)
         case (.stopping, nil) where wasAccepted: return .gone
         // A machine without the cluster's tag is never destroyed, only switched off.
-        case (.stopping, .suspended) where wasAccepted && (record.suspends || listedMachine?.mark.token == ""): return .suspended
+        case (.stopping, .suspended) where wasAccepted && (record.suspends || listedMachine?.mark.token == ""):
+            return .suspended
         case (.stopping, .failed(let why)) where record.suspends: return .failed(why)
         case (.on, .reclaimed), (.draining, .reclaimed): return .reclaimed
         case (.on, .suspended), (.draining, .suspended): return .suspended

@@ -28,7 +28,9 @@ struct OutputFetch: Sendable {
         if let machine = state.node(record.name), machine.owner == nil, machine.site != dependencies.facts.site,
             Self.hasRestrictedData(at: machine.site, in: state)
         {
-            let siteNodes = state.members.filter { $0.site == machine.site && $0.state == .active && $0.machineRank == nil }
+            let siteNodes = state.members.filter {
+                $0.site == machine.site && $0.state == .active && $0.machineRank == nil
+            }
             if let keeper = await dependencies.replica.voters(among: siteNodes).first {
                 _ = try await dependencies.link.call(
                     .outputCollect,
@@ -73,7 +75,9 @@ struct OutputFetch: Sendable {
                 }
             }
             try await fetchLogs(request, from: record, into: output)
-            if let leftBehindReason { throw RPCFailure(.conflict, "it has output that cannot be moved. \(leftBehindReason)") }
+            if let leftBehindReason {
+                throw RPCFailure(.conflict, "it has output that cannot be moved. \(leftBehindReason)")
+            }
         }
     }
 

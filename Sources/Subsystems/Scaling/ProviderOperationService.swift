@@ -117,7 +117,11 @@ actor ProviderOperationService: Service {
         }
         let defaultInterval: Duration = lastChange.duration(to: .now) < .seconds(600) ? .seconds(10) : .seconds(60)
         for settings in state.machines.classes {
-            list(for: settings, every: urgentSources.contains(Source(settings)) ? .seconds(2) : defaultInterval, in: currentTerm)
+            list(
+                for: settings,
+                every: urgentSources.contains(Source(settings)) ? .seconds(2) : defaultInterval,
+                in: currentTerm
+            )
         }
         return true
     }
@@ -278,7 +282,11 @@ actor ProviderOperationService: Service {
             let step = MachineStep(record)
             missingSince[step] = inventory.lacks(record) ? missingSince[step] ?? now : nil
             let absence = now - (missingSince[step] ?? now)
-            let report = inventory.report(on: record, wasAccepted: acceptedBeforeListing.contains(step), absence: absence)
+            let report = inventory.report(
+                on: record,
+                wasAccepted: acceptedBeforeListing.contains(step),
+                absence: absence
+            )
             shared.with(term) { $0.reports[step] = Inventory.merge(report, into: $0.reports[step], of: record) }
         }
         var problem = sourceMachines.first { inventory.runsUnexpectedly($0, now: now) }.map {

@@ -21,7 +21,8 @@ struct ScaleService: Sendable {
         // Scaling reasons name jobs, so callers with restricted visibility see them only for their own classes.
         let isVisible = classFilter(for: call, in: state)
         let isRestricted = state.visibility(for: .present).isRestricted
-        let visibleClasses = isRestricted ? Set(state.machines.classes.filter { $0.owner != nil && isVisible($0) }.map(\.name)) : nil
+        let visibleClasses =
+            isRestricted ? Set(state.machines.classes.filter { $0.owner != nil && isVisible($0) }.map(\.name)) : nil
         if request.eventLimit > 0 {
             reply.events = try events(about: request.about, of: visibleClasses, state, limit: request.eventLimit)
         }

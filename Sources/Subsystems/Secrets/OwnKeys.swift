@@ -51,7 +51,10 @@ package struct OwnKeys: Sendable {
         guard let key else { return nil }
         guard let shares = key.shares else { return DecryptedKey(number: key.number, secret: key.secret) }
         for share in shares {
-            let secret = keys[share.recipient]?.open([UInt8](base64: share.box), purpose: DecryptedKey.purpose(key.number))
+            let secret = keys[share.recipient]?.open(
+                [UInt8](base64: share.box),
+                purpose: DecryptedKey.purpose(key.number)
+            )
             if let secret { return DecryptedKey(number: key.number, secret: SecretBytes(secret)) }
         }
         return nil
@@ -77,8 +80,10 @@ package struct OwnKeys: Sendable {
             )
         }.map(\.specification.name)
         guard !names.isEmpty else { return nil }
-        let jobList = names.prefix(20).joined(separator: ", ") + (names.count > 20 ? " and \(names.count - 20) more" : "")
-        return "The environment or checkpoints of \(jobList) cannot be decrypted: \(Self.remedy(for: newest, in: state))."
+        let jobList =
+            names.prefix(20).joined(separator: ", ") + (names.count > 20 ? " and \(names.count - 20) more" : "")
+        return
+            "The environment or checkpoints of \(jobList) cannot be decrypted: \(Self.remedy(for: newest, in: state))."
     }
 
     /// The advice to show when no voter can decrypt a key.

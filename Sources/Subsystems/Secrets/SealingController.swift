@@ -69,7 +69,10 @@ struct SealingPlan: Sendable {
         let gossipKey = sending ?? GossipKeyring.firstNumber
         let newest = state.checkpointKeys.last
         if let newest, state.sealsSecrets, keys.canOpen(newest), newest.gossipKey == gossipKey, !isForced { return nil }
-        let key = DecryptedKey(number: (newest?.number ?? 0) + 1, secret: SecretBytes(try secret(CheckpointKeys.byteCount)))
+        let key = DecryptedKey(
+            number: (newest?.number ?? 0) + 1,
+            secret: SecretBytes(try secret(CheckpointKeys.byteCount))
+        )
         return .addSealedKey(
             number: key.number,
             shares: try key.shares(for: recipients),

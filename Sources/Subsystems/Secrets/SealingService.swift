@@ -59,7 +59,8 @@ actor SealingService: Service {
             failure = nil
         } catch {
             failure = (
-                "The log of node \(keeper.node) still holds secrets that it should delete. \(error)", .now + Self.retryDelay
+                "The log of node \(keeper.node) still holds secrets that it should delete. \(error)",
+                .now + Self.retryDelay
             )
             logger.warning("secrets.erase.failed", metadata: ["error": "\(error)"])
         }
@@ -89,6 +90,7 @@ actor SealingService: Service {
         let oversizeProblem = state.jobs(notSealedUnder: newest.number).first {
             !$0.state.isFinal && SealingPlan.isTooLong($0.specification.environment.map(\.value))
         }.map { "The environment of \($0.specification.name) is too long to be encrypted; give it a file instead." }
-        return [failure?.text, keeper.keys.undecryptableJobsMessage(of: undecryptable, in: state), oversizeProblem].compactMap(\.self)
+        return [failure?.text, keeper.keys.undecryptableJobsMessage(of: undecryptable, in: state), oversizeProblem]
+            .compactMap(\.self)
     }
 }

@@ -54,7 +54,9 @@ extension SecretKeeper {
         else { throw Self.refusal(of: caller) }
         // Restrict user-owned nodes: a legacy key decrypts every job's checkpoints, and even a per-job key lets the
         // node's owner forge a checkpoint.
-        if let owned = state.node(caller), owned.owner != nil, key.isPerJob != true || !owned.mayHoldCheckpoints(of: record) {
+        if let owned = state.node(caller), owned.owner != nil,
+            key.isPerJob != true || !owned.mayHoldCheckpoints(of: record)
+        {
             throw Self.refusal(of: caller)
         }
         guard let secret = try secret(key.number, of: record.id, in: state) else {

@@ -76,7 +76,9 @@ final class Dialler: Sendable {
             return try await bootstrap.connect(to: numeric).get()
         } catch {
             let attempts = (error as? NIOConnectionError)?.connectionErrors
-            if attempts?.isEmpty == true { throw DialFailure(description: "the name \(address.host) cannot be resolved") }
+            if attempts?.isEmpty == true {
+                throw DialFailure(description: "the name \(address.host) cannot be resolved")
+            }
             if ((attempts?.first?.error ?? error) as? IOError)?.errnoCode == ECONNREFUSED {
                 throw DialFailure(
                     description:

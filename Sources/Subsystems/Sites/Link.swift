@@ -85,7 +85,9 @@ final class LinkReader: ChannelInboundHandler {
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         guard let completion = event as? TLSHandshakeCompletion else { return }
-        guard let presented = completion.certificate, presented.identity.cluster == cluster, presented.identity.node != nil else {
+        guard let presented = completion.certificate, presented.identity.cluster == cluster,
+            presented.identity.node != nil
+        else {
             handshake.fail(TLSError(.wrongPeer, "the peer is not an agent of cluster \(cluster)"))
             return context.close(promise: nil)
         }

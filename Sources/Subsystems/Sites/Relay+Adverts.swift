@@ -35,7 +35,8 @@ extension Relay {
             advert.addresses.count <= Self.addressLimit
         else { return link.close() }
         let node = NodeID(rawValue: advert.node)
-        guard map.isNewer(advert.sequence, of: node), map.overlayNode(node) != nil || adverts.count < Self.limits.adverts
+        guard map.isNewer(advert.sequence, of: node),
+            map.overlayNode(node) != nil || adverts.count < Self.limits.adverts
         else { return }
         guard let overlayNode = signer(of: signed), overlayNode.node == node else {
             if link.unverifiedAdverts.count < 64 { link.unverifiedAdverts[advert.node] = signed }

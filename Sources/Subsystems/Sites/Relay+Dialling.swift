@@ -39,7 +39,8 @@ extension Relay {
         let routes = routes
         let due = targets().filter { target in
             guard let attempt = attempts[target] else { return true }
-            let hasRoute = (target.overlayNode ?? attempt.answered).map { routes[$0.node] != nil } ?? !roster.isLeaderless
+            let hasRoute =
+                (target.overlayNode ?? attempt.answered).map { routes[$0.node] != nil } ?? !roster.isLeaderless
             return attempt.task == nil
                 && now - attempt.at >= DialPlan.pause(afterFailures: attempt.count, hasRoute: hasRoute && owner == nil)
         }
@@ -57,7 +58,9 @@ extension Relay {
     private func targets() -> Set<Target> {
         guard owner == nil else { return dialledUplink == nil ? Set(settings.seeds.map { Target(address: $0) }) : [] }
         // A link that has just fallen silent is more likely to recover than a new connection is to succeed.
-        let recent = links.values.filter { $0.isLive || eventLoop.uptime - $0.health.lastArrival < settings.dialTimeout }
+        let recent = links.values.filter {
+            $0.isLive || eventLoop.uptime - $0.health.lastArrival < settings.dialTimeout
+        }
         let routes = routes
         let linked = Set(recent.map(\.peer))
         let wanted = plan.wanted(by: own, linked: linked) { routes[$0] != nil }

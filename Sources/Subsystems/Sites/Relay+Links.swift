@@ -135,7 +135,9 @@ extension Relay {
             }
         }
         for (site, shared) in paces {
-            shared.pace.limit = bytesPerSecond(to: site).map { $0 / Double(1 + (busyGateways[site.rawValue]?.count ?? 0)) }
+            shared.pace.limit = bytesPerSecond(to: site).map {
+                $0 / Double(1 + (busyGateways[site.rawValue]?.count ?? 0))
+            }
             shared.pace.adjustRate(queueing: queueing[site] ?? .zero, now: moment)
         }
     }

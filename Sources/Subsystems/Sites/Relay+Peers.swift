@@ -28,7 +28,8 @@ extension Relay: PeerRoutes {
             return await trackDirect(try await attempt(.direct(within: nil)), isBulk: isBulk)
         }
         // Try a direct connection only for multi-hop routes. A single link is as short, and detects failures sooner.
-        if route.overlayNodes.count > 2, settings.proxy == nil, await mayGoDirectly(to: node, at: site, isBulk: isBulk) {
+        if route.overlayNodes.count > 2, settings.proxy == nil, await mayGoDirectly(to: node, at: site, isBulk: isBulk)
+        {
             if let client = try? await attempt(.direct(within: route.roundTrip * 1.5 + .milliseconds(50))) {
                 return await trackDirect(client, isBulk: isBulk)
             }

@@ -46,14 +46,17 @@ extension Relay {
     /// It prefers to name an address that has worked before.
     func unreachableReason(to site: SiteID, evenIfNeverLinked: Bool) -> String? {
         guard !linked.contains(where: { $0.site == site && ($0.isGateway || own.isGateway) }) else { return nil }
-        let failed = attempts.filter { ($0.key.overlayNode ?? $0.value.answered)?.site == site && $0.value.failure != nil }
-            .sorted { $0.key.address.text() < $1.key.address.text() }
+        let failed = attempts.filter {
+            ($0.key.overlayNode ?? $0.value.answered)?.site == site && $0.value.failure != nil
+        }
+        .sorted { $0.key.address.text() < $1.key.address.text() }
         let previouslyLinked = failed.first { $0.value.answered != nil || remembered.contains($0.key.address) }
         if previouslyLinked == nil, let address = dialledAs[site] {
             return "Site \(site) no longer dials node \(own.node). "
                 + Self.firewallAdvice(address, from: site, to: own.site)
         }
-        let chosen = previouslyLinked ?? (evenIfNeverLinked ? failed.first { !$0.key.address.isPrivate } ?? failed.first : nil)
+        let chosen =
+            previouslyLinked ?? (evenIfNeverLinked ? failed.first { !$0.key.address.isPrivate } ?? failed.first : nil)
         guard let (target, attempt) = chosen, let failure = attempt.failure else { return nil }
         if previouslyLinked == nil, site != own.site, failure.blocked == target.address, target.address.isPrivate {
             return "No link to site \(site): its private address \(target.address.text()) does not answer. "

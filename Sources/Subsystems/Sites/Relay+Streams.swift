@@ -62,7 +62,9 @@ extension Relay {
     /// Opens a raw connection to the RPC server at the other end of an uplink.
     func stream(toNeighbour node: NodeID) async throws -> any Channel {
         // Use the link heard from last, because a stale link may remain after that node has restarted.
-        let link = uplinks.values.filter { $0.isLive && $0.peer.node == node }.max { $0.health.lastArrival < $1.health.lastArrival }
+        let link = uplinks.values.filter { $0.isLive && $0.peer.node == node }.max {
+            $0.health.lastArrival < $1.health.lastArrival
+        }
         return try await extend([own.node.rawValue, node.rawValue], to: node, over: link, isBulk: false).opened()
     }
 
@@ -101,7 +103,9 @@ extension Relay {
                 newSegments.append(try begin(Array(request.ticket), on: link, isBulk: request.isBulk))
                 newSegments[0].confirmed.succeed()
                 if let next {
-                    newSegments.append(try extend(request.way, to: next, over: self.link(to: next), isBulk: request.isBulk))
+                    newSegments.append(
+                        try extend(request.way, to: next, over: self.link(to: next), isBulk: request.isBulk)
+                    )
                     try await Splice.join(newSegments[1].opened(), newSegments[0].opened())
                 } else {
                     let channel = try await newSegments[0].opened()
