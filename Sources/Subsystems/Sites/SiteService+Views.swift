@@ -26,9 +26,12 @@ extension SiteService {
         await withTaskGroup(of: Duration?.self) { group in
             for overlayNode in overlayNodes {
                 group.addTask(name: "site.ping") {
-                    guard (try? await peers.ping(overlayNode.node, timeout: Self.peerTimeout)) != nil else { return nil }
+                    guard (try? await peers.ping(overlayNode.node, timeout: Self.peerTimeout)) != nil else {
+                        return nil
+                    }
                     let start = ContinuousClock.now
-                    return (try? await peers.ping(overlayNode.node, timeout: Self.peerTimeout)).map { _ in .now - start }
+                    return (try? await peers.ping(overlayNode.node, timeout: Self.peerTimeout)).map { _ in .now - start
+                    }
                 }
             }
             defer { group.cancelAll() }
@@ -70,7 +73,9 @@ extension SiteService {
     func list() async -> WireSiteListReply {
         let sites = Dictionary(grouping: await overlayNodes(), by: \.site)
         let summaries = await withTaskGroup(of: WireSiteSummary.self) { group in
-            for (site, overlayNodes) in sites { group.addTask(name: "site.look") { await summary(of: site, overlayNodes) } }
+            for (site, overlayNodes) in sites {
+                group.addTask(name: "site.look") { await summary(of: site, overlayNodes) }
+            }
             return await group.reduce(into: []) { $0.append($1) }
         }
         return .with { $0.sites = summaries.sorted { $0.site < $1.site } }
@@ -99,7 +104,10 @@ extension SiteService {
         let all = await overlayNodes()
         let routes = relay?.routes ?? [:]
         func rank(_ overlayNode: OverlayNode) -> (Int, Int, Duration) {
-            (routes[overlayNode.node] == nil ? 1 : 0, overlayNode.isGateway ? 0 : 1, routes[overlayNode.node]?.roundTrip ?? .zero)
+            (
+                routes[overlayNode.node] == nil ? 1 : 0, overlayNode.isGateway ? 0 : 1,
+                routes[overlayNode.node]?.roundTrip ?? .zero
+            )
         }
         let ofSite = all.filter { $0.site.rawValue == name }.min { rank($0) < rank($1) }
         guard let found = all.first(where: { $0.node.rawValue == name }) ?? ofSite else {
@@ -139,7 +147,8 @@ extension SiteService {
 
     func problems() async -> [String] {
         // These come from the state, so all agents use the same words and `godwit status` prints them once.
-        let records = await replica.status.hasLeaderContact(at: replica.clock()) ? await replica.state.sites.records : []
+        let records =
+            await replica.status.hasLeaderContact(at: replica.clock()) ? await replica.state.sites.records : []
         let partitionProblems = records.compactMap { record -> String? in
             guard let since = record.cutOffSince, record.site != own.site else { return nil }
             let times = fencing.raised(to: record.partitionTimeout.settled)
@@ -163,7 +172,8 @@ extension SiteService {
         let lost = await list().sites.filter { $0.state == Self.cutOff }
         var lines = await relay.unreachableReasons(to: lost.map { SiteID(rawValue: $0.site) })
         // If there is a leader, it reports which sites are cut off.
-        if let since = lost.map(\.cutOffSinceUnixSeconds).max(), await !replica.status.hasLeaderContact(at: replica.clock()),
+        if let since = lost.map(\.cutOffSinceUnixSeconds).max(),
+            await !replica.status.hasLeaderContact(at: replica.clock()),
             gateways.allSatisfy({ own.node < $0.node })
         {
             let time = await replica.state.sites.partitionTimeout(of: own.site, atLeast: fencing.partitionTimeout)

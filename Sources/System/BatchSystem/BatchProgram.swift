@@ -45,7 +45,10 @@ enum BatchProgram {
         guard case .exited(let code) = result.exit else {
             throw BatchError(.uncertain, "\(program) ended with \(result.exit)")
         }
-        throw BatchError(kind(code, result.complaint), errorLine.isEmpty ? "\(program) ended with \(result.exit)" : errorLine)
+        throw BatchError(
+            kind(code, result.complaint),
+            errorLine.isEmpty ? "\(program) ended with \(result.exit)" : errorLine
+        )
     }
 
     /// Sanitises another program's output for logs, terminals and the replicated state.

@@ -65,7 +65,9 @@ struct ApptainerRoot {
     private mutating func make(_ specification: RuntimeSpecification, _ outputs: [String]) throws {
         let process = specification.process
         let home = process.env.first { $0.hasPrefix("HOME=/") }.map { String($0.dropFirst(5)) } ?? "/"
-        for path in Self.apptainerMounts + ["/etc", "/run", "/tmp", "/var/tmp", home, process.cwd] { try makeFolder(path) }
+        for path in Self.apptainerMounts + ["/etc", "/run", "/tmp", "/var/tmp", home, process.cwd] {
+            try makeFolder(path)
+        }
         for output in outputs {
             // Create only folders that the image has, because the job may expect to create the rest itself.
             var names = resolved(

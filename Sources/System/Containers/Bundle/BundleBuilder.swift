@@ -61,7 +61,9 @@ struct BundleBuilder {
         let bounding = granted.map { "CAP_" + $0 }
         let capabilities = user.uid == 0 ? bounding : []
         let nodeMounts = image.key.isNodeRoot ? NodeRootImage.mounts : []
-        let maskedPrivatePaths = privatePaths.filter { path in nodeMounts.contains { path.hasPrefix($0.destination + "/") } }
+        let maskedPrivatePaths = privatePaths.filter { path in
+            nodeMounts.contains { path.hasPrefix($0.destination + "/") }
+        }
         let binds = try (request.mounts + request.suppliedMounts.map(\.mount)).map(bind)
         let mounts = try nodeMounts + standardMounts(request) + Self.nested(binds + devices.mounts)
         // The job's Unix user cannot traverse the parents of a supplied mount, so reach it through its descriptor.

@@ -30,14 +30,18 @@ enum InitProcess {
         directory: String,
         in files: ContainerFiles
     ) throws(ContainerError) -> [String] {
-        guard let program = arguments.first, !knownInits.contains(FileSystem.name(of: program)) else { return arguments }
+        guard let program = arguments.first, !knownInits.contains(FileSystem.name(of: program)) else {
+            return arguments
+        }
         func absolute(_ path: String) -> String { path.hasPrefix("/") ? path : "\(directory)/\(path)" }
         let candidates =
             program.contains("/")
             ? [program] : searchPath.split(separator: ":").map { "\($0)/\(program)" }
         // Like runc, take the first match that the user may execute, even if it is not a valid program.
         guard let found = candidates.first(where: { files.isExecutable(absolute($0)) }) else { return arguments }
-        if let interpreter = files.missingInterpreter(of: absolute(found)) { throw missingInterpreterError(interpreter, of: found) }
+        if let interpreter = files.missingInterpreter(of: absolute(found)) {
+            throw missingInterpreterError(interpreter, of: found)
+        }
         return files.isProgram(absolute(found)) ? [path, found] + arguments : arguments
     }
 
