@@ -147,7 +147,7 @@ struct ClusterPromisesTests {
                 try await Task.sleep(for: .milliseconds(5))  // polls: what is told until the node is lost
             }
             // Each sentence once: a command passes on what is new.
-            #expect(told.subtracting([""]) == ["Node \(away.node), where it is, does not answer."])
+            #expect(told.subtracting([""]) == ["Its node \(away.node) does not answer."])
             #expect(try await cancelling.value.state == "cancelled")
         }
     }

@@ -79,7 +79,7 @@ struct OtherNodesTests {
             let failure = await #expect(throws: RPCFailure.self) { try await Self.output(of: job, from: agents[0]) }
             #expect(failure?.code == .unavailable)
             let start =
-                "what '\(name)' wrote on \(holder.node) cannot be read now, because \(holder.node) does not answer"
+                "the output of '\(name)' on \(holder.node) cannot be read now, because \(holder.node) does not answer"
             #expect(failure?.message.hasPrefix(start) == true)
         }
     }

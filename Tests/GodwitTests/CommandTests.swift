@@ -142,12 +142,12 @@ struct CommandTests {
 
     @Test func `A slow command shows what delays it`() async {
         let agent = ScriptedAgent()
-            .answer(WireJobShowReply.with { $0.job.waitsFor = "Node n2, where it is, does not answer." })
+            .answer(WireJobShowReply.with { $0.job.waitsFor = "Its node n2 does not answer." })
             .answer(WireJobCancelReply.with { $0.state = "cancelled" })
         agent.state.withLock { $0.isHeldUp = true }
         let run = await execute("job", "cancel", "x", agent: agent)
         #expect(run.status == .success && run.output == "x is cancelled\n")
-        #expect(run.diagnostics == "godwit: cancelling x is held up: Node n2, where it is, does not answer\n")
+        #expect(run.diagnostics == "godwit: cancelling x is held up: Its node n2 does not answer\n")
     }
 
     @Test func standardInputIsADocumentToo() async throws {

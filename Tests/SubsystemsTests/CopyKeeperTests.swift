@@ -317,7 +317,7 @@ struct CopyKeeperTests {
             let third = try #require(agents.first { agent in !holders.contains { $0.node == agent.node } })
             home.images.exchange(job, entry.generation.rawValue)
             try await third.copies.obtain(job, entry.generation)
-            #expect(third.log.text.contains("is not what the catalog knows"))
+            #expect(third.log.text.contains("does not match the catalog"))
             for holder in holders where holder.node != home.node {
                 holder.images.exchange(job, entry.generation.rawValue)
             }
@@ -353,7 +353,7 @@ struct CopyKeeperTests {
             let first = try #require(entry.holders.first.flatMap { node in holders.first { $0.node == node } })
             first.images.announceIndex(of: 34 << 20)
             try await third.copies.obtain(job, entry.generation)
-            #expect(third.log.text.contains("more than an index of such images can have"))
+            #expect(third.log.text.contains("more than the limit for a checkpoint of this size"))
         }
     }
 

@@ -59,7 +59,7 @@ struct FileStoreTests {
         let problem = await #expect(throws: FileProblem.self) {
             try await full.add(.init(repeating: 0, count: 4 << 20))
         }
-        #expect(problem?.description.contains("make room") == true)
+        #expect(problem?.description.contains("free disk space") == true)
     }
 
     @Test func `An archive is unpacked whole or not at all, and gives no rights`() async throws {

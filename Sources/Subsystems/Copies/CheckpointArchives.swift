@@ -132,7 +132,7 @@ package actor ArchiveUploads {
         let key = Key(user: user, name: name)
         if uploads[key] == nil {
             guard offset == 0 else {
-                throw RPCFailure(.notFound, "nothing of this upload is here; begin it again, on one connection")
+                throw RPCFailure(.notFound, "this node does not know the upload; begin it again, on one connection")
             }
             guard uploads.count + openingCount < Self.limit else {
                 throw RPCFailure(.exhausted, "\(Self.limit) checkpoints are being imported already; try again")

@@ -164,12 +164,12 @@ actor CopyFetch {
             guard indexLength <= indexLimit else {
                 throw CopyProblem.damaged(
                     reason:
-                        "its index has \(indexLength) bytes, more than an index of such images can have (\(indexLimit))"
+                        "its index has \(indexLength) bytes, more than the limit for a checkpoint of this size (\(indexLimit))"
                 )
             }
             index += piece.index
             guard UInt64(index.count) <= indexLength else {
-                throw CopyProblem.damaged(reason: "its index is longer than it says")
+                throw CopyProblem.damaged(reason: "its index is longer than its declared length")
             }
             if UInt64(index.count) == indexLength {
                 let copy = try await openCopy()
@@ -200,7 +200,7 @@ actor CopyFetch {
     private func store() {
         currentTask = Task(name: "copy.store") {
             do {
-                guard let incoming else { throw CopyProblem.unavailable(reason: "nothing came") }
+                guard let incoming else { throw CopyProblem.unavailable(reason: "no data was received") }
                 _ = try await incoming.finish()
                 receive(.stored)
             } catch CopyProblem.damaged(let reason) {

@@ -54,7 +54,7 @@ package enum CopyProblem: Error, Equatable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .notFound(let reason), .damaged(let reason), .unavailable(let reason): reason
-        case .isHere: "it is here already"
+        case .isHere: "this node already has it"
         }
     }
 

@@ -38,7 +38,7 @@ extension CopyKeeper {
         }
         throw RPCFailure(
             .forbidden,
-            "node \(caller) is neither to keep this checkpoint nor to run its job; the leader chooses both"
+            "node \(caller) is not assigned to keep this checkpoint or to run its job"
         )
     }
 }

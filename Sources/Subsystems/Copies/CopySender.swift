@@ -123,7 +123,7 @@ package final class CopySender: Sendable {
         guard copy.seal.digest == request.digest else {
             throw RPCFailure(
                 .notFound,
-                "what is here as checkpoint \(request.generation) of job \(request.job) is not what the catalog knows"
+                "this node's copy of checkpoint \(request.generation) of job \(request.job) does not match the catalog"
             )
         }
         let size = Self.pieceByteCount

@@ -40,7 +40,7 @@ package struct BucketListing: Sendable {
         }
         guard let root = XMLElement.parse(response.body), root.name == "ListBucketResult" else {
             throw FileProblem(
-                "the server's answer is no listing of S3; check AWS_ENDPOINT_URL in the secret of `login`"
+                "the response is not an S3 listing; check AWS_ENDPOINT_URL in the secret of `login`"
             )
         }
         let token = root["IsTruncated"].text == "true" ? root["NextContinuationToken"].text : nil

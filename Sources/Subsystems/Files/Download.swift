@@ -112,7 +112,7 @@ struct Download: Sendable {
         }
         guard offset > 0, head.headers["content-range"]?.hasPrefix("bytes \(offset)-") == true else {
             try FileSystem.removeAll(entry.part)
-            throw FileProblem("the server sent another part than it was asked for", isTransient: true)
+            throw FileProblem("the server sent the wrong byte range", isTransient: true)
         }
         return BodyState(writer: try store.writer(to: entry), total: length.map { offset + $0 })
     }

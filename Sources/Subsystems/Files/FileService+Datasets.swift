@@ -77,7 +77,7 @@ extension FileService {
             guard (space.free - space.reserve).covers(additionalUse) else {
                 throw FileProblem(
                     "\(space.available) and \(space.freeFiles) inodes are free in \(folder), too little for "
-                        + "\(ByteCount.bytes(additionalUse.bytes)) more; remove versions, or make room on that node"
+                        + "\(ByteCount.bytes(additionalUse.bytes)) more; remove versions, or free disk space on that node"
                 )
             }
             if let refusal = share?.refusal(of: additionalUse.bytes, by: user, free: free) {

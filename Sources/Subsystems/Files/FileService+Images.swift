@@ -154,7 +154,7 @@ extension FileService {
                 guard offeredImage.key.origin == pinned?.key.origin ?? offeredImage.key.origin else { continue }
                 let image = try await images.take(offeredImage, from: source) {
                     let digest = try await ask(.pack, of: source).sha256
-                    guard JobFiles.isDigest(digest) else { throw FileProblem("it names no digest") }
+                    guard JobFiles.isDigest(digest) else { throw FileProblem("its reply has no valid digest") }
                     return try await Progress.reporting({
                         await self.recordEvent(job.id, .fetchingImage(from: source, progress: $0))
                     }) {

@@ -146,7 +146,7 @@ extension FileService {
             if let sites = job.specification.allowedSites, await replica.state.node(node)?.isInAllowedSites(sites) != true {
                 throw RPCFailure(
                     .forbidden,
-                    "it would pass the leader, which is outside \(sites.siteNames); use `godwit output fetch` there"
+                    "it would pass through the leader, which is outside \(sites.siteNames); use `godwit output fetch` there"
                 )
             }
             let place = bucket.appending(names.joined(separator: "/"))
@@ -214,7 +214,7 @@ extension FileService {
         let user = call.peer.commonName
         try busyOutputs.withLock { busy in
             guard busy.isDisjoint(with: ids) else {
-                throw RPCFailure(.conflict, "another command is storing or discarding this output; wait for its end")
+                throw RPCFailure(.conflict, "another command is storing or discarding this output; wait until it ends")
             }
             busy.formUnion(ids)
         }
@@ -257,7 +257,7 @@ extension FileService {
                 return remainingBytes > 0
             }
         if result.outputs.count < reply.outputs.count {
-            result.warnings.append("More output is kept than one command takes; these are the oldest.")
+            result.warnings.append("There is too much kept output for one command; these are the oldest.")
         }
         result.warnings = Array(Set(result.warnings).sorted().prefix(100))
         return result

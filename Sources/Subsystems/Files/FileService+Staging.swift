@@ -132,7 +132,7 @@ extension FileService {
         _ report: inout StagingReport
     ) async throws {
         guard let names = output.names(for: match.path) else {
-            throw FileProblem("no name is left without the prefix; shorten that")
+            throw FileProblem("no name is left without the prefix; shorten the prefix")
         }
         let source = folder + match.source
         let root = output.destination.appending(names.joined(separator: "/"))

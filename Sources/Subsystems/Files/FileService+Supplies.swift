@@ -214,7 +214,7 @@ extension FileService: JobSupplier {
             if case .storage(let place) = input.source {
                 return try ObjectStorage(secret: login ?? [], named: input.login ?? "").request("GET", place)
             }
-            guard case .url(let url) = input.source else { throw FileProblem("no server has it") }
+            guard case .url(let url) = input.source else { throw FileProblem("its source is not a URL") }
             var request = HTTPRequest("GET", url)
             request.followsRedirects = true
             request.login = login.map(Self.credentials)

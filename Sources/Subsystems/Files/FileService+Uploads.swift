@@ -41,7 +41,7 @@ extension FileService {
                 try await replies.send(.with { $0.offsetBytes = UInt64(writer.size) })
                 for try await piece in laterRequests {
                     guard Int64(piece.data.count) <= size - writer.size else {
-                        throw FileProblem("it has grown while it was sent")
+                        throw FileProblem("the file has grown during the upload")
                     }
                     try writer.append(Array(piece.data))
                 }
@@ -147,7 +147,7 @@ extension FileService {
                 return holder
             }
             throw FileProblem(
-                "no node that answers has what was sent; submit the job again from its machine",
+                "no reachable node has the uploaded file; submit the job again from its machine",
                 isTransient: !queriedNodes.isEmpty
             )
         }
@@ -195,7 +195,7 @@ extension FileService {
                 do { try await store.commit(entry, of: owner, expecting: file.sha256) } catch let problem
                     as FileProblem
                 {
-                    throw FileProblem("it came damaged from node \(holder): \(problem)", isTransient: true)
+                    throw FileProblem("it arrived damaged from node \(holder): \(problem)", isTransient: true)
                 }
             }
         }

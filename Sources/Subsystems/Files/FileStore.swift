@@ -123,7 +123,7 @@ package final class FileStore: Sendable {
         let free = space.available
         guard byteCount > (free - reserve).rawValue else { return }
         throw FileProblem(
-            "\(free) are free in \(folder), too little for \(ByteCount.bytes(byteCount)) more; make room on that node"
+            "\(free) are free in \(folder), too little for \(ByteCount.bytes(byteCount)) more; free disk space on that node"
         )
     }
 
@@ -189,7 +189,7 @@ package final class FileStore: Sendable {
                 )
                 guard !result.isSuccess else { return }
                 let errorLine = result.complaint.prefix { $0 != "\n" }.prefix(200)
-                throw FileProblem("it cannot be unpacked (\(errorLine)); see that it is a whole tar or zip")
+                throw FileProblem("it cannot be unpacked (\(errorLine)); check that it is a complete tar or zip archive")
             }
         }
     }

@@ -21,6 +21,6 @@ package struct TransferRetries: Sendable {
                 try await Task.sleep(for: pause)
             }
         }
-        throw FileProblem("the connection broke off a thousand times")
+        throw FileProblem("the connection was interrupted 1,000 times")
     }
 }

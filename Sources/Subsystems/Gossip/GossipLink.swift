@@ -73,7 +73,7 @@ final class GossipPort: GossipLink {
     /// Opens the port on the event loop that the shell will use.
     ///
     /// `datagramByteLimit` is that of the membership's configuration.
-    /// - Throws: `GossipSocketError` when the address cannot be had.
+    /// - Throws: `GossipSocketError` if the address cannot be bound.
     static func open(
         _ address: DatagramAddress,
         datagramByteLimit: Int,

@@ -91,9 +91,8 @@ actor GossipPools {
 
     // MARK: The plan
 
-    /// Takes part in the pools that this list of the cluster's nodes asks for; called whenever it may have changed, and
-    /// now and then.
-    /// - Throws: `MembershipConfigurationError`, `TLSError`; what was opened stays.
+    /// Joins and leaves pools to match the cluster's node list; called periodically and after each change.
+    /// - Throws: `MembershipConfigurationError` or `TLSError`; pools that are already open stay open.
     func follow(_ nodes: [GossipNode]) async throws {
         guard !isClosed else { return }
         let plan = plan.value(of: nodes) { [own = base.own] in PoolPlan(own: own, nodes: $0.map(\.plan)) }
@@ -275,16 +274,15 @@ actor GossipPools {
         for pool in pools.values { await pool.shell.setFacts(facts) }
     }
 
-    /// Seals and opens with these keys from now on.
-    /// - Throws: `TLSError` when libcrypto has no memory.
+    /// Encrypts and decrypts with these keys from now on.
+    /// - Throws: `TLSError` if libcrypto runs out of memory.
     func setKeyring(_ keyring: GossipKeyring) async throws {
         self.keyring = keyring
         for pool in pools.values { try await pool.shell.setKeyring(keyring) }
     }
 
-    /// Answers the request that another agent's shell sent over a stream.
-    /// - Throws: `DecodeError` for bytes that no shell writes; `MembershipShellError` when this node is not in that
-    ///   pool.
+    /// Answers another agent's state exchange (push-pull) request.
+    /// - Throws: `DecodeError` for a malformed request; `MembershipShellError` if this node is not in that pool.
     func answerExchange(_ envelope: [UInt8]) async throws -> [UInt8] {
         let (tag, request) = PoolName.splitEnvelope(envelope)
         guard let shell = pools.first(where: { $0.key.tag == tag })?.value.shell else {

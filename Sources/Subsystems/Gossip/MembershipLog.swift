@@ -132,7 +132,7 @@ extension GossipRefusal {
         case .tooShort, .tooLong: "a program other than an agent sends to this port"
         case .version: "an agent of another release: upgrade one of the two"
         case .otherPool:
-            "an agent that takes this node for one of its own site: compare the sites in their certificates"
+            "the sender believes that this node is at its site: compare the sites in their certificates"
         case .unknownKey: "the keyrings differ: a rotation is under way, or that agent missed one and must join again"
         case .forged: "an agent of another cluster, or a sender without the gossip key: check that address"
         case .replayed:

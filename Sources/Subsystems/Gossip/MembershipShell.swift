@@ -63,8 +63,8 @@ actor MembershipShell {
 
     private static let origin = ContinuousClock().systemEpoch
 
-    /// Puts a shell together; nothing is sent or received before `start`.
-    /// - Throws: `MembershipConfigurationError` for a value out of its range; `TLSError` when libcrypto has no memory.
+    /// Creates a shell; nothing is sent or received before `start`.
+    /// - Throws: `MembershipConfigurationError` for an invalid setting; `TLSError` if libcrypto runs out of memory.
     init(
         _ settings: MembershipSettings,
         link: any GossipLink,
@@ -118,7 +118,7 @@ actor MembershipShell {
 
     private var now: ContinuousClock.Instant { Self.instant(eventLoop.now) }
 
-    // MARK: From begin to end
+    // MARK: Life cycle
 
     /// Starts receiving and answering datagrams.
     func start() {
@@ -134,8 +134,8 @@ actor MembershipShell {
     ///
     /// Without seeds, the node forms a pool by itself at once.
     ///
-    /// - Returns: how many members live, this node included.
-    /// - Throws: `MembershipShellError`; `CancellationError` when the task is cancelled, while the search goes on.
+    /// - Returns: the number of live members, including this node.
+    /// - Throws: `MembershipShellError`; `CancellationError` if the task is cancelled, which does not stop the join.
     @discardableResult
     func join(seeds: [MemberEndpoint]) async throws -> Int {
         guard isOpen, !isClosed, membership.state != .leaving, membership.state != .left else {
@@ -226,8 +226,8 @@ actor MembershipShell {
     /// Ends when the shell is closed.
     nonisolated func subscribe(limit: Int = 1_024) -> AsyncStream<MembershipEvent> { events.subscribe(limit: limit) }
 
-    /// Answers the request that another agent's shell sent over a stream, without the envelope that names the pool.
-    /// - Throws: `DecodeError` for bytes that no shell writes; `MembershipShellError` when this node has left.
+    /// Answers another agent's state exchange request, from which the pool's tag has been removed.
+    /// - Throws: `DecodeError` for a malformed request; `MembershipShellError` when this node has left.
     func answerExchange(_ request: [UInt8]) throws -> [UInt8] {
         guard isOpen, !isClosed, membership.state != .left else { throw MembershipShellError.ended }
         defer { runEffects() }
@@ -248,7 +248,7 @@ actor MembershipShell {
         runEffects()
     }
 
-    /// Takes up other settings, as for wide-area networks once a second site is there.
+    /// Switches to new settings, such as WAN timings once a second site has joined.
     /// - Throws: `MembershipConfigurationError` for a value out of its range.
     func adopt(_ configuration: MembershipConfiguration) throws {
         try membership.adopt(configuration.fitting(pool), now: now)
@@ -279,8 +279,8 @@ actor MembershipShell {
     /// Forgets the members of other pools, except for those of `pools`.
     func keep(pools: Set<PoolName>) { membership.keep(pools: pools) }
 
-    /// Seals and opens with these keys from now on.
-    /// - Throws: `TLSError` when libcrypto has no memory; the old ones stay then.
+    /// Encrypts and decrypts with these keys from now on.
+    /// - Throws: `TLSError` if libcrypto runs out of memory; the old keys then stay in use.
     func setKeyring(_ keyring: GossipKeyring) throws {
         let before = seal.keyring
         guard keyring != before else { return }
@@ -296,7 +296,7 @@ actor MembershipShell {
         return nextNumber
     }
 
-    // MARK: In
+    // MARK: Datagrams and timers
 
     private func receive(_ sealed: [UInt8], from source: MemberEndpoint) {
         guard isOpen, !isClosed else { return }
@@ -343,7 +343,7 @@ actor MembershipShell {
         func handleScheduledCallback(eventLoop: some EventLoop) { shell?.assumeIsolated { $0.tick() } }
     }
 
-    // MARK: Out
+    // MARK: Effects
 
     private func runEffects() {
         guard isOpen, !isClosed else { return }

@@ -165,8 +165,8 @@ package struct NodeFactsSummary: Sendable, Equatable {
         return facts.short.encoded()
     }
 
-    /// Reads facts; tags that are not known, and what a newer agent added to the end of a field, are skipped.
-    /// - Throws: `DecodeError` for bytes that no agent writes.
+    /// Decodes facts, skipping unknown tags and any bytes that a newer agent has appended to a field.
+    /// - Throws: `DecodeError` if the bytes are malformed.
     package static func decode(_ bytes: Span<UInt8>) throws(DecodeError) -> NodeFactsSummary {
         guard bytes.count <= byteLimit else { throw .tooLong(field: "facts", count: bytes.count, limit: byteLimit) }
         var facts = NodeFactsSummary()

@@ -64,7 +64,7 @@ struct UnknownDataHandler: Sendable {
 
     private func list(_ id: String, on record: NodeRecord) async -> WireUnknownReply {
         guard record.state == .active, var reply = try? await order(.list, id, on: record.node) else {
-            return .with { $0.warnings = ["Node \(record.node) does not answer or is older, and may have more."] }
+            return .with { $0.warnings = ["Node \(record.node) does not answer or runs an older release, so its data is not listed."] }
         }
         // A user-owned node stores no data sets or volumes, and must not be able to forge them for other users.
         if record.owner != nil { reply.items.removeAll { $0.kind == .dataset || $0.kind == .volume } }
@@ -137,7 +137,7 @@ struct UnknownDataHandler: Sendable {
         let name = note.dataset.name
         let version = note.version
         guard item.name.hasPrefix("\(name)/") else {
-            throw RPCFailure(.conflict, "the note beside \(item.id) is of another data set; copy its files by hand")
+            throw RPCFailure(.conflict, "the metadata of \(item.id) names another data set; copy its files by hand")
         }
         if note.dataset.owner.rawValue.isEmpty {
             guard isLabel(owner) else { throw RPCFailure(.invalid, "name the owner of \(item.id) with --user") }
@@ -183,7 +183,7 @@ struct UnknownDataHandler: Sendable {
     private func submission(for item: WireUnknownItem, like: String) async throws -> Submission {
         let id = JobID(rawValue: item.name)
         guard isLabel(id.rawValue), id.lineage == nil else {
-            throw RPCFailure(.conflict, "\(item.id) is of a part of a forgotten job; it can only be deleted")
+            throw RPCFailure(.conflict, "\(item.id) belongs to a child of a forgotten job; it can only be deleted")
         }
         guard !like.isEmpty else {
             throw RPCFailure(

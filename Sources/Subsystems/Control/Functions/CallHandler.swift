@@ -176,6 +176,7 @@ struct CallHandler: Sendable {
             // Stop decrypting after a failure: without a leader, every attempt would time out.
             do { if decrypts { opened = try await open(visibleCalls[position], for: call) } } catch { decrypts = false }
             let wire = visibleCalls[position].wireCall(for: call, opened: opened)
+            // A call's other fields take about 300 bytes.
             byteCount += 300 + (wire.inputs + [wire.message, wire.output]).map(\.utf8.count).reduce(0, +)
             guard byteCount < Self.listLimitBytes else { break }
             reply.calls.append(wire)

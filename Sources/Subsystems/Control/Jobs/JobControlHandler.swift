@@ -82,7 +82,7 @@ struct JobControlHandler: Sendable {
 
     private func makeControl(_ request: WireJobSteerRequest, _ call: RPCCall) throws -> JobControl {
         guard let verb = JobControl.Verb(rawValue: request.verb) else {
-            throw RPCFailure(.invalid, "say hold, release, pause, resume or update")
+            throw RPCFailure(.invalid, "the action must be hold, release, pause, resume or update")
         }
         var control = JobControl(verb, by: call.user, isAdministrator: call.peer.right == .admin, time: now())
         guard verb == .update else { return control }
@@ -143,7 +143,7 @@ struct JobControlHandler: Sendable {
                 && job.specification.labels.has(request.labels) && seen.insert(job.id).inserted
         }
         guard !jobs.isEmpty else {
-            throw RPCFailure(.notFound, "no job\(owner == nil ? "" : " of yours") fits; `godwit job list` shows all")
+            throw RPCFailure(.notFound, "no job\(owner == nil ? "" : " of yours") matches; `godwit job list` shows all")
         }
         // A command on a parent also applies to its children.
         return jobs.filter { job in job.parent.map { !seen.contains($0) } ?? true }

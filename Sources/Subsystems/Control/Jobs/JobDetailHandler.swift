@@ -116,6 +116,7 @@ struct JobDetailHandler: Sendable {
         reply.checkpointRule = await checkpointRule(record)
         reply.cutOff = await liveness.partitionMessage(record)
         let (samples, unreachableNodes) = try await samples(of: record, for: call)
+        // Downsample to the few thousand points that a chart can show.
         let stride = max(1, samples.count / 4000)
         reply.samples = samples.enumerated().filter { $0.offset % stride == 0 || $0.offset == samples.count - 1 }
             .map(\.element)

@@ -93,6 +93,7 @@ struct JobListHandler: Sendable {
         rows.sort { $0.sortKey < $1.sortKey }
         var bytesLeft = isPaged ? Self.pageLimits.bytes : Int.max
         for (rank, row) in rows.enumerated() {
+            // A summary's other fields take about 400 bytes.
             bytesLeft -= 400 + row.summary.message.utf8.count + row.summary.waitsFor.utf8.count
             bytesLeft -= row.summary.warnings.joined().utf8.count
             guard rank == 0 || bytesLeft >= 0 && rank < limit - 1 else {

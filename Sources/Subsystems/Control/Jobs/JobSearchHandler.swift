@@ -46,6 +46,7 @@ struct JobSearchHandler: Sendable {
         if !query.isQueue { rows.sort { query.order.precedes($0.key, $1.key) } }
         var bytesLeft = Self.pageLimits.bytes
         for (rank, row) in rows.enumerated() {
+            // Estimate generously: 600 bytes for the short fields, and twice the length of each text.
             bytesLeft -= 600 + 2 * (row.summary.message.utf8.count + row.summary.waitsFor.utf8.count)
             bytesLeft -= 2 * row.summary.warnings.joined().utf8.count
             guard rank == 0 || bytesLeft >= 0 && rank < size else {

@@ -118,7 +118,7 @@ struct MigrateHandler: Sendable {
         let plan = MigrationPlan()
         let suspectNodes = await liveness.leader?.unresponsiveNodes(state) ?? []
         guard await !liveness.isSilent(from) else {
-            throw RPCFailure(.unavailable, "'\(name)' was not migrated: node \(from), where it is, does not answer")
+            throw RPCFailure(.unavailable, "'\(name)' was not migrated: its node \(from) does not answer")
         }
         let choice = plan.choose(
             record,

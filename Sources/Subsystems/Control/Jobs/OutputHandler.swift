@@ -173,13 +173,13 @@ struct OutputHandler: Sendable {
             let names = departedNodes.map(\.node.rawValue).joined(separator: " and ")
             return RPCFailure(
                 .notFound,
-                "what '\(name)' wrote on \(names) is gone: \(names) has left the cluster, and output stays on the node that ran the job"
+                "the output of '\(name)' on \(names) is gone: \(names) has left the cluster, and output stays on the node that ran the job"
             )
         }
         let unreachable = missing.filter { one in !departedNodes.contains { $0.node == one.node } }[0]
         return RPCFailure(
             .unavailable,
-            "what '\(name)' wrote on \(unreachable.node) cannot be read now, because \(unreachable.node) does not answer (\(unreachable.why.message)); "
+            "the output of '\(name)' on \(unreachable.node) cannot be read now, because \(unreachable.node) does not answer (\(unreachable.why.message)); "
                 + "try again when it is back"
         )
     }

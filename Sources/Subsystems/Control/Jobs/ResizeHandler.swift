@@ -51,7 +51,7 @@ struct ResizeHandler: Sendable {
                 "'\(record.specification.name)' was not resized\(isPartlyApplied ? " in full" : ""): \(problem). "
                     + (isReverted
                         ? "It keeps \(limit)"
-                        : "The new size is kept and tried again whenever the job changes; resize it to what it had to take that back")
+                        : "The new size is kept and tried again whenever the job changes; to undo that, resize it to its previous size")
             )
         }
         var reply = WireJobResizeReply()

@@ -49,7 +49,7 @@ package struct Liveness: Sendable {
             silence >= SitePlan.silenceLimit(fencing)
         else { return "" }
         let sentence = CutOff(site, since: now() - silence, state, fencing).sentence(for: record)
-        return "\(sentence) So it seems to node \(node.node), which hears no leader."
+        return "\(sentence) Reported by node \(node.node), which has no contact with a leader."
     }
 
     /// A message for each job whose start or pending request waits for an unreachable node.
@@ -62,7 +62,7 @@ package struct Liveness: Sendable {
         var reasons: [JobID: String] = [:]
         for record in records {
             guard isBusy(record), let holder = record.node, silent.contains(holder) else { continue }
-            reasons[record.id] = "Node \(holder), where it is, does not answer."
+            reasons[record.id] = "Its node \(holder) does not answer."
         }
         return reasons
     }

@@ -167,7 +167,7 @@ struct FlowSubmitter: Sendable {
         // Resolve the name as the job's owner, even when an administrator restarts the job.
         let viewer = Viewer(user: owner, seesAll: Viewer.present.seesAll)
         let found = try await replica.resolve(reference, for: viewer)
-        // A mistyped name such as `a` may match the prefix of some job's ID.
+        // A mistyped name such as `a` may match the prefix of some job's ID, so a prefix needs 12 characters.
         let baseName = String(reference.prefix { $0 != "[" })
         let isNumber =
             JobNumber(baseName) != nil && !found.id.rawValue.hasPrefix(baseName) || Int(baseName) ?? 0 == found.number

@@ -14,7 +14,7 @@ extension WireDocument {
             guard enclosure.need == .variables ? areValid : JobFiles.isDigest(enclosure.sha256) else {
                 throw RPCFailure(
                     .invalid,
-                    "what was sent for \(enclosure.path) has a wrong checksum or variable; look at the file"
+                    "the attachment \(enclosure.path) has an invalid checksum or environment variable; check the file"
                 )
             }
             let need: JobSpecification.Need =

@@ -94,12 +94,12 @@ struct RevocationHandler: Sendable {
 
     /// Demotes a voter before its certificate is revoked, so that the quorum does not depend on it.
     ///
-    /// - Throws: `RPCFailure` when the others cannot decide without that vote, unless that is what is wanted.
+    /// - Throws: `RPCFailure` if the other reachable voters are not a quorum, unless `isForced` is set.
     func demoteVoter(of node: NodeID, isForced: Bool) async throws {
         guard let leader, await !leader.demoteVoter(of: node), !isForced else { return }
         throw RPCFailure(
             .conflict,
-            "node \(node) votes, and without its vote the reachable voters are not a quorum: bring back or remove what does not answer "
+            "node \(node) votes, and without its vote the reachable voters are not a quorum: restore or remove the unreachable voters "
                 + "(`godwit cluster voters`) first, or use --force and `godwitd recover`"
         )
     }

@@ -213,7 +213,7 @@ extension ContentService {
     func key(named login: String, of version: DatasetVersion, for job: JobID) async throws -> [UInt8] {
         try await files.retryingDuringElections {
             guard let member = await replica.leader, let leader = await replica.state.node(withMember: member.rawValue)
-            else { throw RPCFailure(.unavailable, "no leader gives the key of its bucket; see `godwit status`") }
+            else { throw RPCFailure(.unavailable, "there is no leader to supply its bucket's key; see `godwit status`") }
             if leader.node == node { return try await secrets.secret(login, of: version.creator) }
             let request = WireDatasetReadRequest(version.id, for: job)
             return Array(try await link.call(.datasetLogin, request, on: leader.node).data)

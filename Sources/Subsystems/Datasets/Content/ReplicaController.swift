@@ -78,6 +78,7 @@ struct ReplicaController: LeaderController {
         for record in availableNodes where record.isInAllowedSites(sites) && !version.isKept(on: record.node) {
             let attempt = attempts[version.id]?[record.node]
             if let attempt, attempt.next > now { continue }
+            // The weights are powers of two, so each criterion outweighs all later ones together.
             var cost = (attempt?.count ?? 0) * 8
             if !datasetHolders.contains(record.node) { cost += 4 }
             if !holderSites.contains(record.site) { cost += 2 }

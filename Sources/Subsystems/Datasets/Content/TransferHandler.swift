@@ -117,7 +117,7 @@ struct TransferHandler: Sendable {
 
     /// Sends the order to up to four nodes in turn, and returns the first that succeeds.
     private func first(of nodes: [NodeID], _ order: WireDatasetOrder) async throws -> NodeID {
-        var reason = "none that has it or may have it is active; see `godwit dataset show \(order.name)`"
+        var reason = "no eligible node is active; see `godwit dataset show \(order.name)`"
         for node in nodes.prefix(4) {
             do {
                 _ = try await send(order, to: node)

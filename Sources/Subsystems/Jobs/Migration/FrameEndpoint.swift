@@ -62,7 +62,7 @@ final class FrameEndpoint: Sendable {
         let key = MigrationEndpoint.Key(job: request.job, number: request.number)
         try await waiters.wait(for: key) { isPending(key) }
         guard let frames = handOver(key, to: node) else {
-            throw RPCFailure(.notFound, "this node holds nothing for job \(request.job) and node \(node)")
+            throw RPCFailure(.notFound, "this node has no buffered frames for job \(request.job) and node \(node)")
         }
         let bufferedFrames: HeldFrames
         do { bufferedFrames = try await frames.value } catch {
@@ -114,7 +114,7 @@ extension HeldFrames {
         guard wire.frames.allSatisfy({ Self.lengths.contains($0.count) }) else {
             throw RPCFailure(
                 .internal,
-                "what the other agent sent is not a frame of a network: upgrade the older agent"
+                "the other agent sent an invalid network frame: upgrade the older agent"
             )
         }
         frames = wire.frames.map { [UInt8]($0) }

@@ -32,7 +32,7 @@ final class KeyedWaiters<Key: Hashable & Sendable>: Sendable {
         guard isPending() else { return }
         let (wakes, waker) = AsyncStream<Void>.makeStream()
         guard let id = register(key, waker) else {
-            throw RPCFailure(.exhausted, "\(self.limit) calls wait here for migrations already; try again")
+            throw RPCFailure(.exhausted, "\(self.limit) requests are already waiting for migrations; try again")
         }
         defer { unregister(key, id) }
         guard isPending() else { return }

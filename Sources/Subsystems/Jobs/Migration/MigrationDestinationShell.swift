@@ -172,7 +172,7 @@ actor MigrationDestinationShell {
     }
 
     private func restore() async throws {
-        guard mayRun() else { throw RestoreProblem.unavailable(reason: "the node may run nothing at the moment") }
+        guard mayRun() else { throw RestoreProblem.unavailable(reason: "the node has no lease") }
         guard let folders else { throw CancellationError() }
         let layer = host.hasLayer(folders) ? folders.layer : nil
         memory = await isLazy() ? try makeRemoteMemory(folders.images) : nil
@@ -241,7 +241,7 @@ actor MigrationDestinationShell {
             folders = newFolders
             writer = try DumpWriter(part.files, imagesFolder: newFolders.images, layerArchive: newFolders.layer)
         } else if !part.files.isEmpty, writer?.files != part.files {
-            throw ImageStoreError(.unsuitable, "The source has another dump now than the one that was being fetched.")
+            throw ImageStoreError(.unsuitable, "The source's dump changed while it was being fetched.")
         }
         if !part.pieces.isEmpty {
             guard let writer else { throw ImageStoreError(.damaged, "The source sent data before its list of files.") }

@@ -109,7 +109,7 @@ extension MigrationPart {
     }
 
     fileprivate static var unreadable: RPCFailure {
-        RPCFailure(.internal, "what the other agent sent of a job cannot be read: upgrade the older agent")
+        RPCFailure(.internal, "the other agent sent malformed migration data: upgrade the older agent")
     }
 }
 

@@ -129,7 +129,7 @@ final class RemoteMemory: PageSource {
     func read(process: UInt64, address: UInt64, pageCount: UInt64, into output: inout [UInt8]) throws -> Int {
         guard let location = location(of: address, in: process) else {
             throw RestoreProblem.unavailable(
-                reason: "the dump of job \(job) says nothing of a page of process \(process) at address \(address)"
+                reason: "the dump of job \(job) has no page of process \(process) at address \(address)"
             )
         }
         let skipped = (address - location.run.address) / pageBytes

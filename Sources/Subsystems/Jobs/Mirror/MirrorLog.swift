@@ -61,6 +61,7 @@ struct MirrorLog: Sendable {
             let piece = rest.prefix(lineBytes)
             let end = piece.firstIndex(of: UInt8(ascii: "\n"))
             guard end != nil || piece.count == lineBytes || isEnd else { break }
+            // As in the CRI log format, P marks a partial line and F a full one.
             lines += "\(prefix) \(end == nil ? "P" : "F") ".utf8
             lines += piece[..<(end ?? piece.endIndex)]
             lines.append(UInt8(ascii: "\n"))

@@ -14,6 +14,8 @@ enum MirrorScript {
     static let byteLimit = 4 << 20
 
     /// The wrapper for a script; `folder` is the path of its ``MirrorFolder``.
+    ///
+    /// Exit code 75 is `EX_TEMPFAIL`, and 143 is the shell's code for an end by SIGTERM.
     static func wrapping(_ script: [UInt8], name: String, folder: String) throws(Problem) -> String {
         // Bash, because other shells drop exported functions such as `module`.
         """

@@ -89,7 +89,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             logger.warning(
                 "container.init.missing",
                 metadata: [
-                    "cost": "programs that do not expect to be a container's first process cannot be asked to end",
+                    "cost": "programs that do not expect to be PID 1 ignore the stop signal",
                     "remedy": "install godwit-init beside godwit-shim, where the package has it",
                 ]
             )
