@@ -137,7 +137,12 @@ extension ContainerRuntime {
         }
         let interactiveContainer = arguments.isEmpty ? container : nil
         interactiveContainer?.signalInit(InitProcess.attachedSignal)
-        return ContainerCommand(program: program, group: try group(of: id), folder: folder, interactiveContainer: interactiveContainer)
+        return ContainerCommand(
+            program: program,
+            group: try group(of: id),
+            folder: folder,
+            interactiveContainer: interactiveContainer
+        )
     }
 
     /// Waits up to 5 s for `job exec` commands to finish, because a checkpoint does not include them.

@@ -111,7 +111,9 @@ extension ContainerRuntime {
     ) throws {
         let agentNamespace = FileSystem.linkTarget("/proc/self/ns/mnt")
         // Skip CRIU and its script, which are in the cgroup too, and exited processes, which have no namespace.
-        let restored = try cgroup.processes().filter { FileSystem.linkTarget("/proc/\($0)/ns/mnt") ?? agentNamespace != agentNamespace }
+        let restored = try cgroup.processes().filter {
+            FileSystem.linkTarget("/proc/\($0)/ns/mnt") ?? agentNamespace != agentNamespace
+        }
         guard !restored.isEmpty else { throw SystemError("find the restored processes in", cgroup.path, code: ESRCH) }
         // The processes hold their locks again, so the files cannot change after this check.
         try mounted?.verify(ProcessFile.all(of: restored, folder.readSpecification()))

@@ -18,8 +18,11 @@ struct WatchedFiles {
         var watchedInodes = inodes()
         var paths: [String] = []
         var remainingVisits = limit
-        for tree in [upper, root] where !watchedInodes.isEmpty { paths += find(&watchedInodes, like: tree, &remainingVisits) }
-        return Set(paths.map(Self.unquotedAncestor)).subtracting(["/"]).sorted().map { "irmap-scan-path \($0)\n" }.joined()
+        for tree in [upper, root] where !watchedInodes.isEmpty {
+            paths += find(&watchedInodes, like: tree, &remainingVisits)
+        }
+        return Set(paths.map(Self.unquotedAncestor)).subtracting(["/"]).sorted().map { "irmap-scan-path \($0)\n" }
+            .joined()
     }
 
     /// The path itself, or its nearest ancestor that needs no quoting in CRIU's configuration file.

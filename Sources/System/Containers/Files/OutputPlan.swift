@@ -110,7 +110,9 @@ package struct OutputPlan: Sendable, Codable, Equatable {
                     // Skip whiteouts, the devices with which overlayfs marks deleted files.
                     if kind != .other { found.append(folder + name) }
                 } else if kind == .folder {
-                    pendingFolders.append(("\(folder)\(name)/", Set(matchedPositions.map { pattern[$0] == "**" ? $0 : $0 + 1 })))
+                    pendingFolders.append(
+                        ("\(folder)\(name)/", Set(matchedPositions.map { pattern[$0] == "**" ? $0 : $0 + 1 }))
+                    )
                 }
             }
             visits += names.count
