@@ -42,10 +42,16 @@ final class FolderDeliveryTests: Sendable {
 
     @Test(arguments: [true, false])
     func `A node that is superseded during its copy changes nothing`(replacesFolder: Bool) async throws {
-        #expect(try await deliver(replacesFolder: replacesFolder, while: [.owned, .unknown, .superseded]) == ["old", "old", "old"])
+        #expect(
+            try await deliver(replacesFolder: replacesFolder, while: [.owned, .unknown, .superseded]) == [
+                "old", "old", "old",
+            ]
+        )
     }
 
     @Test func `Each file needs the permit again`() async throws {
-        #expect(try await deliver(replacesFolder: false, while: [.owned, .owned, .superseded]) == ["new", "old", "old"])
+        #expect(
+            try await deliver(replacesFolder: false, while: [.owned, .owned, .superseded]) == ["new", "old", "old"]
+        )
     }
 }

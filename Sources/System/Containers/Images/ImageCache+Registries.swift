@@ -10,7 +10,9 @@ extension ImageCache {
         let cachedEntry = cached(reference, access)
         let named = Self.digest(in: reference)
         // An image that is named by digest never changes.
-        if let cachedEntry, access.pull == .missing || access.pull == .newer && named != nil { return cachedEntry.image }
+        if let cachedEntry, access.pull == .missing || access.pull == .newer && named != nil {
+            return cachedEntry.image
+        }
         let fallback = access.pull == .always ? nil : cachedEntry?.image
         return try await inTemporaryFolder { temporary in
             try FileSystem.createFolder(temporary, mode: 0o700)

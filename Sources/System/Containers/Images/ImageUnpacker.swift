@@ -63,7 +63,8 @@ struct ImageUnpacker: Sendable {
         case .ociArchive(let path, let reference):
             let archive = try archive(path, "OCI image tar", by: pathGuard, access)
             let keyFile = "\(cache.folder)/archive-\(fingerprint(archive.identity + "#" + (reference ?? "")))\(owner)"
-            if let known = try? FileSystem.readLine(keyFile), let image = await cache.stored(ImageKey(rawValue: known)) {
+            if let known = try? FileSystem.readLine(keyFile), let image = await cache.stored(ImageKey(rawValue: known))
+            {
                 return image
             }
             let file = try await archive.open()

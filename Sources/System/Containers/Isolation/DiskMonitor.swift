@@ -52,7 +52,9 @@ struct DiskMonitor: Sendable {
             !entry.isKilled && entry.limit.map { entry.used + written > $0 } == true
         }
         let isFilling = written > .zero && free < FileSystem.Space.reserve(of: total)
-        guard isNearLimit || isFilling || lastMeasurement.map({ now - $0 >= Self.longestPause }) ?? true else { return false }
+        guard isNearLimit || isFilling || lastMeasurement.map({ now - $0 >= Self.longestPause }) ?? true else {
+            return false
+        }
         written = .zero
         lastMeasurement = now
         return true
