@@ -56,7 +56,7 @@ final class HeldStateStore: StateStoring {
     var records: RecordStore { store.records }
 
     func maintain(now: Timestamp) async throws { try await store.maintain(now: now) }
-    func erase(noting number: Int) async throws { try await store.erase(noting: number) }
+    func erase(recording number: Int) async throws { try await store.erase(recording: number) }
     func lastErasure() async throws -> Int { try await store.lastErasure() }
     func statistics() async throws -> StorageStatistics { try await store.statistics() }
     func close() async throws { try await store.close() }

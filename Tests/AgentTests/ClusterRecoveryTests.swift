@@ -34,7 +34,7 @@ struct ClusterRecoveryTests {
         let recovery = try ClusterRecovery(stored)
         try await store.copy(to: copy)
         var generator = SystemRandomNumberGenerator()
-        try await store.beginAnew(
+        try await store.resetHistory(
             try recovery.initialBatch(
                 lineage: 77,
                 member: .random(using: &generator),

@@ -321,7 +321,7 @@ struct SecretsTests {
             #expect(
                 lack.contains("of one") && lack.contains("sealing.key of node a") && lack.contains("sealing-old.key")
             )
-            try await reopened.beginAnew(
+            try await reopened.resetHistory(
                 recovery.initialBatch(
                     lineage: 7,
                     member: RaftMemberID(rawValue: 9),

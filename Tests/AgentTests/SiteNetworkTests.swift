@@ -46,7 +46,7 @@ struct SiteNetworkTests {
             #expect(await replica.state.network.offer(of: own.node) == nil && kernel.content == before, "\(words)")
         }
         try kernel.addLink(NetworkNames.bridge, .bridge, hardwareAddress: nil)
-        try kernel.raiseLink(NetworkNames.bridge, mtu: 1420, alias: "b")
+        try kernel.bringUpLink(NetworkNames.bridge, mtu: 1420, alias: "b")
         try await replica.propose(
             .network(.setNetwork(NetworkSettings(), by: UserID(rawValue: "ada"), time: WallClock.now()))
         )
@@ -75,7 +75,7 @@ struct SiteNetworkTests {
                 ProgramCommand("sh", ["-ec", "i='ip -n \(name)'; " + line]),
                 timeout: .seconds(60)
             )
-            #expect(result.isSuccess, "\(result.complaint)")
+            #expect(result.isSuccess, "\(result.errorMessage)")
             return result.outputText
         }
         let inventory = "$i -brief link; $i rule; $i -6 rule; $i route show table 7420; $i -6 route show table 7420"

@@ -304,7 +304,7 @@ struct CheckpointTests {
                 try await Task.sleep(for: .milliseconds(1))  // polls: what a signal does
             }
             let found = try await node.runtime.checkpointObstacles(of: running.id, tcpEstablished: false)
-            #expect(found.map(\.kind) == (cgroup.freezerHoldsTracers ? [.stopped] : []))
+            #expect(found.map(\.kind) == (cgroup.freezerBlocksPtrace ? [.stopped] : []))
             kill(program, SIGCONT)
             _ = try await node.runtime.checkpoint(running.id, CheckpointOptions(folder: try node.memoryFolder()))
         }
@@ -336,7 +336,7 @@ struct CheckpointTests {
             _ = try await node.line(of: running.id) { $0 == "count 3" }
             let cgroup = try runtime.cgroup(of: running.id)
             // The v2 freezer does not block CRIU.
-            guard cgroup.freezerHoldsTracers else { return }
+            guard cgroup.freezerBlocksPtrace else { return }
             let place = "/sys/fs/cgroup/freezer\(node.slice.path)/a-1/freezer.state"
             try #require(FileSystem.exists(place))
             try FileSystem.writeAtomically(place, to: "\(node.folder)/freezer")

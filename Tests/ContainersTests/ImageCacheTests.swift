@@ -29,7 +29,7 @@ import Testing
                 ProgramCommand(step[0], Array(step.dropFirst())),
                 timeout: testTimeout
             )
-            guard result.isSuccess else { throw Missing("\(step.joined(separator: " ")): \(result.complaint)") }
+            guard result.isSuccess else { throw Missing("\(step.joined(separator: " ")): \(result.errorMessage)") }
         }
         return layout
     }

@@ -44,7 +44,7 @@ import Testing
         var command = ProgramCommand("sh", ["-c", script])
         command.workingDirectory = folder
         let result = try await ProcessRunner.run(command, timeout: .seconds(60))
-        guard result.isSuccess else { throw Missing(result.complaint) }
+        guard result.isSuccess else { throw Missing(result.errorMessage) }
         return result.outputText
     }
 

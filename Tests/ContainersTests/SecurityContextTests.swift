@@ -263,6 +263,6 @@ extension TestNode {
             ProgramCommand("sh", ["-c", "umask 022 && cd \(allowed) && \(line)"]),
             timeout: testTimeout
         )
-        try #require(result.isSuccess, "\(result.complaint)")
+        try #require(result.isSuccess, "\(result.errorMessage)")
     }
 }

@@ -86,7 +86,7 @@ struct TestBridges {
     func ip(_ line: String) async throws -> String {
         let command = ProgramCommand("ip", line.split(separator: " ").map(String.init))
         let result = try await ProcessRunner.run(command, timeout: testTimeout)
-        guard result.isSuccess else { throw Missing("ip \(line): \(result.complaint) (apt-get install iproute2)") }
+        guard result.isSuccess else { throw Missing("ip \(line): \(result.errorMessage) (apt-get install iproute2)") }
         return result.outputText
     }
 }

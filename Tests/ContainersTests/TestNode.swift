@@ -29,7 +29,7 @@ struct TestNode {
         guard facts.runc != nil else { throw Missing("runc is not installed: apt-get install runc") }
         guard facts.criu?.works == true else {
             throw Missing(
-                "No CRIU works here (\(facts.criu?.complaint ?? "none found")): run agents/packaging/install-criu"
+                "No CRIU works here (\(facts.criu?.errorMessage ?? "none found")): run agents/packaging/install-criu"
             )
         }
         let name = "godwit-test-\(getpid())-\(UInt32.random(in: 0..<UInt32.max))"
@@ -152,7 +152,7 @@ enum ProbeProgram {
             timeout: testTimeout
         )
         guard result.isSuccess else {
-            throw Missing("The test program cannot be compiled (apt-get install gcc libc6-dev): \(result.complaint)")
+            throw Missing("The test program cannot be compiled (apt-get install gcc libc6-dev): \(result.errorMessage)")
         }
         try? FileSystem.removeAll("\(work).c")
         if !FileSystem.exists(folder) { try FileSystem.move(work, to: folder) }

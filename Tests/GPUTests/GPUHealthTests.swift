@@ -22,7 +22,7 @@ import Testing
             sample.recovery = step.recovery
             let now = Timestamp(seconds: step.second)
             let errors: [XIDError] = step.xid.map { [XIDError($0, card: 0)] } ?? []
-            health.take([sample], errors: errors, at: now, recoveryTime: .seconds(10))
+            health.record([sample], errors: errors, at: now, recoveryTime: .seconds(10))
             #expect(outcomes(health, at: now) == [step.outcome], "\(name), at \(step.second) s")
         }
     }
@@ -52,15 +52,15 @@ import Testing
         }
         var health = GPUHealth()
         let errors = [XIDError(48, card: 0, instance: 1), XIDError(48, card: 1)]
-        health.take(slices, errors: errors, at: .epoch, recoveryTime: .seconds(10))
+        health.record(slices, errors: errors, at: .epoch, recoveryTime: .seconds(10))
         #expect(outcomes(health) == [.healthy, .failed])
-        health.take(failure: "It hangs.")
+        health.record(failure: "It hangs.")
         #expect(outcomes(health) == [.keepsJobs, .failed])
         var lost = card
         lost.uuid = ""
         lost.problem = "It is lost."
         lost.recovery = .reboot
-        health.take([lost], errors: [], at: .epoch, recoveryTime: .seconds(10))
+        health.record([lost], errors: [], at: .epoch, recoveryTime: .seconds(10))
         #expect(outcomes(health) == [.failed, .failed])
         #expect(health.devices.map(\.uuid) == slices.map(\.uuid))
     }

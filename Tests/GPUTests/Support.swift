@@ -36,7 +36,7 @@ final class TemporaryFolder: Sendable {
             ProgramCommand(compiler, ["-shared", "-fPIC", "-w", "-o", library, source] + macros.map { "-D" + $0 }),
             timeout: .seconds(60)
         )
-        try #require(result.isSuccess, "\(result.complaint)")
+        try #require(result.isSuccess, "\(result.errorMessage)")
         return library
     }
 }

@@ -28,7 +28,7 @@ struct ScriptLauncherTests {
         let words = ["TMPDIR=\(folder)"] + job.command + job.arguments
         let command = ProgramCommand("env", words, workingDirectory: folder)
         let result = try await ProcessRunner.run(command, timeout: .seconds(60))
-        #expect(result.isSuccess, "\(result.complaint)")
+        #expect(result.isSuccess, "\(result.errorMessage)")
         #expect(try FileSystem.readText(folder + "/out") == "ran with a b\n")
     }
 }

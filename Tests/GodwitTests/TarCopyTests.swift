@@ -13,7 +13,7 @@ struct TarCopyTests {
     private func shell(_ script: String, _ words: [String]) async throws -> (isSuccess: Bool, text: String) {
         let command = ProgramCommand("bash", ["-o", "pipefail", "-c", script, "bash"] + words)
         let result = try await ProcessRunner.run(command, timeout: .seconds(120))
-        return (result.isSuccess, result.complaint)
+        return (result.isSuccess, result.errorMessage)
     }
 
     @Test(arguments: ["file", "file/", "filelink", "dir", "dir/", "dir/.", "link", "link/", "link/.", "link/sub"])

@@ -165,7 +165,7 @@ struct ArchiveTests {
             ] {
                 bytes += TarHeader(name: entry.rawValue, size: UInt64(content.count)).encoded() + content
                 bytes += [UInt8](repeating: 0, count: TarHeader.padding(after: UInt64(content.count)))
-                sums += "\(try ImageSealing.digest(of: content))  \(entry.rawValue)\n"
+                sums += "\(try CheckpointEncryption.digest(of: content))  \(entry.rawValue)\n"
             }
             bytes +=
                 TarHeader(name: ArchiveEntry.sums.rawValue, size: UInt64(sums.utf8.count)).encoded() + Array(sums.utf8)

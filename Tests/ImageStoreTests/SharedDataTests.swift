@@ -367,11 +367,11 @@ struct SharedDataTests {
             checksum: 0
         )
         func part(_ pages: UInt64) -> RegionPart { RegionPart(extent: extent, taken: pages, pages: pages) }
-        #expect(KnownPages.worthTaking([part(0xFF)], of: 0xFFFF) == [part(0xFF)])
-        #expect(KnownPages.worthTaking([part(0x7F)], of: 0xFFFF) == [])
+        #expect(KnownPages.partsToReuse([part(0xFF)], of: 0xFFFF) == [part(0xFF)])
+        #expect(KnownPages.partsToReuse([part(0x7F)], of: 0xFFFF) == [])
         let many = (0..<8).map { part(((1 << (8 - UInt64($0))) - 1) << (UInt64($0) * 8)) }
-        #expect(KnownPages.worthTaking(many, of: 0xFFFF) == Array(many[..<4]))
-        #expect(KnownPages.worthTaking(Array(many.dropFirst()), of: 0xFFFF) == Array(many.dropFirst()))
+        #expect(KnownPages.partsToReuse(many, of: 0xFFFF) == Array(many[..<4]))
+        #expect(KnownPages.partsToReuse(Array(many.dropFirst()), of: 0xFFFF) == Array(many.dropFirst()))
         // The second and third present page of the region are the first and second in the extent.
         var region = ImageRegion(rawOffset: 0, rawLength: 1 << 18, encoding: .composed, pages: 0b1110)
         region.parts = [RegionPart(extent: extent, taken: 0b11, pages: 0b1100)]
@@ -381,11 +381,11 @@ struct SharedDataTests {
 
     @Test("data files with little left in use are stored anew")
     func worth() {
-        #expect(ImageStore.worthKeeping([(90, 100), (5, 5)]) == [0, 1])
-        #expect(ImageStore.worthKeeping([(0, 100), (5, 5)]) == [1])
-        #expect(ImageStore.worthKeeping([(10, 100), (50, 60)]) == [1])
+        #expect(ImageStore.filesToReuse([(90, 100), (5, 5)]) == [0, 1])
+        #expect(ImageStore.filesToReuse([(0, 100), (5, 5)]) == [1])
+        #expect(ImageStore.filesToReuse([(10, 100), (50, 60)]) == [1])
         let many = (1...ImageIndex.sourceLimit).map { (live: UInt64($0), length: UInt64($0)) }
-        #expect(ImageStore.worthKeeping(many) == Array(ImageIndex.sourceLimit / 2..<ImageIndex.sourceLimit))
+        #expect(ImageStore.filesToReuse(many) == Array(ImageIndex.sourceLimit / 2..<ImageIndex.sourceLimit))
     }
 
     @Test("an index that refers to other generations comes back as it was, and nonsense is refused")

@@ -153,7 +153,7 @@ struct SystemContainerHostTests {
                 ProgramCommand("/bin/sh", ["-ec", script], workingDirectory: folder),
                 timeout: .seconds(60)
             )
-            try #require(result.isSuccess, "umoci and skopeo are needed: \(result.complaint)")
+            try #require(result.isSuccess, "umoci and skopeo are needed: \(result.errorMessage)")
         }
         // A registry that needs no network, and a skopeo that counts how often it is asked.
         try await shell(

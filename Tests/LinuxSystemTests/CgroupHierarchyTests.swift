@@ -31,8 +31,8 @@ import Testing
         // A controller that a version 1 hierarchy holds cannot be used in the unified one.
         #expect(hierarchy.controller("memory")?.isUnified == false)
         #expect(hierarchy.controller("name=systemd") == nil && hierarchy.controller("rw") == nil)
-        #expect(hierarchy.places.map(\.mountPoint).last == folder("unified"))
-        #expect(!hierarchy.places.contains { $0.mountPoint == folder("blkio") })
+        #expect(hierarchy.managedMounts.map(\.mountPoint).last == folder("unified"))
+        #expect(!hierarchy.managedMounts.contains { $0.mountPoint == folder("blkio") })
         #expect(hierarchy.mountPoints.contains(folder("blkio")) && hierarchy.mountPoints.contains(folder("systemd")))
     }
 
@@ -51,7 +51,7 @@ import Testing
         #expect(hierarchy.mode == .v2)
         #expect(hierarchy.controller("memory")?.isUnified == true)
         #expect(hierarchy.has("freezer") && hierarchy.has("cpuacct"))
-        #expect(hierarchy.places.count == 1)
+        #expect(hierarchy.managedMounts.count == 1)
     }
 
     @Test func `nothing mounted is an error with a remedy`() throws {

@@ -114,7 +114,7 @@ import Testing
         try await withSlice { slice in
             let outer = try slice.create("outer")
             let inner = try CgroupSlice(in: outer.hierarchy, path: outer.path).cgroup("inner")
-            for place in outer.hierarchy.places where FileSystem.exists(place.mountPoint + outer.path) {
+            for place in outer.hierarchy.managedMounts where FileSystem.exists(place.mountPoint + outer.path) {
                 try FileSystem.createFolder(place.mountPoint + inner.path)
             }
             let pid = try start("sleep 60", in: inner)

@@ -9,7 +9,7 @@ struct ChildEnvironmentTests {
         ("HTTPS_PROXY=http://proxy:3128", false), ("MY_NOTIFY_SOCKET=x", false),
     ])
     func `The variables of systemd reach no child`(variable: String, isWithheld: Bool) {
-        #expect(ProcessRunner.isOfServiceManager(variable) == isWithheld)
+        #expect(ProcessRunner.isSystemdVariable(variable) == isWithheld)
     }
 
     @Test func `A tool gets a fixed environment`() async throws {

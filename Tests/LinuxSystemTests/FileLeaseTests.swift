@@ -14,7 +14,7 @@ struct FileLeaseTests {
         async let result = ProcessRunner.run(reader, timeout: .seconds(60))
         #expect(await onThread { lease.waitForOpener(within: .seconds(30)) })
         try FileSystem.writeAtomically("written while it waits", to: path + ".mark")
-        #expect(lease.hasHeld)
+        #expect(lease.isStillValid)
         lease.release()
         #expect(try await result.outputText == "written while it waits")
     }

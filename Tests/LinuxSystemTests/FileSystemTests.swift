@@ -150,7 +150,7 @@ import Testing
         // As a child does that has not yet run its program.
         let holder = try ProcessRunner.spawn(ProgramCommand("sleep", ["0.3"]), standardOutput: file.rawValue)
         defer { _ = waitpid(holder, nil, 0) }
-        try FileSystem.closeEverywhere(file, path: path)
+        try FileSystem.closeExecutable(file, path: path)
         #expect(try await ProcessRunner.run(ProgramCommand(path), timeout: .seconds(120)).isSuccess)
     }
 }

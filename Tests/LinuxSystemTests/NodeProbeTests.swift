@@ -36,7 +36,7 @@ import Testing
         configuration.umoci = "/absent/umoci"
         configuration.tar = "/absent/tar"
         configuration.cgroupRoot = folder.path
-        configuration.fastFolder = "/usr"
+        configuration.tmpfsFolder = "/usr"
         let reports = await NodeProbe(configuration).run().capabilities
         for name in ["runc", "criu", "skopeo", "umoci", "tar", "cgroup", "tmpfs"] {
             let report = try #require(reports.first { $0.name == name })
@@ -71,9 +71,9 @@ import Testing
             return await NodeProbe(configuration).run().facts.criu
         }
         let tooOld = await probe([old])
-        #expect(tooOld?.works == false && tooOld?.complaint.contains("older than") == true)
-        #expect(await probe([broken])?.complaint == "Error (a.c:1): vdso")
-        #expect(await probe([hanging], timeLimit: .seconds(2))?.complaint.contains("no answer") == true)
+        #expect(tooOld?.works == false && tooOld?.errorMessage.contains("older than") == true)
+        #expect(await probe([broken])?.errorMessage == "Error (a.c:1): vdso")
+        #expect(await probe([hanging], timeLimit: .seconds(2))?.errorMessage.contains("no answer") == true)
         let best = await probe([old, broken, good])
         #expect(best?.works == true && best?.tool.path == good)
         #expect(best?.hasLazyPages == true)
@@ -97,12 +97,12 @@ import Testing
     @Test(arguments: [("3.17.1", false), ("4.1.1", false), ("4.2", true), ("4.2.1", true)])
     func `lazy restores need the current page server protocol`(version: String, can: Bool) {
         let tool = ToolFacts(path: "/criu", version: VersionNumber(parsing: version), banner: version)
-        var criu = CRIUFacts(tool: tool, works: true, hasLazyPages: true, complaint: "")
-        #expect((criu.pageServerObstacle == nil) == can)
-        if !can { #expect(criu.pageServerObstacle?.contains("4.2.0 and newer") == true) }
+        var criu = CRIUFacts(tool: tool, works: true, hasLazyPages: true, errorMessage: "")
+        #expect((criu.pageServerProblem == nil) == can)
+        if !can { #expect(criu.pageServerProblem?.contains("4.2.0 and newer") == true) }
         #expect(NodeProbe().lazyPages(criu, install: "Install a newer one.").isPresent == can)
         criu.works = false
-        #expect(criu.pageServerObstacle != nil)
+        #expect(criu.pageServerProblem != nil)
     }
 
     @Test(arguments: [

@@ -26,7 +26,7 @@ import Testing
         var seen: [(before: Int, after: Int)] = []
         for _ in 0..<20 {
             let before = try resident()
-            #expect(ProcessMemory.releaseStartPages() > 1 << 20)
+            #expect(ProcessMemory.releaseStartupPages() > 1 << 20)
             seen.append((before, try resident()))
         }
         #expect(seen.contains { $0.after < $0.before }, "KiB of files: \(seen)")

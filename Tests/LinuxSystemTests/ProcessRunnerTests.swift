@@ -11,7 +11,7 @@ import Testing
     @Test func `collects both outputs and the exit status`() async throws {
         let result = try await ProcessRunner.run(shell("echo out; echo err >&2; exit 3"), timeout: testTimeout)
         #expect(result.exit == .exited(code: 3))
-        #expect(result.outputText == "out" && result.errorText == "err" && result.complaint == "err")
+        #expect(result.outputText == "out" && result.errorText == "err" && result.errorMessage == "err")
         #expect(!result.isSuccess && !result.hasTimedOut && !result.isTruncated)
     }
 

@@ -17,7 +17,7 @@ struct RealTunnelTests {
 
     private func shell(_ line: String) async throws {
         let result = try await ProcessRunner.run(ProgramCommand("sh", ["-ec", line]), timeout: .seconds(120))
-        try #require(result.isSuccess, "\(line): \(result.complaint)")
+        try #require(result.isSuccess, "\(line): \(result.errorMessage)")
     }
 
     private func inside<Value: Sendable>(

@@ -7,16 +7,16 @@ struct Conformance {
     /// Makes a machine there.
     let launch: Launch
     /// Nobody else has machines under this name or under one that begins with it.
-    var owner = "suite-\(UInt32.random(in: .min ... .max))"
+    var clusterID = "suite-\(UInt32.random(in: .min ... .max))"
 
-    private func mark(_ name: String, _ digit: Character) -> MachineMark {
-        MachineMark(owner: owner, name: name, token: String(repeating: digit, count: 16))
+    private func machineIdentity(_ name: String, _ digit: Character) -> MachineIdentity {
+        MachineIdentity(clusterID: clusterID, name: name, token: String(repeating: digit, count: 16))
     }
 
     func run() async throws {
-        let (first, second) = (mark("small-1", "a"), mark("small-2", "b"))
-        var foreign = mark("small-3", "c")
-        foreign.owner += "-other"
+        let (first, second) = (machineIdentity("small-1", "a"), machineIdentity("small-2", "b"))
+        var foreign = machineIdentity("small-3", "c")
+        foreign.clusterID += "-other"
         try await expect([:])
         try await provider.destroy(first)
         try await provider.suspend(first)
@@ -43,8 +43,8 @@ struct Conformance {
         }
 
         // A late order for an earlier machine of that name.
-        try await provider.destroy(mark("small-1", "d"))
-        try await provider.suspend(mark("small-1", "d"))
+        try await provider.destroy(machineIdentity("small-1", "d"))
+        try await provider.suspend(machineIdentity("small-1", "d"))
         try await expect([first: .running, second: .running])
 
         for _ in 0..<2 {
@@ -53,28 +53,28 @@ struct Conformance {
         }
         let error = await #expect(throws: ProviderError.self) { try await provider.start(first, again) }
         #expect(error?.kind == .refused, "what is gone is not woken")
-        let next = mark("small-1", "e")
+        let next = machineIdentity("small-1", "e")
         try await provider.start(next, launch)
         try await provider.suspend(second)
         try await expect([next: .running, second: .suspended])
         for machine in [next, second] { try await provider.destroy(machine) }
         try await expect([:])
 
-        #expect(try await provider.list(of: foreign.owner) == [FoundMachine(foreign, .running)])
+        #expect(try await provider.list(of: foreign.clusterID) == [FoundMachine(foreign, .running)])
         try await provider.destroy(foreign)
-        try await expect([:], of: foreign.owner)
+        try await expect([:], of: foreign.clusterID)
     }
 
     /// Waits until the provider lists these and no others, each once.
     private func expect(
-        _ wanted: [MachineMark: FoundMachine.Condition],
+        _ wanted: [MachineIdentity: FoundMachine.Condition],
         of other: String? = nil,
         sourceLocation: SourceLocation = #_sourceLocation
     ) async throws {
-        let wanted = wanted.map { FoundMachine($0.key, $0.value) }.sorted { $0.mark.name < $1.mark.name }
+        let wanted = wanted.map { FoundMachine($0.key, $0.value) }.sorted { $0.identity.name < $1.identity.name }
         let end = ContinuousClock.now + .seconds(120)
         while true {
-            let found = try await provider.list(of: other ?? owner).sorted { $0.mark.name < $1.mark.name }
+            let found = try await provider.list(of: other ?? clusterID).sorted { $0.identity.name < $1.identity.name }
             if found == wanted || ContinuousClock.now > end {
                 return try #require(found == wanted, sourceLocation: sourceLocation)
             }

@@ -30,9 +30,9 @@ struct CurlClientTests {
     @Test func aLongAnswerIsCutOff() async throws {
         let server = try LoopbackServer { _ in LoopbackServer.answer(200, String(repeating: "a", count: 5000)) }
         await expectError(.uncertain, saying: "more than 4096 bytes") {
-            _ = try await CurlClient(answerLimitBytes: 4096).send(direct(server.url))
+            _ = try await CurlClient(responseLimitBytes: 4096).send(direct(server.url))
         }
-        #expect(try await CurlClient(answerLimitBytes: 8192).send(direct(server.url)).body.count == 5000)
+        #expect(try await CurlClient(responseLimitBytes: 8192).send(direct(server.url)).body.count == 5000)
     }
 
     @Test func silenceEnds() async throws {

@@ -19,7 +19,7 @@ struct EC2ProviderTests {
     @discardableResult
     private func play(
         _ steps: [Step],
-        settlingTime: Duration = .seconds(600),
+        visibilityDelay: Duration = .seconds(600),
         sourceLocation: SourceLocation = #_sourceLocation,
         _ body: (EC2Provider) async throws -> Void
     ) async throws -> [HTTPRequest] {
@@ -30,14 +30,14 @@ struct EC2ProviderTests {
             credentials: .environment(key)
         )
         configuration.noticeAddress = "http://notices.invalid"
-        configuration.timeouts = CloudTimeouts(pauses: ScriptedCloud.timeouts.pauses, settlingTime: settlingTime)
+        configuration.timeouts = CloudTimeouts(pauses: ScriptedCloud.timeouts.pauses, visibilityDelay: visibilityDelay)
         try await body(EC2Provider(configuration, http: cloud))
         #expect(cloud.isPlayed, sourceLocation: sourceLocation)
         return cloud.requests
     }
 
     private func item(_ state: String, token: String = ScriptedCloud.machine.token, more: String = "") -> String {
-        let tags = ["owner": machine.owner, "name": machine.name, "token": token]
+        let tags = ["owner": machine.clusterID, "name": machine.name, "token": token]
             .map { "<item><key>godwit:\($0.key)</key><value>\($0.value)</value></item>" }.joined()
         return
             "<item><instanceId>i-1</instanceId><instanceState><name>\(state)</name></instanceState><tagSet>\(tags)</tagSet>\(more)</item>"
@@ -111,7 +111,7 @@ struct EC2ProviderTests {
             listed(), failed("RunInstances", 500, "InternalError"), listed(),
             failed("RunInstances", 400, "VcpuLimitExceeded"), listed(),
         ]
-        try await play(steps, settlingTime: .seconds(settlingSeconds)) { provider in
+        try await play(steps, visibilityDelay: .seconds(settlingSeconds)) { provider in
             await expectFailure(.uncertain, saying: "InternalError") { try await provider.start(machine, launch) }
             await expectFailure(kind, saying: "higher quota") { try await provider.start(machine, launch) }
         }
@@ -143,9 +143,9 @@ struct EC2ProviderTests {
     @Test func throttlingIsWaitedOutForAWhile() async throws {
         let busy = failed("DescribeInstances", 503, "RequestLimitExceeded")
         try await play([busy, busy, listed(item("running")), busy, busy, busy]) { provider in
-            let found = try await provider.list(of: machine.owner)
+            let found = try await provider.list(of: machine.clusterID)
             #expect(found == [FoundMachine(machine, .running)])
-            await expectFailure(.uncertain, saying: "higher rate") { _ = try await provider.list(of: machine.owner) }
+            await expectFailure(.uncertain, saying: "higher rate") { _ = try await provider.list(of: machine.clusterID) }
         }
     }
 
@@ -161,10 +161,10 @@ struct EC2ProviderTests {
         let instance = item(state, more: "<stateReason><message>\(reason)</message></stateReason>")
         let first = listed(state == "terminated" ? "" : instance)
         try await play([first, listed(instance), first]) { provider in
-            let found = try await provider.list(of: machine.owner, starting: [machine], existing: [])
+            let found = try await provider.list(of: machine.clusterID, starting: [machine], existing: [])
             #expect(found == [FoundMachine(machine, words.map { .failed("\($0): \(reason)") } ?? .suspended)])
             // Once it is given up, it can be seen to go.
-            let later = try await provider.list(of: machine.owner, starting: [], existing: [machine])
+            let later = try await provider.list(of: machine.clusterID, starting: [], existing: [machine])
             #expect(later.allSatisfy { [.stopping, .suspended].contains($0.condition) })
         }
     }
@@ -172,7 +172,7 @@ struct EC2ProviderTests {
     @Test func anInstanceThatBootsOrIsNotListedYetHasNotFailed() async throws {
         try await play([listed(), listed(), listed(item("pending"))]) { provider in
             for expected in [[], [FoundMachine(machine, .running)]] {
-                let found = try await provider.list(of: machine.owner, starting: [machine], existing: [])
+                let found = try await provider.list(of: machine.clusterID, starting: [machine], existing: [])
                 #expect(found == expected)
             }
         }
@@ -185,9 +185,9 @@ struct EC2ProviderTests {
             listed(next: "same"), listed(next: "same"),
         ]
         try await play(steps) { provider in
-            let found = try await provider.list(of: machine.owner)
+            let found = try await provider.list(of: machine.clusterID)
             #expect(found.map(\.condition) == [.suspended, .stopping])
-            await expectFailure(.uncertain, saying: "does not end") { _ = try await provider.list(of: machine.owner) }
+            await expectFailure(.uncertain, saying: "does not end") { _ = try await provider.list(of: machine.clusterID) }
         }
     }
 

@@ -20,8 +20,8 @@ final class ExampleTests: Sendable {
 
     private func running(_ provider: ExecProvider) async throws -> [String] {
         let found = try await provider.list(of: "test")
-        #expect(found.map(\.mark.name).sorted() == ["a", "b"] && found.allSatisfy(\.mark.token.isEmpty))
-        return found.filter { $0.condition == .running }.map(\.mark.name)
+        #expect(found.map(\.identity.name).sorted() == ["a", "b"] && found.allSatisfy(\.identity.token.isEmpty))
+        return found.filter { $0.condition == .running }.map(\.identity.name)
     }
 
     @Test func libvirtConforms() async throws {
@@ -53,7 +53,7 @@ final class ExampleTests: Sendable {
         )
         let provider = try await provider("libvirt")
         try await Conformance(provider: provider, launch: launch).run()
-        #expect(try await failure { try await provider.start(mark("a"), Launch(className: "b")) }.kind == .refused)
+        #expect(try await failure { try await provider.start(machineIdentity("a"), Launch(className: "b")) }.kind == .refused)
         #expect(try FileSystem.list(bench.folder + "/pool") == ["debian"])
         #expect(!bench.lines("calls").contains { $0.contains("SECRET") })
     }
@@ -73,11 +73,11 @@ final class ExampleTests: Sendable {
             """
         )
         let provider = try await provider("ipmi")
-        for _ in 0..<2 { try await provider.start(mark("b"), launch) }
+        for _ in 0..<2 { try await provider.start(machineIdentity("b"), launch) }
         #expect(try await running(provider) == ["b"])
-        for name in ["b", "b", "c"] { try await provider.suspend(mark(name)) }
+        for name in ["b", "b", "c"] { try await provider.suspend(machineIdentity(name)) }
         #expect(try await running(provider) == [])
-        #expect(try await failure { try await provider.start(mark("c"), launch) }.kind == .refused)
+        #expect(try await failure { try await provider.start(machineIdentity("c"), launch) }.kind == .refused)
     }
 
     @Test func wakeOnLANWakesAndShutsDown() async throws {
@@ -92,13 +92,13 @@ final class ExampleTests: Sendable {
             """
         )
         let provider = try await provider("wake-on-lan")
-        try await provider.start(mark("b"), launch)
+        try await provider.start(machineIdentity("b"), launch)
         #expect(bench.lines("packets") == ["02:0b"])
         #expect(try await running(provider) == ["b"])
-        #expect(try await failure { try await provider.suspend(mark("b")) }.kind == .uncertain, "it still boots")
+        #expect(try await failure { try await provider.suspend(machineIdentity("b")) }.kind == .uncertain, "it still boots")
         try FileSystem.createFolder(bench.folder + "/host-b")
-        for name in ["b", "b", "c"] { try await provider.destroy(mark(name)) }
+        for name in ["b", "b", "c"] { try await provider.destroy(machineIdentity(name)) }
         #expect(try await running(provider) == [])
-        #expect(try await failure { try await provider.start(mark("c"), launch) }.kind == .refused)
+        #expect(try await failure { try await provider.start(machineIdentity("c"), launch) }.kind == .refused)
     }
 }

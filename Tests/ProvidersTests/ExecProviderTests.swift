@@ -35,7 +35,7 @@ final class ExecProviderTests: Sendable {
         try FileSystem.createFolder(bench.folder + "/notes/.call-99999999-1", mode: 0o700)
         var launch = launch
         (launch.options, launch.vcpus) = (["diskSize": "$(a b)"], 1.5)
-        try await provider.start(mark("small-1"), launch)
+        try await provider.start(machineIdentity("small-1"), launch)
         let told = bench.lines("told")
         #expect(told.first == "1 small-1")
         #expect(
@@ -53,7 +53,7 @@ final class ExecProviderTests: Sendable {
     @Test(arguments: [("exit 69", ProviderError.Kind.refused), ("exit 1", .uncertain), ("kill -9 $$", .uncertain)])
     func aFailureQuotesTheLastComplaint(end: String, kind: ProviderError.Kind) async throws {
         let provider = try await provider(#"printf 'first\nno\033room%01000d\n\n' 0 >&2; echo output; \#(end)"#)
-        let error = try await failure { try await provider.start(mark("a"), launch) }
+        let error = try await failure { try await provider.start(machineIdentity("a"), launch) }
         #expect(error.kind == kind)
         #expect(error.description.hasSuffix(": no room" + String(repeating: "0", count: 293) + "..."))
         #expect(try FileSystem.list(bench.folder + "/notes") == [])
@@ -61,12 +61,12 @@ final class ExecProviderTests: Sendable {
 
     @Test func aTimeoutIsUncertain() async throws {
         let provider = try await provider("sleep 600", timeout: .milliseconds(100))
-        let error = try await failure { try await provider.destroy(mark("a")) }
+        let error = try await failure { try await provider.destroy(machineIdentity("a")) }
         #expect(error.kind == .uncertain && error.description.contains("`timeout` of 100ms"))
     }
 
     @Test func aDaemonThatIsLeftBehindHoldsNothingUp() async throws {
-        try await provider("sleep 600 & echo $! >$bench/daemon").start(mark("a"), launch)
+        try await provider("sleep 600 & echo $! >$bench/daemon").start(machineIdentity("a"), launch)
         let daemon = try #require(bench.lines("daemon").first.flatMap { Int32($0) }.flatMap { ProcessIdentity(of: $0) })
         #expect(daemon.isAlive)
         try Pidfd(of: daemon).signal(SIGKILL)
@@ -78,7 +78,7 @@ final class ExecProviderTests: Sendable {
         defer { close(gate) }
         try #require(flock(gate, LOCK_EX) == 0)
         try await withThrowingTaskGroup { group in
-            for number in 1...70 { group.addTask { try await provider.start(mark("m\(number)"), self.launch) } }
+            for number in 1...70 { group.addTask { try await provider.start(machineIdentity("m\(number)"), self.launch) } }
             try await eventually { bench.lines("begun").count >= 64 }
             // Each call that has its turn has a folder.
             #expect(try FileSystem.list(bench.folder + "/notes").count == 64)
@@ -90,8 +90,8 @@ final class ExecProviderTests: Sendable {
 
     @Test func machinesAreListedWithAndWithoutTokens() async throws {
         let found = try await provider(#"printf 'a stopping 0123456789abcdef\r\n\n b\tsuspended'"#).list(of: "test")
-        let bare = MachineMark(owner: "test", name: "b", token: "")
-        #expect(found == [FoundMachine(mark("a"), .stopping), FoundMachine(bare, .suspended)])
+        let bare = MachineIdentity(clusterID: "test", name: "b", token: "")
+        #expect(found == [FoundMachine(machineIdentity("a"), .stopping), FoundMachine(bare, .suspended)])
     }
 
     @Test(arguments: ["b", "b up", "b running 12", "../b running", "b running 0123456789abcdef c", "a failed"])
@@ -111,7 +111,7 @@ final class ExecProviderTests: Sendable {
     func programThatOthersCanWriteIsNotRun(part: String) async throws {
         let provider = try await provider("touch $bench/ran")
         try #require(unsafe chmod(bench.folder + part, 0o775) == 0)
-        let error = try await failure { try await provider.start(mark("a"), launch) }
+        let error = try await failure { try await provider.start(machineIdentity("a"), launch) }
         #expect(error.kind == .refused && error.description.hasSuffix("chmod go-w \(bench.folder)\(part)"))
         #expect(!FileSystem.exists(bench.folder + "/ran"))
     }

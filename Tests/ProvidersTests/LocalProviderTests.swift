@@ -40,7 +40,7 @@ struct LocalProviderTests {
             )
         }
         await #expect(throws: Never.self) { try await body(bench, provider) }
-        for machine in try await provider().list(of: "test") { try await provider().destroy(machine.mark) }
+        for machine in try await provider().list(of: "test") { try await provider().destroy(machine.identity) }
         #expect(try FileSystem.list(folder) == [".lock"])
         #expect(try await ip("route show root \(subnet)").isEmpty == (bridge == nil))
     }
@@ -49,7 +49,7 @@ struct LocalProviderTests {
     private func ip(_ line: String) async throws -> String {
         let command = ProgramCommand("ip", line.split(separator: " ").map(String.init))
         let result = try await ProcessRunner.run(command, timeout: .seconds(120))
-        try #require(result.isSuccess, "\(result.complaint)")
+        try #require(result.isSuccess, "\(result.errorMessage)")
         return result.outputText
     }
 
@@ -64,10 +64,10 @@ struct LocalProviderTests {
             bench,
             provider in
             try await withThrowingTaskGroup { group in
-                for number in 0..<26 { group.addTask { try await provider().start(mark("m\(number / 2)"), launch) } }
+                for number in 0..<26 { group.addTask { try await provider().start(machineIdentity("m\(number / 2)"), launch) } }
                 try await group.waitForAll()
             }
-            let error = try await failure { try await provider().start(mark("late"), launch) }
+            let error = try await failure { try await provider().start(machineIdentity("late"), launch) }
             #expect(error.kind == .refused && error.description.hasPrefix("no address"))
             try await eventually { bench.lines("agents").count >= 13 }
             #expect(
@@ -84,9 +84,9 @@ struct LocalProviderTests {
             """
         try await trying(agent) { bench, provider in
             for count in 1...2 {
-                try await provider().start(mark("a"), launch)
+                try await provider().start(machineIdentity("a"), launch)
                 try await eventually { bench.lines("told").count == count }
-                try await provider().suspend(mark("a"))
+                try await provider().suspend(machineIdentity("a"))
             }
             let words = "run --join a:1 --join b:2 --set log.level=info"
             #expect(bench.lines("told") == ["600 SECRET KEY \(words)", "600 own \(words)"])
@@ -95,12 +95,12 @@ struct LocalProviderTests {
 
     @Test func aMachineWhoseAgentHasEndedHasFailed() async throws {
         try await trying("echo $$ >$bench/pid; seq 9000; echo no certificate >&2; exit 78") { bench, provider in
-            try await provider().start(mark("a"), launch)
-            let failed = FoundMachine(mark("a"), .failed("its agent ended: no certificate"))
+            try await provider().start(machineIdentity("a"), launch)
+            let failed = FoundMachine(machineIdentity("a"), .failed("its agent ended: no certificate"))
             try await eventually { try await provider().list(of: "test") == [failed] }
             let pid = try #require(bench.lines("pid").first)
             try await eventually { !FileSystem.exists("/proc/\(pid)") }
-            #expect(try await failure { try await provider().start(mark("a"), launch) }.kind == .refused)
+            #expect(try await failure { try await provider().start(machineIdentity("a"), launch) }.kind == .refused)
         }
     }
 
@@ -108,13 +108,13 @@ struct LocalProviderTests {
         try await trying("touch $bench/ran") { bench, provider in
             for options in [["bootDelay": "soon"], ["image": "debian"]] {
                 let error = try await failure {
-                    try await provider().start(mark("a"), Launch(className: "small", options: options))
+                    try await provider().start(machineIdentity("a"), Launch(className: "small", options: options))
                 }
                 #expect(error.kind == .refused)
             }
-            try await provider().start(mark("a"), Launch(className: "small", options: ["bootDelay": "1h"]))
-            #expect(try await provider().list(of: "test") == [FoundMachine(mark("a"), .running)])
-            try await provider().destroy(mark("a"))
+            try await provider().start(machineIdentity("a"), Launch(className: "small", options: ["bootDelay": "1h"]))
+            #expect(try await provider().list(of: "test") == [FoundMachine(machineIdentity("a"), .running)])
+            try await provider().destroy(machineIdentity("a"))
             #expect(!FileSystem.exists(bench.folder + "/ran"))
         }
     }
@@ -128,7 +128,7 @@ struct LocalProviderTests {
             wait
             """
         try await trying(agent) { bench, provider in
-            try await provider().start(mark("a"), launch)
+            try await provider().start(machineIdentity("a"), launch)
             try await eventually { bench.lines("made").count == 4 }
             let title = bench.lines("made")[0]
             let processes = try bench.lines("made").dropFirst().map {
@@ -140,7 +140,7 @@ struct LocalProviderTests {
             try container.add(process: processes[0].pid)
             try await container.freeze(timeout: .seconds(120))
 
-            try await provider().destroy(mark("a"))
+            try await provider().destroy(machineIdentity("a"))
             #expect(processes.filter(\.isAlive) == [])
             let places = slice.hierarchy.mountPoints + ["/dev/shm", NetworkNamespace.folder]
             #expect(places.filter { FileSystem.exists("\($0)/\(title)") } == [])
@@ -154,11 +154,11 @@ struct LocalProviderTests {
         await #expect(throws: Never.self) {
             try await ip("address add \(address(2))/28 dev \(bridge)")
             try await trying(bridge: bridge) { bench, provider in
-                try await provider().start(mark("a"), launch)
+                try await provider().start(machineIdentity("a"), launch)
                 #expect(try await ip("link show master \(bridge)").contains("glm"))
                 #expect(bench.lines("machines/a/agent.yaml").contains("listen: {address: \(address(3))}"))
                 let other = LocalProvider(folder: bench.folder + "/other", subnet: subnet, program: "/bin/true")
-                let error = try await failure { try await other.start(mark("b"), launch) }
+                let error = try await failure { try await other.start(machineIdentity("b"), launch) }
                 #expect(error.kind == .refused && error.description.contains("overlaps"))
                 #expect(try await other.list(of: "test") == [])
             }

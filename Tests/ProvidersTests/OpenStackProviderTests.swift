@@ -120,7 +120,7 @@ struct OpenStackProviderTests {
             ScriptedCloud.step("DELETE https://one.invalid/public/servers/a", 204),
         ]
         try await play(steps) { provider in
-            let found = try await provider.list(of: machine.owner)
+            let found = try await provider.list(of: machine.clusterID)
             #expect(found == [FoundMachine(machine, .suspended)])
         }
     }
@@ -130,7 +130,7 @@ struct OpenStackProviderTests {
         let first = listed(server("a", "BUILD"), hasNext: true)
         let steps = [first, isGone ? failed("marker=a", 400) : first, listed(server("a", "ACTIVE"))]
         try await play(steps) { provider in
-            let found = try await provider.list(of: machine.owner)
+            let found = try await provider.list(of: machine.clusterID)
             #expect(found == [FoundMachine(machine, .running)])
         }
     }
@@ -145,7 +145,7 @@ struct OpenStackProviderTests {
         ]
         try await play(steps) { provider in
             func list() async throws -> [FoundMachine] {
-                try await provider.list(of: machine.owner, starting: [], existing: [machine])
+                try await provider.list(of: machine.clusterID, starting: [], existing: [machine])
             }
             await expectFailure(.uncertain, saying: "a cell of Nova") { _ = try await list() }
             await expectFailure(.uncertain, saying: "a cell of Nova") { try await provider.start(machine, launch) }
@@ -165,7 +165,7 @@ struct OpenStackProviderTests {
     @Test func aNearlyFullPageIsNotTakenForTheLast() async throws {
         let page = (1...199).map { #"{"id":"s\#($0)","status":"ACTIVE"}"# }.joined(separator: ",")
         try await play([listed(page), listed(server("a", "ACTIVE"), wanting: "marker=s199")]) { provider in
-            let found = try await provider.list(of: machine.owner)
+            let found = try await provider.list(of: machine.clusterID)
             #expect(found == [FoundMachine(machine, .running)])
         }
     }
@@ -178,7 +178,7 @@ struct OpenStackProviderTests {
     ])
     func statusAndTaskMakeTheCondition(status: String, more: String, condition: FoundMachine.Condition) async throws {
         try await play([listed(server("a", status, more: more))]) { provider in
-            let found = try await provider.list(of: machine.owner)
+            let found = try await provider.list(of: machine.clusterID)
             #expect(found == [FoundMachine(machine, condition)])
         }
     }

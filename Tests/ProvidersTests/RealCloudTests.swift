@@ -8,8 +8,8 @@ import Testing
 @Suite(.timeLimit(.minutes(5)))
 struct RealCloudTests {
     private let folder: String
-    private let machine = MachineMark(
-        owner: String(repeating: "o", count: 40) + String(UInt32.random(in: 1_000_000_000 ... .max)),
+    private let machine = MachineIdentity(
+        clusterID: String(repeating: "o", count: 40) + String(UInt32.random(in: 1_000_000_000 ... .max)),
         name: String(repeating: "n", count: 63),
         token: "0123456789abcdef"
     )
@@ -57,9 +57,9 @@ struct RealCloudTests {
     @Test mutating func ec2ListsSpotMachinesOverSeveralPages() async throws {
         instance.options.merge(["spot": "true", "spotPrice": "0.05"]) { $1 }
         let provider = try ec2()
-        let marks = (0..<7).map { MachineMark(owner: machine.owner, name: "spot-\($0)", token: machine.token) }
-        for mark in marks { try await provider.start(mark, instance) }
-        #expect(Set(try await provider.list(of: machine.owner).map(\.mark)) == Set(marks))
+        let identities = (0..<7).map { MachineIdentity(clusterID: machine.clusterID, name: "spot-\($0)", token: machine.token) }
+        for machineIdentity in identities { try await provider.start(machineIdentity, instance) }
+        #expect(Set(try await provider.list(of: machine.clusterID).map(\.identity)) == Set(identities))
     }
 
     @Test mutating func ec2Refuses() async throws {
@@ -81,11 +81,11 @@ struct RealCloudTests {
         server.options["flavor"] = "2"
         let provider = openStack("openrc-application")
         try await provider.start(machine, server)
-        while try await provider.list(of: machine.owner).allSatisfy({ $0.condition == .running }) {
+        while try await provider.list(of: machine.clusterID).allSatisfy({ $0.condition == .running }) {
             try await Task.sleep(for: .milliseconds(200))  // polls: Nova
         }
-        let found = try await provider.list(of: machine.owner)
-        #expect(found.map(\.mark) == [machine] && "\(found)".contains("failed(\"No valid host"))
+        let found = try await provider.list(of: machine.clusterID)
+        #expect(found.map(\.identity) == [machine] && "\(found)".contains("failed(\"No valid host"))
         try await provider.destroy(machine)
     }
 
@@ -102,7 +102,7 @@ struct RealCloudTests {
     private final class Blinkers: HTTPClient {
         let answers = Mutex<[String]>([])
 
-        func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPAnswer {
+        func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPResponse {
             var answer = try await CurlClient.shared.send(request)
             guard request.url.contains("/servers/detail") else { return answer }
             answers.withLock {
@@ -123,7 +123,7 @@ struct RealCloudTests {
         try await second.start(machine, server)
         try #require(blinkers.serverCount == 2)
         while blinkers.serverCount > 1 {
-            #expect(try await second.list(of: machine.owner) == [FoundMachine(machine, .running)])
+            #expect(try await second.list(of: machine.clusterID) == [FoundMachine(machine, .running)])
             try await Task.sleep(for: .milliseconds(200))  // polls: Nova
         }
         #expect(blinkers.serverCount == 1)

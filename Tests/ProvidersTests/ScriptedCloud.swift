@@ -9,9 +9,9 @@ import Testing
 /// A cloud whose answers are written beforehand; a request out of order, or one that never comes, fails the test.
 final class ScriptedCloud: HTTPClient {
     /// A text that the request must have in its method, URL or body, and what it gets.
-    typealias Step = (wanted: String, outcome: Result<HTTPAnswer, HTTPError>)
+    typealias Step = (wanted: String, outcome: Result<HTTPResponse, HTTPError>)
 
-    static let machine = MachineMark(owner: "home-1", name: "small-1", token: "0123456789abcdef")
+    static let machine = MachineIdentity(clusterID: "home-1", name: "small-1", token: "0123456789abcdef")
     static let timeouts = CloudTimeouts(pauses: [.zero, .zero])
     static let identity = "-----BEGIN PRIVATE KEY-----\nMIGHAgEAMBMGByqGSM49AgEGCCqGSM49AwEHBG0wawIBAQQg\n"
 
@@ -23,12 +23,12 @@ final class ScriptedCloud: HTTPClient {
     var isPlayed: Bool { state.withLock { $0.steps.isEmpty } }
 
     static func step(_ wanted: String, _ status: Int, _ body: String = "", headers: [String: String] = [:]) -> Step {
-        (wanted, .success(HTTPAnswer(status: status, headers: headers, body: Array(body.utf8))))
+        (wanted, .success(HTTPResponse(status: status, headers: headers, body: Array(body.utf8))))
     }
 
     static func lost(_ wanted: String) -> Step { (wanted, .failure(HTTPError(.uncertain, "no answer"))) }
 
-    func send(_ request: HTTPRequest) throws(HTTPError) -> HTTPAnswer {
+    func send(_ request: HTTPRequest) throws(HTTPError) -> HTTPResponse {
         let step = state.withLock { state in
             state.requests.append(request)
             return state.steps.isEmpty ? nil : state.steps.removeFirst()

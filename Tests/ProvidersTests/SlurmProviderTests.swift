@@ -82,7 +82,7 @@ struct SlurmProviderTests {
     @Test func aClassBecomesOptionsOfSbatch() async throws {
         let bench = try Workbench()
         defer { bench.remove() }
-        try await batch.provider(in: bench).start(mark("a-1"), launch)
+        try await batch.provider(in: bench).start(machineIdentity("a-1"), launch)
         let request = try #require(batch.state.withLock { $0.submitted.first })
         #expect(
             Set(request.options).isSuperset(of: ["--cpus-per-task=2", "--mem=1280M", "--time=2", "--partition=main"])
@@ -97,7 +97,7 @@ struct SlurmProviderTests {
         let bench = try Workbench()
         defer { bench.remove() }
         batch.state.withLock { $0.fault = .refuses }
-        let error = try await failure { try await batch.provider(in: bench).start(mark("a-1"), launch) }
+        let error = try await failure { try await batch.provider(in: bench).start(machineIdentity("a-1"), launch) }
         #expect(error == ProviderError(.refused, "Invalid partition name specified"))
         #expect(try FileSystem.list(bench.folder).isEmpty)
     }
@@ -110,7 +110,7 @@ struct SlurmProviderTests {
         #expect(batch.state.withLock(\.queryCount) == 1)
         let provider = batch.provider(in: bench, interval: .seconds(3600))
         for number in 1...3 {
-            try await provider.start(mark("a-\(number)"), launch)
+            try await provider.start(machineIdentity("a-\(number)"), launch)
             #expect(try await provider.list(of: "test").map(\.condition) == Array(repeating: .running, count: number))
         }
         #expect(batch.state.withLock(\.queryCount) == 2)
@@ -120,7 +120,7 @@ struct SlurmProviderTests {
         let bench = try Workbench()
         defer { bench.remove() }
         let provider = batch.provider(in: bench)
-        try await provider.start(mark("a-1"), launch)
+        try await provider.start(machineIdentity("a-1"), launch)
         batch.state.withLock { $0.jobs[0].reason = "PartitionTimeLimit" }
         let never = "batch job 1 can never start (PartitionTimeLimit)"
         #expect(try await provider.list(of: "test").map(\.condition) == [.failed(never)])
@@ -137,13 +137,13 @@ struct SlurmProviderTests {
         let bench = try Workbench()
         defer { bench.remove() }
         var (generator, provider) = (SeededGenerator(seed: seed), batch.provider(in: bench))
-        var (wanted, givenUp): ([MachineMark], [MachineMark]) = ([], [])
+        var (wanted, givenUp): ([MachineIdentity], [MachineIdentity]) = ([], [])
         for step in 0..<70 {
             let isCalm = step >= 55
             let fault = !isCalm && Bool.random(using: &generator) ? ScriptedBatch.Fault.allCases : []
             batch.state.withLock { [fault = fault.randomElement(using: &generator)] in $0.fault = fault }
             switch isCalm ? 3 : Int.random(in: 0..<5, using: &generator) {
-            case 0, 1: wanted.append(MachineMark(owner: "test", name: "a-\(step % 3)", token: "\(step)"))
+            case 0, 1: wanted.append(MachineIdentity(clusterID: "test", name: "a-\(step % 3)", token: "\(step)"))
             case 2: provider = batch.provider(in: bench)
             case 3 where !wanted.isEmpty: givenUp.append(wanted.removeFirst())
             default: break
@@ -157,7 +157,7 @@ struct SlurmProviderTests {
             batch.step()
             guard let listed = try? await provider.list(of: "test") else { continue }
             let live = batch.state.withLock { $0.jobs.filter { !$0.state.isFinal }.map(\.token) }
-            #expect(Set(listed.map { "pilot:test:\($0.mark.name):\($0.mark.token)" }).isSuperset(of: live))
+            #expect(Set(listed.map { "pilot:test:\($0.identity.name):\($0.identity.token)" }).isSuperset(of: live))
         }
         let tokens = batch.state.withLock { $0.submitted.map(\.token) }
         #expect(!tokens.isEmpty && Set(tokens).count == tokens.count)

@@ -23,25 +23,25 @@ struct ProxyTests {
     @Test func `Text that could be syntax is dropped, and longer paths come first`() {
         var configuration = ProxyConfiguration()
         configuration.pools = [
-            .init(owner: "a", servers: [server("x;y"), server("x")]), .init(owner: "b c", servers: []),
+            .init(serviceID: "a", servers: [server("x;y"), server("x")]), .init(serviceID: "b c", servers: []),
         ]
         configuration.routes = [
             ("a.org", "/"), ("a.org", "/api"), ("a.org\nb", "/"), ("a.org", "/x s-b"), ("a.org", "x"), ("", "/"),
-        ].map { .init(host: $0, path: $1, owner: "a") }
+        ].map { .init(host: $0, path: $1, serviceID: "a") }
         configuration.certificates = ["a.org": nil, "../pid": "", "..": ""]
         let clean = configuration.sanitized
         #expect(clean.routeMap == "a.org/api/ s-a\na.org/ s-a\n")
-        #expect(clean.pools == [.init(owner: "a", servers: [server("x")])])
+        #expect(clean.pools == [.init(serviceID: "a", servers: [server("x")])])
         #expect(clean.certificateList(in: "/c") == "/c/a.org a.org\n")
     }
 
     @Test func `New servers are enabled before old ones are disabled`() {
         var configuration = ProxyConfiguration()
         configuration.pools = [
-            .init(owner: "a", servers: [server("old", isEnabled: false), server("new"), server("same")])
+            .init(serviceID: "a", servers: [server("old", isEnabled: false), server("new"), server("same")])
         ]
         let present = ["old", "same", "gone"].map {
-            ServerStatistics(backend: BackendName(owner: "a"), name: $0, endpoint: "127.0.0.1:80", isEnabled: true)
+            ServerStatistics(backend: BackendName(serviceID: "a"), name: $0, endpoint: "127.0.0.1:80", isEnabled: true)
         }
         let commands = configuration.commands(from: present).map {
             $0.split(separator: " ").prefix(3).joined(separator: " ")
@@ -56,10 +56,10 @@ struct ProxyTests {
 
     @Test func `Connections to the former address of a server are closed in every worker`() {
         var configuration = ProxyConfiguration()
-        configuration.pools = [.init(owner: "a", servers: [server("moved", port: 81), server("same")])]
+        configuration.pools = [.init(serviceID: "a", servers: [server("moved", port: 81), server("same")])]
         let present = ["moved", "same", "gone"].map {
             ServerStatistics(
-                backend: BackendName(owner: "a"),
+                backend: BackendName(serviceID: "a"),
                 name: $0,
                 endpoint: "127.0.0.1:80",
                 isEnabled: true,
@@ -85,9 +85,9 @@ struct ProxyTests {
     }
 
     @Test func `A latency is the time until the response begins, without the time on hold`() {
-        #expect(ProxyLogLine("s-a 0 1 1230 9000") == .ended(owner: "a", milliseconds: 1300))
-        #expect(ProxyLogLine("s-a -1 -1 -1 60000") == .ended(owner: "a", milliseconds: nil))
-        #expect(ProxyLogLine("s-a.7000") == .ended(owner: "a", milliseconds: nil))
+        #expect(ProxyLogLine("s-a 0 1 1230 9000") == .ended(serviceID: "a", milliseconds: 1300))
+        #expect(ProxyLogLine("s-a -1 -1 -1 60000") == .ended(serviceID: "a", milliseconds: nil))
+        #expect(ProxyLogLine("s-a.7000") == .ended(serviceID: "a", milliseconds: nil))
         #expect(ProxyLogLine("wait s-a") == .waiting && ProxyLogLine("Server s-a/x is UP") == nil)
     }
 
@@ -101,9 +101,9 @@ struct ProxyTests {
             // The master runs this script when it reloads.
             let kill = "os.execute('test $PPID = \(master) && kill -9 $PPID')\n"
             try FileSystem.replace(folder + "/hold.lua", with: kill + ProxyConfiguration.holdScript)
-            configuration.pools = [.init(owner: "a", servers: [])]
+            configuration.pools = [.init(serviceID: "a", servers: [])]
             let began = ContinuousClock.now
-            while await !proxy.apply(configuration).isSettled {
+            while await !proxy.apply(configuration).isFullyApplied {
                 try await Task.sleep(for: .milliseconds(50))  // polls: HAProxy
             }
             #expect(began.duration(to: .now) < .seconds(20))
@@ -133,8 +133,8 @@ struct ProxyTests {
         let (first, second) = (ProxyProcess(settings) { _ in }, ProxyProcess(settings) { _ in })
         do {
             var configuration = ProxyConfiguration()
-            configuration.pools = [.init(owner: "a", servers: [])]
-            configuration.routes = [.init(host: "a.test", path: "/", owner: "a")]
+            configuration.pools = [.init(serviceID: "a", servers: [])]
+            configuration.routes = [.init(host: "a.test", path: "/", serviceID: "a")]
             try #require(await first.apply(configuration) == .init())
             #expect(try await get("b.test").hasPrefix("No service"))
             async let held = get("a.test")
@@ -142,7 +142,7 @@ struct ProxyTests {
             await first.detach()
 
             configuration.certificates = ["a.test": "no certificate"]
-            configuration.pools.append(.init(owner: "a", tcpPort: 8780, servers: []))
+            configuration.pools.append(.init(serviceID: "a", tcpPort: 8780, servers: []))
             #expect(await second.apply(configuration).problems.count == 2)
             configuration.pools[0].servers = [server("x", port: port)]
             _ = await second.apply(configuration)

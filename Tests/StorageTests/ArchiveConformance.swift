@@ -10,7 +10,7 @@ import Testing
         let store = try await kind.open(scratch)
         func id(_ number: UInt64) -> JobID { JobID(rawValue: "id\(number)") }
         var batch = StateBatch()
-        batch.settled = [8..<10]
+        batch.syncedRanges = [8..<10]
         batch.archived = [1, 2, 3, 6, 7].map { (number: UInt64) in
             var job = ArchivedJob(number: number, id: id(number))
             (job.name, job.submission) = ("n\(number % 2)", "key\(number)")
@@ -24,8 +24,8 @@ import Testing
         let archive = store.archive
         let queries: [(ArchiveQuery, [UInt64])] = [
             (.id(id(6)), [6]), (.id(id(4)), []), (.name("n1"), [1, 3]), (.name("n1", containing: "absent"), []),
-            (.idBeginning("i"), [1, 2]),
-            (.idBeginning("h"), []),
+            (.idPrefix("i"), [1, 2]),
+            (.idPrefix("h"), []),
             (.submission("key7"), [7]), (.numbers(3..<7), [3, 6]),
             (.jobNumber(upTo: 97), [3, 7]), (.jobNumber(upTo: 96), [7]), (.jobNumber(upTo: 92), []),
         ]
@@ -55,7 +55,7 @@ import Testing
         #expect(old + many == [1, 2, 1, 2, 3].map(id))
         try await store.commit(StateBatch(forgotten: old))
         #expect(try await archive.unknown(among: many) == old)
-        #expect(try await Array(archive.settledNumbers().ranges) == [1..<4, 6..<10])
+        #expect(try await Array(archive.syncedNumbers().ranges) == [1..<4, 6..<10])
         try await store.close()
     }
 

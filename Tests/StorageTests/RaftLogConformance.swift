@@ -64,10 +64,10 @@ import Testing
     @Test(arguments: StoreKind.allCases)
     func aLogBelongsToOneMember(kind: StoreKind) async throws {
         let store = try await kind.open(scratch)
-        #expect(await code { try await store.found(member: 0) } == .otherMember)
+        #expect(await code { try await store.bind(toMember: 0) } == .otherMember)
         #expect(try await store.load().member == nil)
-        try await store.found(member: .max)
-        try await store.found(member: .max)
+        try await store.bind(toMember: .max)
+        try await store.bind(toMember: .max)
         let other = StateBatch(member: 7, hardState: [1], entries: [entry(1)])
         #expect(await code { try await store.commit(other) } == .otherMember)
         #expect(try await store.load() == StoredState(member: .max))

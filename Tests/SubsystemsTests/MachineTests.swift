@@ -26,7 +26,7 @@ import YAML
     ) -> MachineReport? {
         var record = MachineRecord(NodeID(rawValue: "m-1"), of: "m", at: Self.now)
         (record.power, record.suspends, record.token) = (power, suspends, "a")
-        let found = condition.map { FoundMachine(MachineMark(owner: "o", name: "m-1", token: token), $0) }
+        let found = condition.map { FoundMachine(MachineIdentity(clusterID: "o", name: "m-1", token: token), $0) }
         return Inventory(found: found.map { [$0] } ?? []).report(on: record, wasAccepted: wasAccepted, absence: absence)
     }
 
@@ -66,7 +66,7 @@ import YAML
     }
 
     @Test func `Only a marked machine is an orphan`() {
-        let marks = ["b", ""].map { MachineMark(owner: "o", name: "m-1", token: $0) }
+        let marks = ["b", ""].map { MachineIdentity(clusterID: "o", name: "m-1", token: $0) }
         #expect(Inventory(found: marks.map { FoundMachine($0, .running) }).orphans(in: MachineTable()) == [marks[0]])
     }
 }

@@ -16,8 +16,8 @@ struct NotificationsTests {
 
         init(_ statuses: [Int]) { self.statuses = Mutex(statuses) }
 
-        func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPAnswer {
-            HTTPAnswer(status: statuses.withLock { $0.removeFirst() })
+        func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPResponse {
+            HTTPResponse(status: statuses.withLock { $0.removeFirst() })
         }
     }
 

@@ -10,13 +10,13 @@ struct ObjectStorageTests {
     /// Gives its answers in order, then successes.
     private final class Server: HTTPClient {
         let requests = Mutex<[HTTPRequest]>([])
-        private let answers: Mutex<[HTTPAnswer]>
+        private let answers: Mutex<[HTTPResponse]>
 
-        init(_ answers: HTTPAnswer...) { self.answers = Mutex(answers.reversed()) }
+        init(_ answers: HTTPResponse...) { self.answers = Mutex(answers.reversed()) }
 
-        func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPAnswer {
+        func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPResponse {
             requests.withLock { $0.append(request) }
-            return answers.withLock { $0.popLast() } ?? HTTPAnswer(status: 200)
+            return answers.withLock { $0.popLast() } ?? HTTPResponse(status: 200)
         }
 
         var seen: [String] { requests.withLock { $0.map { "\($0.method) \($0.url) \($0.signature?.scope ?? "")" } } }
@@ -25,7 +25,7 @@ struct ObjectStorageTests {
     private let scratch = ScratchStore()
     private let place: S3Location
     private let tries = TransferRetries(pauses: [.zero, .zero])
-    private let moved = HTTPAnswer(status: 301, headers: ["x-amz-bucket-region": "eu-west-1"])
+    private let moved = HTTPResponse(status: 301, headers: ["x-amz-bucket-region": "eu-west-1"])
 
     init() throws { place = try #require(S3Location(text: "s3://b/k")) }
 
@@ -33,8 +33,8 @@ struct ObjectStorageTests {
         try ObjectStorage(secret: Array("AWS_ACCESS_KEY_ID=K\nAWS_SECRET_ACCESS_KEY=S\n\(more)".utf8), named: "s3")
     }
 
-    private func refusal(_ status: Int, _ code: String, more: String = "") -> HTTPAnswer {
-        HTTPAnswer(status: status, body: Array("<Error><Code>\(code)</Code>\(more)</Error>".utf8))
+    private func refusal(_ status: Int, _ code: String, more: String = "") -> HTTPResponse {
+        HTTPResponse(status: status, body: Array("<Error><Code>\(code)</Code>\(more)</Error>".utf8))
     }
 
     private func put(_ storage: ObjectStorage, through server: Server) async throws {
@@ -54,7 +54,7 @@ struct ObjectStorageTests {
             "<Contents><Key>k/\($0.key)</Key><LastModified>\($0.value)-01-01T00:00:00Z</LastModified></Contents>"
         }
         let body = "<ListBucketResult>\(objects.joined())</ListBucketResult>"
-        let server = Server(HTTPAnswer(status: 200, body: Array(body.utf8)))
+        let server = Server(HTTPResponse(status: 200, body: Array(body.utf8)))
         try FileSystem.createFolder(scratch.folder)
         try FileSystem.replace(scratch.folder + "/own", with: "")
         let secret = Array("AWS_ACCESS_KEY_ID=K\nAWS_SECRET_ACCESS_KEY=S".utf8)
@@ -67,7 +67,7 @@ struct ObjectStorageTests {
         let server = Server(refusal(400, "AuthorizationHeaderMalformed", more: "<Region>lab</Region>"))
         try await put(storage("AWS_ENDPOINT_URL=https://minio.example"), through: server)
         #expect(server.seen.last == "PUT https://minio.example/b/k lab:s3")
-        let odd = HTTPAnswer(status: 301, headers: ["x-amz-bucket-region": "x.example/"])
+        let odd = HTTPResponse(status: 301, headers: ["x-amz-bucket-region": "x.example/"])
         #expect(try ObjectStorage.redirect(storage().request("GET", place), after: odd) == nil)
     }
 
@@ -93,7 +93,7 @@ struct ObjectStorageTests {
     }
 
     @Test func `A probe begins an upload and aborts it`() async throws {
-        let begun = HTTPAnswer(status: 200, body: Array("<UploadId>7</UploadId>".utf8))
+        let begun = HTTPResponse(status: 200, body: Array("<UploadId>7</UploadId>".utf8))
         let server = Server(begun, refusal(403, "AccessDenied"))
         try await storage("AWS_ENDPOINT_URL=https://s.example").probe(place, through: server, tries)
         #expect(

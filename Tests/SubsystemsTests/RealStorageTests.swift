@@ -9,7 +9,7 @@ import Testing
 @Suite(.timeLimit(.minutes(5)))
 struct RealStorageTests {
     private let scratch = ScratchStore()
-    private let http = CurlClient(timeLimit: .seconds(120), answerLimitBytes: 1 << 20)
+    private let http = CurlClient(timeLimit: .seconds(120), responseLimitBytes: 1 << 20)
     private let login: [UInt8]
 
     init() throws {

@@ -13,9 +13,9 @@ struct RegistryProbeTests {
 
         init(challenge: String = "") { self.challenge = challenge }
 
-        func send(_ request: HTTPRequest) -> HTTPAnswer {
+        func send(_ request: HTTPRequest) -> HTTPResponse {
             requests.withLock { $0.append(request) }
-            return HTTPAnswer(status: 401, headers: ["www-authenticate": challenge])
+            return HTTPResponse(status: 401, headers: ["www-authenticate": challenge])
         }
     }
 

@@ -61,7 +61,7 @@ final class ScriptedProvider: HTTPClient {
     static let issuer = "https://sso.example.org"
 
     /// By path; the last one of each is repeated.
-    private let answers = Mutex<[String: [HTTPAnswer]]>([:])
+    private let answers = Mutex<[String: [HTTPResponse]]>([:])
     private let requests = Mutex<[HTTPRequest]>([])
 
     init() throws {
@@ -75,7 +75,7 @@ final class ScriptedProvider: HTTPClient {
     }
 
     func answer(_ path: String, status: Int = 200, with bodies: [String: Any]...) throws {
-        let list = try bodies.map { HTTPAnswer(status: status, body: try json($0)) }
+        let list = try bodies.map { HTTPResponse(status: status, body: try json($0)) }
         answers.withLock { $0["\(Self.issuer)/\(path)"] = list }
     }
 
@@ -83,10 +83,10 @@ final class ScriptedProvider: HTTPClient {
 
     func asked(_ path: String) -> [HTTPRequest] { requests.withLock { $0.filter { $0.url.hasSuffix(path) } } }
 
-    func send(_ request: HTTPRequest) async -> HTTPAnswer {
+    func send(_ request: HTTPRequest) async -> HTTPResponse {
         requests.withLock { $0.append(request) }
         return answers.withLock { answers in
-            guard let list = answers[request.url] else { return HTTPAnswer(status: 404) }
+            guard let list = answers[request.url] else { return HTTPResponse(status: 404) }
             if list.count > 1 { answers[request.url]?.removeFirst() }
             return list[0]
         }

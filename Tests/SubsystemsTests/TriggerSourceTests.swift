@@ -62,9 +62,9 @@ struct TriggerSourceTests {
 
         init(_ answers: String...) { self.answers = Mutex(answers) }
 
-        func send(_ request: HTTPRequest) -> HTTPAnswer {
+        func send(_ request: HTTPRequest) -> HTTPResponse {
             urls.withLock { $0.append(request.url) }
-            return HTTPAnswer(status: 200, body: Array(answers.withLock { $0.isEmpty ? "" : $0.removeFirst() }.utf8))
+            return HTTPResponse(status: 200, body: Array(answers.withLock { $0.isEmpty ? "" : $0.removeFirst() }.utf8))
         }
     }
 

@@ -313,7 +313,7 @@ struct TrustServiceTests {
             snapshot: ReplicaDisk.stored(Snapshot(metadata: metadata, data: []))
         )
         batch.entries = [LogEntry(index: 2, term: term, command: entry.encoded())]
-        try await store.found(member: own.rawValue)
+        try await store.bind(toMember: own.rawValue)
         try await store.commit(batch)
         let replica = try await Replica(
             store: store,

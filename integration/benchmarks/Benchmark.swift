@@ -81,7 +81,7 @@ struct BenchmarkContext: Sendable {
     func requireCRIU() throws -> CRIUFacts {
         guard let criu, criu.works else {
             throw BenchmarkFailure(
-                "no CRIU works here\(criu.map { " (\($0.tool.path): \($0.complaint))" } ?? ""): run agents/packaging/install-criu"
+                "no CRIU works here\(criu.map { " (\($0.tool.path): \($0.errorMessage))" } ?? ""): run agents/packaging/install-criu"
             )
         }
         return criu
@@ -100,7 +100,7 @@ struct BenchmarkContext: Sendable {
             ProgramCommand("cc", ["-O2", "-static", "-pthread", "-o", root + "/bench", source]),
             timeout: .seconds(60)
         )
-        guard result.isSuccess else { throw BenchmarkFailure("\(source) could not be compiled: \(result.complaint)") }
+        guard result.isSuccess else { throw BenchmarkFailure("\(source) could not be compiled: \(result.errorMessage)") }
         return root
     }
 

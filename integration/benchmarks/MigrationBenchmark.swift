@@ -68,7 +68,7 @@ struct MigrationBenchmark: Benchmark {
                 ProgramCommand("bash", ["-c", Self.sends, "bash", images, copy, "\(port)", identity]),
                 timeout: .seconds(120)
             )
-            guard copying.isSuccess else { throw BenchmarkFailure("the copy of the images: \(copying.complaint)") }
+            guard copying.isSuccess else { throw BenchmarkFailure("the copy of the images: \(copying.errorMessage)") }
             // As at another node, which does not have the first one.
             try FileSystem.removeAll(images)
             _ = try plain.restore(from: copy)

@@ -11,13 +11,13 @@ enum Program {
     @TaskLocal static var hasTerminator = false
 
     static func main() async {
-        SystemThread.useTwoHeaps()
+        SystemThread.limitMallocArenas()
         let arguments = SlurmProgram.arguments(of: CommandLine.arguments)
         SlurmProgram.execStepIfInJob(arguments)
         let identity = PreloadedIdentity(likelyPath: likelyIdentity(in: arguments))
         // Prepare the connection while the arguments are parsed, since nearly every command connects.
         if arguments != ["--version"] {
-            try? SystemThread.startBeside(name: "warm-up") {
+            try? SystemThread.startOnOtherCPU(name: "warm-up") {
                 TLSContext.skipLegacyCiphers()
                 ControlClient.warmUp(identity)
             }

@@ -29,7 +29,7 @@ struct Godwitd: AsyncParsableCommand {
     @MainActor
     static func main() async {
         AgentProgram.serveCUDAIfAsked()
-        TrackerProcess.serveIfAsked()
+        TrackerProcess.runIfRequested()
         switch try? parseAsRoot() {
         case let run as RunCommand: AgentProgram.enterNamespace(configurationPath: run.config, settings: run.settings)
         case let doctor as DoctorCommand: AgentProgram.enterNamespace(configurationPath: doctor.config, settings: [])

@@ -191,7 +191,7 @@ package struct ClusterRecovery: Sendable {
         )
         batch.archived = archived
         // A backup has no archive, and no other node can supply it.
-        if isRestore, state.lastArchived > 0 { batch.settled = [1..<state.lastArchived + 1] }
+        if isRestore, state.lastArchived > 0 { batch.syncedRanges = [1..<state.lastArchived + 1] }
         return batch
     }
 

@@ -94,7 +94,7 @@ extension Replica {
         guard case .failure(let error) = found, (error as? Refusal)?.code == .notFound else { return try found.get() }
         if let task = try await job(JobID(rawValue: reference)), viewer.includes(task) { return task }
         let limit = viewer.isRestricted ? Self.candidateLimit : 2
-        let matches = try await archived(.idBeginning(reference), limit: limit).filter(viewer.includes)
+        let matches = try await archived(.idPrefix(reference), limit: limit).filter(viewer.includes)
         guard matches.count < 2 else {
             throw Refusal(.conflict, "'\(reference)' matches several jobs that have ended. Give more characters.")
         }
@@ -132,7 +132,7 @@ extension Replica {
     package func archiveGaps() async throws -> RangeSet<UInt64> {
         guard state.lastArchived > 0 else { return RangeSet() }
         let all = RangeSet(1..<state.lastArchived + 1)
-        return all.subtracting(try await archive().settledNumbers())
+        return all.subtracting(try await archive().syncedNumbers())
     }
 }
 

@@ -58,7 +58,7 @@ extension Replica {
         erasesThrough = applied
         await saveSnapshot()
         guard erasesThrough == nil else { throw StorageError(.failed, "No snapshot could be written.") }
-        try await store.erase(noting: number)
+        try await store.erase(recording: number)
     }
 
     /// Starts saving a snapshot of the current state in the background, while the log keeps growing.

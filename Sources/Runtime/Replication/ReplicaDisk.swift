@@ -25,7 +25,7 @@ enum ReplicaDisk {
         } else {
             var generator = SystemRandomNumberGenerator()
             member = .random(using: &generator)
-            try await store.found(member: member.rawValue)
+            try await store.bind(toMember: member.rawValue)
         }
         if stored.hardState == nil {
             // The store is empty, or from a release without Raft, whose commands become the group's initial state.

@@ -56,7 +56,7 @@ extension AgentProgram {
         try await store.copy(to: copy)
         // A damaged file of records must not prevent the recovery.
         do { try await store.records.write(recovery.records) } catch { write("\(error)\n") }
-        try await store.beginAnew(initialBatch(of: recovery))
+        try await store.resetHistory(initialBatch(of: recovery))
         write(
             "Node \(recovery.node) is now a cluster of one. The old log is kept in \(copy); it holds secrets, so "
                 + "remove it when it is no longer needed.\n" + nextSteps(after: recovery, configuration)

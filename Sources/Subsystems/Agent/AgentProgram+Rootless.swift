@@ -129,7 +129,7 @@ extension AgentProgram {
         let command = ProgramCommand.tool("unshare", options + [BundledPrograms.shell, "-c", ":"])
         do {
             let result = try await ProcessRunner.run(command, timeout: .seconds(45))
-            return result.isSuccess ? nil : result.complaint
+            return result.isSuccess ? nil : result.errorMessage
         } catch { return "\(error)" }
     }
 

@@ -80,7 +80,7 @@ package enum AgentProgram {
         probe.criu = criuCandidates(configuration)
         probe.skopeo = configuration.programs.skopeo
         probe.umoci = configuration.programs.umoci
-        probe.fastFolder = FileSystem.parent(of: configuration.checkpoints.tmpfs)
+        probe.tmpfsFolder = FileSystem.parent(of: configuration.checkpoints.tmpfs)
         probe.stateFolder = configuration.folders.state
         var result = await NodeProbe(probe).run()
         result.capabilities.append(await ContainerBridge.capability(configuration.network.bridge))

@@ -138,7 +138,7 @@ struct GPUSelfTest {
     private func testMPSLimit(_ device: DeviceSample) async throws -> String {
         guard let folder = configuration.gpus.mpsFolder else { throw Skipped("gpus.mpsFolder is not set") }
         let daemon = MPSDaemon(folder: folder, device: device.uuid)
-        guard await daemon.answers() else { throw Skipped("no MPS daemon answers in \(daemon.pipeFolder)") }
+        guard await daemon.isRunning() else { throw Skipped("no MPS daemon answers in \(daemon.pipeFolder)") }
         var command = CUDAHelper.command(
             variables: MPSDaemon.variables(limit: Self.limit, pipeFolder: daemon.pipeFolder)
         )

@@ -171,7 +171,7 @@ struct NodeSetup {
         let result = try await ProcessRunner.run(start, timeout: .seconds(180))
         guard result.isSuccess else {
             throw Failure(
-                "node \(node) is set up, but its service did not start (\(result.complaint)); see `journalctl -u "
+                "node \(node) is set up, but its service did not start (\(result.errorMessage)); see `journalctl -u "
                     + "godwitd`, then run `systemctl enable --now godwitd`"
             )
         }

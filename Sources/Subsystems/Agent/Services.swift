@@ -54,7 +54,7 @@ struct MaintenanceService: Service {
         await cancelWhenGracefulShutdown {
             // Wait until startup has finished, and then release the memory that only startup needed.
             try? await Task.sleep(for: .seconds(2))
-            ProcessMemory.releaseStartPages()
+            ProcessMemory.releaseStartupPages()
             for minute in 0... {
                 try? await Task.sleep(for: .seconds(60))
                 if Task.isCancelled { return }

@@ -19,7 +19,7 @@ struct ShutdownService: Service {
         guard let notifier, limit > .zero, await controller.hasContainers, await notifier.isMachineShuttingDown() else {
             return
         }
-        bestEffort("notify systemd of the shutdown") { try notifier.send(.needsTime(limit + Self.stopTime)) }
+        bestEffort("notify systemd of the shutdown") { try notifier.send(.extendTimeout(limit + Self.stopTime)) }
         bestEffort("notify systemd of the shutdown") {
             try notifier.send(.status("takes checkpoints of its jobs before the shutdown"))
         }

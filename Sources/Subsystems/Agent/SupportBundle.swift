@@ -89,7 +89,7 @@ struct SupportBundle {
             logPath.map { ProgramCommand("tail", ["-n", Self.logLineCount, "--", $0]) }
             ?? ProgramCommand("journalctl", ["--unit=godwitd", "--no-pager", "--output=cat", "-n", Self.logLineCount])
         let result = try await ProcessRunner.run(command, timeout: Self.timeout, outputLimit: 4 << 20)
-        guard result.isSuccess else { throw AgentProgram.Failure(result.complaint) }
+        guard result.isSuccess else { throw AgentProgram.Failure(result.errorMessage) }
         return result.outputText
     }
 

@@ -76,7 +76,7 @@ struct TranslatedIncomingCopy: IncomingCopy {
     let generation: CheckpointGeneration
     let keys: JobKeyProvider
     var held: [CheckpointGeneration] { copy.held }
-    var reusedBytes: UInt64 { copy.spared }
+    var reusedBytes: UInt64 { copy.reusedBytes }
     var kept: UInt64 { copy.kept }
 
     func begin(index: [UInt8], seal: ImageSeal) async throws -> UInt64 {

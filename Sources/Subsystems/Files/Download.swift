@@ -82,7 +82,7 @@ struct Download: Sendable {
                 return body.failure == nil
             }
         }
-        let response: HTTPAnswer
+        let response: HTTPResponse
         do { response = try await http.send(request) } catch {
             try Task.checkCancellation()
             throw body.value.withLock(\.failure) ?? FileProblem(error)
@@ -101,7 +101,7 @@ struct Download: Sendable {
         return true
     }
 
-    private func begin(_ head: HTTPAnswer, into entry: FileStore.Entry, at offset: Int64) throws -> BodyState {
+    private func begin(_ head: HTTPResponse, into entry: FileStore.Entry, at offset: Int64) throws -> BodyState {
         let length = head.headers["content-length"].flatMap { Int64($0) }.map { min(max(0, $0), 1 << 60) }
         try store.requireSpace(for: length ?? 0, of: entry.owner)
         guard head.status == 206 else {
@@ -132,7 +132,7 @@ extension FileProblem {
     init(_ error: HTTPError) { self.init(error.description, isTransient: error.kind == .uncertain) }
 
     /// Explains an error response, with the remedy.
-    init(_ response: HTTPAnswer) {
+    init(_ response: HTTPResponse) {
         let name = response.element("Code") ?? ""
         let code = name.isEmpty ? "" : " (\(name.prefix(60)))"
         let remedy =
@@ -152,7 +152,7 @@ extension FileProblem {
     }
 }
 
-extension HTTPAnswer {
+extension HTTPResponse {
     /// The text of the first element with this name, in the flat XML of an S3 response.
     func element(_ name: String) -> String? {
         let text = text

@@ -216,7 +216,7 @@ extension FileService {
             // Suppress `Expect`, because libcurl waits a second for a server that ignores it.
             request.headers = ["Content-Type": "application/octet-stream", "Expect": "", "Godwit-Call": "\(job.id)"]
             request.isDirect = true
-            request.silenceLimit = .seconds(86400)
+            request.stallTimeout = .seconds(86400)
             if let input {
                 request.headers["Godwit-File-Name"] = percentEncoded(input.name)
                 let size = FileSystem.status(input.path)?.size.rawValue ?? 0
@@ -228,7 +228,7 @@ extension FileService {
                 do { try writer.append(bytes) } catch { failure.value.withLock { $0 = error } }
                 return failure.value.withLock { $0 == nil }
             }
-            let response: HTTPAnswer
+            let response: HTTPResponse
             do { response = try await serviceHTTP.send(request) } catch { throw failure.value.withLock { $0 } ?? error }
             let mediaType = response.headers["content-type"]?.prefix { $0 != ";" && $0 != " " }.lowercased()
             type.value.withLock { $0 = mediaType ?? "" }

@@ -63,7 +63,7 @@ extension FileService {
             place: place,
             storage: try ObjectStorage(secret: key, named: name),
             listing: try BucketListing(of: place, secret: key, named: name),
-            http: unrestrictedHTTP.refusing(await replica.state.connectionRefusal(for: account, on: node))
+            http: unrestrictedHTTP.withAddressCheck(await replica.state.connectionRefusal(for: account, on: node))
         )
     }
 

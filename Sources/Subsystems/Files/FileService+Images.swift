@@ -54,7 +54,7 @@ extension FileService {
     func connect(_ access: inout ImageAccess, for account: AccountID?) async {
         access.connectionRefusal = await replica.state.connectionRefusal(for: account, on: node)
         var probe = registries
-        probe.http = probe.http.refusing(access.connectionRefusal)
+        probe.http = probe.http.withAddressCheck(access.connectionRefusal)
         access.probe = { [probe] in await probe.digest(of: $0, logins: $1) }
     }
 

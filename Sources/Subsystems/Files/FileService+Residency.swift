@@ -14,7 +14,7 @@ extension FileService {
         let state = await replica.state
         let networks: [IPv4Prefix] = sites.flatMap { state.sites[$0].policy?.storageNetworks ?? [] }
         return SiteStorageClient(client: unrestrictedHTTP, sites: sites, networks: networks)
-            .refusing(state.connectionRefusal(for: job.isolatedAccount, on: node))
+            .withAddressCheck(state.connectionRefusal(for: job.isolatedAccount, on: node))
     }
 
     func requireResidency(of kept: WireKeptOutput, for call: RPCCall) async throws {
@@ -37,11 +37,11 @@ private struct SiteStorageClient: HTTPClient {
     let sites: [SiteID]
     let networks: [IPv4Prefix]
 
-    func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPAnswer {
-        let otherFilter = request.refusal
+    func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPResponse {
+        let otherFilter = request.addressCheck
         var request = request
         request.isDirect = true
-        request.refusal = { address, port in refusal(of: address) ?? otherFilter?(address, port) }
+        request.addressCheck = { address, port in refusal(of: address) ?? otherFilter?(address, port) }
         return try await client.send(request)
     }
 

@@ -175,7 +175,7 @@ extension FileService {
             var request = HTTPRequest("PUT", url)
             request.source = try ObjectStorage.source(file, 0..<size.rawValue)
             request.login = login.map(Self.credentials)
-            let answer: HTTPAnswer
+            let answer: HTTPResponse
             do throws(HTTPError) { answer = try await http.send(request) } catch {
                 try Task.checkCancellation()
                 throw FileProblem(error)

@@ -30,11 +30,11 @@ package final class FileService: Service {
     /// The HTTP client without a network policy.
     ///
     /// Its time limit allows for terabytes, but a stalled transfer fails much sooner.
-    let unrestrictedHTTP: any HTTPClient = CurlClient(timeLimit: .seconds(86400), answerLimitBytes: 1 << 20)
+    let unrestrictedHTTP: any HTTPClient = CurlClient(timeLimit: .seconds(86400), responseLimitBytes: 1 << 20)
     /// The client for function calls to services, with its own threads so that slow calls do not delay downloads.
     let serviceHTTP: any HTTPClient = CurlClient(
         timeLimit: .seconds(86400),
-        answerLimitBytes: 1 << 20,
+        responseLimitBytes: 1 << 20,
         threadLimit: 256
     )
     let registries = RegistryProbe()
@@ -135,7 +135,7 @@ package final class FileService: Service {
 
     /// The client for everything that this node requests on behalf of a job.
     func http(for job: JobRecord) async -> any HTTPClient {
-        unrestrictedHTTP.refusing(await replica.state.connectionRefusal(for: job.isolatedAccount, on: node))
+        unrestrictedHTTP.withAddressCheck(await replica.state.connectionRefusal(for: job.isolatedAccount, on: node))
     }
 
     /// Returns a job's record, or throws `notFound`.

@@ -188,7 +188,7 @@ package final class FileStore: Sendable {
                     HeldFile(entry.content)
                 )
                 guard !result.isSuccess else { return }
-                let errorLine = result.complaint.prefix { $0 != "\n" }.prefix(200)
+                let errorLine = result.errorMessage.prefix { $0 != "\n" }.prefix(200)
                 throw FileProblem("it cannot be unpacked (\(errorLine)); check that it is a complete tar or zip archive")
             }
         }

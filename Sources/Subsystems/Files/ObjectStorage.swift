@@ -23,7 +23,7 @@ struct ObjectStorage: Sendable {
     private let region: String
     private let endpoint: String
     /// The answer that named the bucket's real region, so that later requests go there at once.
-    private let redirection = Shared<HTTPAnswer?>(nil)
+    private let redirection = Shared<HTTPResponse?>(nil)
 
     /// Parses a secret with `NAME=value` lines that use the environment variable names of the AWS CLI.
     init(secret: [UInt8], named name: String) throws {
@@ -67,7 +67,7 @@ struct ObjectStorage: Sendable {
     /// Adapts a request to the region that an error response names; nil if it names no different region.
     ///
     /// Only AWS's own endpoints change with the region. A response can never redirect to an arbitrary host.
-    static func redirect(_ request: HTTPRequest, after response: HTTPAnswer) -> HTTPRequest? {
+    static func redirect(_ request: HTTPRequest, after response: HTTPResponse) -> HTTPRequest? {
         guard [301, 302, 307, 400].contains(response.status),
             let oldRegion = request.signature?.scope.split(separator: ":").first,
             let region = response.headers["x-amz-bucket-region"] ?? response.element("Region"), region != oldRegion,
@@ -88,7 +88,7 @@ struct ObjectStorage: Sendable {
         _ retries: TransferRetries,
         accepting statuses: [Int] = [],
         _ make: () throws -> HTTPRequest
-    ) async throws -> HTTPAnswer {
+    ) async throws -> HTTPResponse {
         try await retries.run { try await sendOnce(through: http, accepting: statuses, make) }
     }
 
@@ -97,8 +97,8 @@ struct ObjectStorage: Sendable {
         through http: any HTTPClient,
         accepting statuses: [Int],
         _ make: () throws -> HTTPRequest
-    ) async throws -> HTTPAnswer {
-        func perform(_ request: HTTPRequest) async throws -> HTTPAnswer {
+    ) async throws -> HTTPResponse {
+        func perform(_ request: HTTPRequest) async throws -> HTTPResponse {
             try await WritePermit.current?.require()
             do throws(HTTPError) { return try await http.send(request) } catch {
                 try Task.checkCancellation()
@@ -157,7 +157,7 @@ struct ObjectStorage: Sendable {
         _ retries: TransferRetries,
         sent: (Int64) -> Void
     ) async throws {
-        func put(_ part: Range<Int64>, query: String = "") async throws -> HTTPAnswer {
+        func put(_ part: Range<Int64>, query: String = "") async throws -> HTTPResponse {
             let checksum = try await tryOnThread { try Self.checksum(path, part) }
             let response = try await send(through: http, retries) {
                 var request = request("PUT", place, query: query)
@@ -168,7 +168,7 @@ struct ObjectStorage: Sendable {
             sent(part.upperBound - part.lowerBound)
             return response
         }
-        func post(_ query: String, _ body: String) async throws -> HTTPAnswer {
+        func post(_ query: String, _ body: String) async throws -> HTTPResponse {
             try await send(through: http, retries) { self.post(place, query, body) }
         }
         let size = FileSystem.status(path)?.size.rawValue ?? 0

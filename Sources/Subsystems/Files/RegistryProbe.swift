@@ -14,7 +14,7 @@ struct RegistryProbe: Sendable {
         "application/vnd.docker.distribution.manifest.v2+json",
     ]
 
-    var http: any HTTPClient = CurlClient(timeLimit: .seconds(10), answerLimitBytes: 1 << 20)
+    var http: any HTTPClient = CurlClient(timeLimit: .seconds(10), responseLimitBytes: 1 << 20)
     /// Where skopeo looks for `registries.conf` and `certs.d`.
     var folders = [
         (ProcessRunner.environmentVariable("HOME") ?? "/root") + "/.config/containers", "/etc/containers",
@@ -49,7 +49,7 @@ struct RegistryProbe: Sendable {
         return .digest(digest)
     }
 
-    private static func verdict(on response: HTTPAnswer) -> ImageAccess.DigestAnswer {
+    private static func verdict(on response: HTTPResponse) -> ImageAccess.DigestAnswer {
         // Status 501 only means that the registry does not support HEAD.
         response.status == 429 || response.status >= 500 && response.status != 501 ? .unavailable : .unknown
     }
@@ -100,7 +100,7 @@ struct RegistryProbe: Sendable {
         return HTTPRequest("GET", realm + (realm.contains("?") ? "&" : "?") + query.joined(separator: "&"))
     }
 
-    private static func token(in response: HTTPAnswer) -> String? {
+    private static func token(in response: HTTPResponse) -> String? {
         struct Grant: Decodable {
             let token: String?
             let accessToken: String?

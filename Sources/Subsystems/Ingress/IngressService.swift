@@ -160,8 +160,8 @@ package actor IngressService: Service, ProxyTrafficSource {
             }
             problemLines = result.problems
             signals.reportRequests.continuation.yield()
-            failureCount = result.isSettled ? 0 : failureCount + 1
-            guard !result.isSettled else { continue }
+            failureCount = result.isFullyApplied ? 0 : failureCount + 1
+            guard !result.isFullyApplied else { continue }
             let pause = Backoff(first: .milliseconds(100), maximum: .seconds(5)).delay(attempt: failureCount)
             timer = Task(name: "ingress.retry") {
                 try await Task.sleep(for: pause)

@@ -8,7 +8,7 @@ extension ProxyConfiguration {
         self.init()
         var ports = Set<Int>()
         for service in services {
-            let owner = service.record.id.rawValue
+            let serviceID = service.record.id.rawValue
             let servers = service.instances.compactMap { instance -> Server? in
                 // An instance of an older version may listen on another port.
                 guard instance.state.mayHaveContainer, let address = instance.address?.address,
@@ -29,16 +29,16 @@ extension ProxyConfiguration {
                 switch route {
                 case .http(let host, let path, let certificate):
                     servesHTTP = true
-                    routes.append(Route(host: host, path: path, owner: owner))
+                    routes.append(Route(host: host, path: path, serviceID: serviceID))
                     if certificate != nil { certificates.updateValue(pemByHost[host], forKey: host) }
                 case .tcp(let port, let sendsProxyProtocol):
                     guard ports.insert(port).inserted else { continue }
                     pools.append(
-                        Pool(owner: owner, tcpPort: port, sendsProxyProtocol: sendsProxyProtocol, servers: servers)
+                        Pool(serviceID: serviceID, tcpPort: port, sendsProxyProtocol: sendsProxyProtocol, servers: servers)
                     )
                 }
             }
-            if servesHTTP { pools.append(Pool(owner: owner, servers: servers)) }
+            if servesHTTP { pools.append(Pool(serviceID: serviceID, servers: servers)) }
         }
     }
 }
@@ -61,7 +61,7 @@ extension ProxyTraffic {
             server.isEnabled =
                 serverSample.isEnabled
                 || configuration.pools.contains { pool in
-                    pool.owner == service.record.id.rawValue
+                    pool.serviceID == service.record.id.rawValue
                         && pool.servers.contains { $0.isEnabled && $0.name == instance.id.rawValue }
                 }
             server.requests = serverSample.requests

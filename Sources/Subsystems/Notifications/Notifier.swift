@@ -33,7 +33,7 @@ package struct Notifier: Sendable {
     package init(_ rules: NotifyRules, sendmail: String, http: (any HTTPClient)? = nil) {
         self.rules = rules
         self.sendmail = sendmail
-        self.http = http ?? CurlClient(timeLimit: Self.timeLimit, answerLimitBytes: 1 << 20)
+        self.http = http ?? CurlClient(timeLimit: Self.timeLimit, responseLimitBytes: 1 << 20)
     }
 
     /// Whether administrators allow any notification.
@@ -130,7 +130,7 @@ package struct Notifier: Sendable {
         do {
             let command = ProgramCommand(sendmail, ["-i", address])
             let result = try await ProcessRunner.run(command, input: Array(text.utf8), timeout: Self.timeLimit)
-            return result.isSuccess ? .sent : .failed("\(sendmail) rejected the mail: \(result.complaint.prefix(200))")
+            return result.isSuccess ? .sent : .failed("\(sendmail) rejected the mail: \(result.errorMessage.prefix(200))")
         } catch {
             return .failed("\(error)")
         }

@@ -55,7 +55,7 @@ struct AuditHandler: Sendable {
         query.object = request.object
         query.kinds = request.kinds
         query.isOldestFirst = request.oldestFirst
-        guard request.object.utf8.count <= 1024, request.object.isEmpty || query.hasWords else {
+        guard request.object.utf8.count <= 1024, request.object.isEmpty || query.hasSearchTerms else {
             throw RPCFailure(.invalid, "the object must be a name or a few words, of at most 1024 bytes")
         }
         guard request.kinds.count <= 64, request.kinds.allSatisfy({ $0.utf8.count <= 64 }) else {

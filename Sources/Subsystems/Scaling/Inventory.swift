@@ -20,7 +20,7 @@ struct Inventory {
         case (.booting, .failed(let why)) where wasAccepted: return .failed(why)
         case (.stopping, nil) where wasAccepted: return .gone
         // A machine without the cluster's tag is never destroyed, only switched off.
-        case (.stopping, .suspended) where wasAccepted && (record.suspends || listedMachine?.mark.token == ""):
+        case (.stopping, .suspended) where wasAccepted && (record.suspends || listedMachine?.identity.token == ""):
             return .suspended
         case (.stopping, .failed(let why)) where record.suspends: return .failed(why)
         case (.on, .reclaimed), (.draining, .reclaimed): return .reclaimed
@@ -47,8 +47,8 @@ struct Inventory {
     }
 
     /// The machines with this cluster's tag that have no record; `table` must be newer than the list.
-    func orphans(in table: MachineTable) -> [MachineMark] {
-        found.filter { $0.condition != .stopping && !$0.mark.token.isEmpty }.map(\.mark).filter {
+    func orphans(in table: MachineTable) -> [MachineIdentity] {
+        found.filter { $0.condition != .stopping && !$0.identity.token.isEmpty }.map(\.identity).filter {
             table[NodeID(rawValue: $0.name)]?.token != $0.token
         }
     }
@@ -62,6 +62,6 @@ struct Inventory {
     }
 
     private func entry(of record: MachineRecord) -> FoundMachine? {
-        found.first { $0.mark.name == record.name.rawValue && ($0.mark.token == record.token || $0.mark.token.isEmpty) }
+        found.first { $0.identity.name == record.name.rawValue && ($0.identity.token == record.token || $0.identity.token.isEmpty) }
     }
 }

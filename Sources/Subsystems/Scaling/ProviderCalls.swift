@@ -85,7 +85,7 @@ struct ProviderCalls: Sendable {
             return settings.provider == request.provider && settings.via.contains(dependencies.facts.node)
                 && (isWanted || action != .start && action != .wake)
         }
-        let mark = MachineMark(owner: state.machines.owner, name: request.machine, token: request.token)
+        let machineIdentity = MachineIdentity(clusterID: state.machines.owner, name: request.machine, token: request.token)
         var reply = WireProviderReply.with { $0.canList = provider.canList }
         let settings = try state.machines.requireClass(request.className)
         do throws(ProviderError) {
@@ -96,22 +96,22 @@ struct ProviderCalls: Sendable {
                 launch.isWaking = action == .wake
                 // User-owned machines reach the cluster through this agent.
                 if launch.isOwned, settings.join.isEmpty { launch.seeds = dependencies.addresses() }
-                try await provider.start(mark, launch)
-            case .suspend: try await provider.suspend(mark)
-            case .destroy: try await provider.destroy(mark)
+                try await provider.start(machineIdentity, launch)
+            case .suspend: try await provider.suspend(machineIdentity)
+            case .destroy: try await provider.destroy(machineIdentity)
             case .list where provider.canList:
                 let own = state.machines.all.filter { record in
                     state.machines.settings(record.className).map {
                         $0.provider == settings.provider && $0.via == settings.via
                     } == true
                 }
-                func marks(_ powers: PowerState...) -> [MachineMark] {
+                func marks(_ powers: PowerState...) -> [MachineIdentity] {
                     own.filter { powers.contains($0.power) }.map {
-                        MachineMark(owner: mark.owner, name: $0.name.rawValue, token: $0.token)
+                        MachineIdentity(clusterID: machineIdentity.clusterID, name: $0.name.rawValue, token: $0.token)
                     }
                 }
                 reply.machines = try await provider.list(
-                    of: mark.owner,
+                    of: machineIdentity.clusterID,
                     starting: marks(.booting),
                     existing: marks(.on, .draining, .stopping, .suspended)
                 ).map(\.wire)
@@ -143,8 +143,8 @@ extension Launch {
 extension FoundMachine {
     fileprivate var wire: WireProviderReply.Found {
         var found = WireProviderReply.Found.with {
-            $0.name = mark.name
-            $0.token = mark.token
+            $0.name = identity.name
+            $0.token = identity.token
         }
         switch condition {
         case .running: found.condition = "running"
@@ -167,6 +167,6 @@ extension FoundMachine {
             case "failed": .failed(ProviderCalls.sanitized(found.why))
             default: .running
             }
-        self.init(MachineMark(owner: owner, name: found.name, token: found.token), condition)
+        self.init(MachineIdentity(clusterID: owner, name: found.name, token: found.token), condition)
     }
 }

@@ -311,7 +311,7 @@ actor ProviderOperationService: Service {
     }
 
     private func destroy(
-        orphan: MachineMark,
+        orphan: MachineIdentity,
         called name: String,
         _ settings: ClassSettings,
         attempt: Int,

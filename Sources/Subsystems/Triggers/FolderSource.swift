@@ -117,7 +117,7 @@ final class FolderSource: Sendable {
         }
         do {
             if let account {
-                try FileSystem.withRights(user: account.uid, group: account.gid, groups: account.groups, read)
+                try FileSystem.withCredentials(user: account.uid, group: account.gid, groups: account.groups, read)
             } else {
                 try read()
             }

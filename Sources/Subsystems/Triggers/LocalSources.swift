@@ -46,7 +46,7 @@ final class LocalSources: Sendable {
         under context: SecurityContext?,
         refusing refusal: (@Sendable (String, UInt16) -> String?)?
     ) async throws -> SourceListing {
-        let http = http.refusing(refusal)
+        let http = http.withAddressCheck(refusal)
         let timeoutError = ListingError("the listing took longer than \(Self.timeLimit.text); check the storage")
         return try await withTimeout(Self.timeLimit, throwing: timeoutError) { [self] in
             switch source(of: request) {

@@ -41,12 +41,12 @@ enum BatchProgram {
         // A list that is cut short would lack jobs that exist.
         guard !result.isTruncated else { throw BatchError(.uncertain, "\(program) printed more than 16 MiB") }
         if result.isSuccess { return result.outputText }
-        let errorLine = oneLine(result.complaint)
+        let errorLine = oneLine(result.errorMessage)
         guard case .exited(let code) = result.exit else {
             throw BatchError(.uncertain, "\(program) ended with \(result.exit)")
         }
         throw BatchError(
-            kind(code, result.complaint),
+            kind(code, result.errorMessage),
             errorLine.isEmpty ? "\(program) ended with \(result.exit)" : errorLine
         )
     }

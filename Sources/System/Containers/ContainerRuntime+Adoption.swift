@@ -29,7 +29,7 @@ extension ContainerRuntime {
         }
         await removeStrayNetworks(besides: Set(names))
         let known = Set(names.map { networkPrefix + $0 })
-        Mounts.removeShiftedStages { $0.hasPrefix(networkPrefix) && !known.contains($0) }
+        Mounts.removeStagedMounts { $0.hasPrefix(networkPrefix) && !known.contains($0) }
         return adopted
     }
 

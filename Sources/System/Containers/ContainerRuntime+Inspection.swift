@@ -26,7 +26,7 @@ extension ContainerRuntime {
         guard result.isSuccess else {
             throw ContainerError(
                 .runtimeFailed,
-                "The container could not be started: \(lastErrorLine(of: result.complaint))",
+                "The container could not be started: \(lastErrorLine(of: result.errorMessage))",
                 remedy: "Start the job again."
             )
         }

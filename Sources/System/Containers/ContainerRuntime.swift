@@ -437,7 +437,7 @@ package final class ContainerRuntime: Sendable {
     }
 
     /// Raises the `oom_score_adj` of a container's processes to at least the score of `order`.
-    func setKillOrder(_ order: MemoryKillOrder, of id: ContainerID) {
+    func setKillOrder(_ order: OOMPriority, of id: ContainerID) {
         let score = order.score
         for process in (try? group(of: id).processes()) ?? [] {
             let file = "/proc/\(process)/oom_score_adj"
@@ -468,7 +468,7 @@ package final class ContainerRuntime: Sendable {
     /// Throws unless this node has a working CRIU.
     func requireCRIU(for activity: String) throws {
         if criu?.works == true { return }
-        let complaint = criu.map { "; \($0.tool.banner) fails: \($0.complaint)" } ?? ""
+        let complaint = criu.map { "; \($0.tool.banner) fails: \($0.errorMessage)" } ?? ""
         throw ContainerError(
             .toolMissing,
             "This node has no working CRIU\(complaint), so nothing can be \(activity) on it.",

@@ -82,7 +82,7 @@ struct PathGuard: Sendable {
     private func reach(_ path: String, for use: Use) throws -> HeldFile? {
         do {
             guard let unixUser = securityContext?.unixUser else { return try HeldFile(path) }
-            return try unixUser.withRights {
+            return try unixUser.withCredentials {
                 let file = try HeldFile(path)
                 if use == .image { try file.require(file.status?.kind == .folder ? R_OK | X_OK : R_OK) }
                 return file
@@ -133,7 +133,7 @@ struct PathGuard: Sendable {
 
 extension UnixUser {
     /// Runs `body` with this user's file system credentials.
-    func withRights<Result>(_ body: () throws -> Result) throws -> Result {
-        try FileSystem.withRights(user: uid, group: gid, groups: groups, body)
+    func withCredentials<Result>(_ body: () throws -> Result) throws -> Result {
+        try FileSystem.withCredentials(user: uid, group: gid, groups: groups, body)
     }
 }

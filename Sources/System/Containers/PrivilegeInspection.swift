@@ -85,11 +85,11 @@ struct PrivilegeInspection {
 
     private func isPermitted(_ file: HeldFile, named name: String, _ rights: Int32) throws -> Bool {
         guard let status = file.status, let mount = file.mount else { return false }
-        if status.kind == .file && file.isNameless || status.kind == .other && name == "/dev/null" { return true }
+        if status.kind == .file && file.isUnlinked || status.kind == .other && name == "/dev/null" { return true }
         guard mounts.contains(mount) else { return false }
         // The file's owner could grant itself any access with chmod.
         if status.user == unixUser.uid { return true }
-        return try unixUser.withRights {
+        return try unixUser.withCredentials {
             guard let found = try? HeldFile(root.path + name), let same = found.status else { return false }
             return (same.device, same.inode) == (status.device, status.inode) && (try? found.require(rights)) != nil
         }

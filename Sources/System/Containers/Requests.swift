@@ -8,7 +8,7 @@ package import LinuxSystem
 ///
 /// Jobs without a memory limit are killed first, then jobs without a deadline, then other jobs, and host processes
 /// last.
-package enum MemoryKillOrder: Sendable, Equatable, CaseIterable {
+package enum OOMPriority: Sendable, Equatable, CaseIterable {
     case withDeadline, withoutDeadline, withoutLimit
 
     package init(_ specification: JobSpecification, memoryLimit: ByteCount?) {
@@ -73,7 +73,7 @@ package struct StartRequest: Sendable {
     package var cpuLimit: VCPUCount?
     /// The vCPUs that the container is guaranteed under contention (cgroup weight).
     package var cpuAllocation: VCPUCount
-    package var killOrder = MemoryKillOrder.withoutDeadline
+    package var killOrder = OOMPriority.withoutDeadline
     /// The container's capabilities, ulimits, shared memory and stop signal.
     package var setup = ContainerSetup()
     /// The job specification's keys that have no dedicated field, by key path.
@@ -125,7 +125,7 @@ package struct StartRequest: Sendable {
         memoryLimit = specification.resources.memory
         processLimit = specification.resources.processLimit
         cpuLimit = specification.resources.cpuLimit
-        killOrder = MemoryKillOrder(specification, memoryLimit: memoryLimit)
+        killOrder = OOMPriority(specification, memoryLimit: memoryLimit)
         setup = specification.container
         extraKeys = specification.extraKeys
         self.devices = devices
@@ -170,7 +170,7 @@ package struct RestoreRequest: Sendable {
     /// The vCPUs that the container is guaranteed under contention (cgroup weight).
     package var cpuAllocation: VCPUCount
     /// The OOM priority, which is also applied to checkpoints from agents that set none.
-    package var killOrder = MemoryKillOrder.withoutDeadline
+    package var killOrder = OOMPriority.withoutDeadline
     /// The job's stop signal, which checkpoints do not store; nil means the image's.
     package var stopSignal: Int32?
     /// The container's own network; nil means the node's.

@@ -46,7 +46,7 @@ struct Tool: Sendable {
         let result: ProgramResult
         do {
             result = try await ProcessRunner.run(
-                forContainers ? command.withOpenUmask : command,
+                forContainers ? command.withStandardUmask : command,
                 input: Array(input.utf8),
                 timeout: timeout,
                 mayConnect: mayConnect,

@@ -68,7 +68,7 @@ package struct Manifest: Sendable {
 
     /// Parses and validates an untrusted manifest.
     package init(bytes: [UInt8]) throws {
-        guard bytes.count <= Self.byteLimit else { throw Self.excess }
+        guard bytes.count <= Self.byteLimit else { throw Self.tooLargeError }
         guard bytes.last == 0 else { throw Self.damage }
         var offset = 0
         func field() throws -> String {
@@ -85,7 +85,7 @@ package struct Manifest: Sendable {
         var entries = [Entry]()
         var folders = Set<[UInt8]>()
         while offset < bytes.count {
-            guard entries.count < Self.entryLimit else { throw Self.excess }
+            guard entries.count < Self.entryLimit else { throw Self.tooLargeError }
             guard let kind = Entry.Kind(rawValue: try field()), case let path = try field(),
                 let size = Int64(try field())
             else { throw Self.damage }
@@ -107,7 +107,7 @@ package struct Manifest: Sendable {
     package var fileCount: Int { entries.count(where: \.isFile) }
 
     /// The error for a version with too many files.
-    package static var excess: ContentError {
+    package static var tooLargeError: ContentError {
         ContentError("a version has at most 1,000,000 files and folders, in a list of 256 MiB; pack or split them")
     }
 

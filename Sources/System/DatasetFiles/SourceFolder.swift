@@ -73,14 +73,14 @@ package final class SourceFolder: Sendable {
         guard depth <= Self.depthLimit else { throw ContentError("folders have at most 100 levels", path: prefix) }
         let found: [OpenFolder.Entry]
         do throws(SystemError) { found = try folder.entries(limit: Manifest.entryLimit + 1) } catch {
-            if error.code == E2BIG { throw Manifest.excess }
+            if error.code == E2BIG { throw Manifest.tooLargeError }
             throw error
         }
         for entry in found {
             guard let name = entry.name else {
                 throw ContentError("a name is not UTF-8; rename it", path: "./\(prefix)")
             }
-            guard all.count < Manifest.entryLimit else { throw Manifest.excess }
+            guard all.count < Manifest.entryLimit else { throw Manifest.tooLargeError }
             let path = prefix + name
             let status = entry.status
             switch status.kind {

@@ -2,7 +2,7 @@ package import ClusterModel
 internal import Glibc
 internal import LinuxSystem
 
-/// Stores the file journals of a node's jobs, and the backups that rollbacks make (see ``SetAside``).
+/// Stores the file journals of a node's jobs, and the backups that rollbacks make (see ``RollbackBackup``).
 ///
 /// A volume's journals are stored beside the volume, so that they survive the loss of the node. The node keeps only a
 /// link to them.

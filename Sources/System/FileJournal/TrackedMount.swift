@@ -43,7 +43,7 @@ package struct TrackedMount: Sendable {
         // In a volume, only its owner's jobs can create the exemption file, so no ownership check is needed.
         isExempt =
             sharedFolder == nil
-            ? try user.withRights { Self.isExempt(path) } : FileSystem.exists("\(path)/\(Self.exemptionName)")
+            ? try user.withCredentials { Self.isExempt(path) } : FileSystem.exists("\(path)/\(Self.exemptionName)")
     }
 
     var key: String { String(stableHash(target.utf8), radix: 16) }

@@ -27,7 +27,7 @@ package struct GPUHealth: Sendable, Codable {
     package init() {}
 
     /// Records new samples, and the errors since the previous samples.
-    package mutating func take(_ samples: [DeviceSample], errors: [XIDError], at now: Timestamp, recoveryTime: Duration)
+    package mutating func record(_ samples: [DeviceSample], errors: [XIDError], at now: Timestamp, recoveryTime: Duration)
     {
         devices = samples.flatMap(identified)
         quarantines = quarantines.filter { now < $0.value.end + .seconds(86400) }
@@ -49,7 +49,7 @@ package struct GPUHealth: Sendable, Codable {
     }
 
     /// Marks all devices as unavailable after the driver has failed to answer.
-    package mutating func take(failure: String) {
+    package mutating func record(failure: String) {
         for index in devices.indices { devices[index].problem = failure }
     }
 

@@ -26,7 +26,7 @@ package struct MPSDaemon: Sendable {
     /// Whether the daemon is running.
     ///
     /// A client that finds no daemon would run without its limit.
-    package func answers() async -> Bool {
+    package func isRunning() async -> Bool {
         guard FileSystem.exists(pipeFolder), FileSystem.exists(sharedMemoryFolder) else { return false }
         return await send(["get_server_list"]) != nil
     }

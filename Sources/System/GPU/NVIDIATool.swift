@@ -28,7 +28,7 @@ package struct NVIDIATool: Sendable {
         let result = try ProcessRunner.runBlocking(command, timeout: .seconds(5))
         guard result.isSuccess else {
             throw GPUError.tool(
-                reason: result.hasTimedOut ? "no answer within 5 s" : "\(result.exit), \(result.complaint)"
+                reason: result.hasTimedOut ? "no answer within 5 s" : "\(result.exit), \(result.errorMessage)"
             )
         }
         return result.outputText

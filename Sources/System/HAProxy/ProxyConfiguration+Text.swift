@@ -125,9 +125,9 @@ extension ProxyConfiguration {
 
     /// Prefixes of `HOST/PATH/` with their backends, the longest first.
     var routeMap: String {
-        routes.map { (key: $0.host + $0.path + ($0.path.hasSuffix("/") ? "" : "/"), owner: $0.owner) }
+        routes.map { (key: $0.host + $0.path + ($0.path.hasSuffix("/") ? "" : "/"), serviceID: $0.serviceID) }
             .sorted { ($1.key.utf8.count, $0.key) < ($0.key.utf8.count, $1.key) }
-            .map { "\($0.key) \(BackendName(owner: $0.owner))\n" }.joined()
+            .map { "\($0.key) \(BackendName(serviceID: $0.serviceID))\n" }.joined()
     }
 
     /// The content of the crt-list file.

@@ -29,36 +29,36 @@ package struct ProxyConfiguration: Sendable, Equatable {
         /// The service that the pool belongs to.
         ///
         /// Statistics are grouped by this name.
-        package var owner: String
+        package var serviceID: String
         /// The listening port of a TCP pool; nil for an HTTP pool.
         package var tcpPort: Int?
         /// Whether TCP connections begin with a PROXY protocol header.
         package var sendsProxyProtocol: Bool
         package var servers: [Server]
 
-        package init(owner: String, tcpPort: Int? = nil, sendsProxyProtocol: Bool = false, servers: [Server]) {
-            self.owner = owner
+        package init(serviceID: String, tcpPort: Int? = nil, sendsProxyProtocol: Bool = false, servers: [Server]) {
+            self.serviceID = serviceID
             self.tcpPort = tcpPort
             self.servers = servers
             self.sendsProxyProtocol = sendsProxyProtocol
         }
 
-        var name: BackendName { BackendName(owner: owner, tcpPort: tcpPort) }
+        var name: BackendName { BackendName(serviceID: serviceID, tcpPort: tcpPort) }
     }
 
-    /// Sends the requests for a host name at or below a path to the HTTP pool of `owner`.
+    /// Sends the requests for a host name at or below a path to the HTTP pool of `serviceID`.
     package struct Route: Sendable, Equatable {
         /// A DNS name in lower case.
         package var host: String
         /// `/`, or a path without a final slash.
         package var path: String
         /// Identifies the service.
-        package var owner: String
+        package var serviceID: String
 
-        package init(host: String, path: String, owner: String) {
+        package init(host: String, path: String, serviceID: String) {
             self.host = host
             self.path = path
-            self.owner = owner
+            self.serviceID = serviceID
         }
     }
 
@@ -89,34 +89,34 @@ package struct ProxyConfiguration: Sendable, Equatable {
                 }
         }
         var clean = self
-        clean.pools.removeAll { !isPlain($0.owner, also: "-") || !(1...65535).contains($0.tcpPort ?? 1) }
+        clean.pools.removeAll { !isPlain($0.serviceID, also: "-") || !(1...65535).contains($0.tcpPort ?? 1) }
         for index in clean.pools.indices {
             clean.pools[index].servers.removeAll { !isPlain($0.name, also: "-") || !(1...65535).contains($0.port) }
         }
-        let owners = Set(clean.pools.filter { $0.tcpPort == nil }.map(\.owner))
+        let serviceIDs = Set(clean.pools.filter { $0.tcpPort == nil }.map(\.serviceID))
         clean.routes.removeAll {
             !isPlain($0.host, also: ".-") || !$0.path.hasPrefix("/") || !isPlain($0.path, also: "._~/-")
-                || !owners.contains($0.owner)
+                || !serviceIDs.contains($0.serviceID)
         }
         clean.certificates = certificates.filter { isPlain($0.key, also: ".-") }
         return clean
     }
 }
 
-/// The name of a pool in HAProxy: `s-OWNER`, or `s-OWNER.PORT` for TCP.
+/// The name of a pool in HAProxy: `s-SERVICE`, or `s-SERVICE.PORT` for TCP.
 struct BackendName: Hashable, CustomStringConvertible {
-    var owner: String
+    var serviceID: String
     var tcpPort: Int?
 
-    var description: String { "s-\(owner)" + (tcpPort.map { ".\($0)" } ?? "") }
+    var description: String { "s-\(serviceID)" + (tcpPort.map { ".\($0)" } ?? "") }
 }
 
 extension BackendName {
     /// Parses a backend's name; nil if it does not belong to a pool.
     init?(_ text: Substring) {
         let parts = text.dropFirst(2).split(separator: ".")
-        guard text.hasPrefix("s-"), let owner = parts.first else { return nil }
-        self.init(owner: String(owner), tcpPort: parts.dropFirst().first.flatMap { Int($0) })
+        guard text.hasPrefix("s-"), let serviceID = parts.first else { return nil }
+        self.init(serviceID: String(serviceID), tcpPort: parts.dropFirst().first.flatMap { Int($0) })
     }
 }
 

@@ -35,8 +35,8 @@ final class ProxyLog: Sendable {
             guard let bytes = try? pipe.read(upTo: 1 << 16) else { continue }
             let lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n").compactMap(ProxyLogLine.init)
             latencies.withLock {
-                for case .ended(let owner, let milliseconds?) in lines {
-                    $0[owner, default: [:]][milliseconds, default: 0] += 1
+                for case .ended(let serviceID, let milliseconds?) in lines {
+                    $0[serviceID, default: [:]][milliseconds, default: 0] += 1
                 }
             }
             if !lines.isEmpty { notify(lines.contains(.waiting)) }

@@ -22,7 +22,7 @@ package actor ProxyProcess {
         /// One message for each part of the configuration that is not being served.
         package var problems: [String] = []
         /// False if the caller should apply the configuration again.
-        package var isSettled = true
+        package var isFullyApplied = true
     }
 
     private let settings: ProxySettings
@@ -68,9 +68,9 @@ package actor ProxyProcess {
             let taken = takenPorts(of: configuration)
             configuration.pools.removeAll { $0.tcpPort.map(taken.contains) == true }
             outcome.problems += taken.map { "TCP port \($0) is in use by another program, so its route is not served." }
-            outcome.isSettled = taken.isEmpty
+            outcome.isFullyApplied = taken.isEmpty
             if master == nil || loaded != configuration.structure, let message = await load(configuration) {
-                outcome = Outcome(problems: outcome.problems + [message], isSettled: false)
+                outcome = Outcome(problems: outcome.problems + [message], isFullyApplied: false)
             }
             guard let master else { return outcome }
             watch(master)
@@ -81,9 +81,9 @@ package actor ProxyProcess {
                 try sockets.runInOldWorkers(configuration.shutdowns)
                 return try commands.isEmpty || configuration.commands(from: sockets.servers()).isEmpty
             }
-            outcome.isSettled = outcome.isSettled && isDone
+            outcome.isFullyApplied = outcome.isFullyApplied && isDone
         } catch {
-            outcome = Outcome(problems: outcome.problems + ["\(error)"], isSettled: false)
+            outcome = Outcome(problems: outcome.problems + ["\(error)"], isFullyApplied: false)
         }
         return outcome
     }
@@ -94,8 +94,8 @@ package actor ProxyProcess {
         let answers = try? await tryOnThread { [sockets] in try (sockets.allServers(), sockets.waiting()) }
         guard let (tables, waiting) = answers else { return nil }
         var samples = counters.sample(tables)
-        for (owner, count) in waiting { samples[owner, default: PoolSample()].waiting = count }
-        for (owner, counts) in log?.takeLatencies() ?? [:] { samples[owner, default: PoolSample()].latencies = counts }
+        for (serviceID, count) in waiting { samples[serviceID, default: PoolSample()].waiting = count }
+        for (serviceID, counts) in log?.takeLatencies() ?? [:] { samples[serviceID, default: PoolSample()].latencies = counts }
         return samples
     }
 

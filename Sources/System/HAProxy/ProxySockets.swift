@@ -51,7 +51,7 @@ struct ProxySockets: Sendable {
             guard words.count == 2, let backend = BackendName(words[0]), let count = Int(words[1]), count > 0 else {
                 return
             }
-            counts[backend.owner, default: 0] += count
+            counts[backend.serviceID, default: 0] += count
         }
     }
 

@@ -89,12 +89,12 @@ struct CounterHistory {
                 let key = Key(worker: worker, backend: row.backend, server: row.name)
                 // A counter that has shrunk belongs to a server that was removed and added again.
                 let before = last == nil ? row : last?[key].flatMap { $0.requests <= row.requests ? $0 : nil }
-                var server = samples[row.backend.owner]?.servers[row.name] ?? PoolSample.Server()
+                var server = samples[row.backend.serviceID]?.servers[row.name] ?? PoolSample.Server()
                 server.isEnabled = server.isEnabled || row.isEnabled && worker == tables[0].worker
                 server.inFlight += row.inFlight
                 server.requests += row.requests - (before?.requests ?? 0)
                 server.errors += max(0, row.errors - (before?.errors ?? 0))
-                samples[row.backend.owner, default: PoolSample()].servers[row.name] = server
+                samples[row.backend.serviceID, default: PoolSample()].servers[row.name] = server
                 seen[key] = row
             }
         }
@@ -108,7 +108,7 @@ enum ProxyLogLine: Equatable {
     /// A request is being held.
     case waiting
     /// A request or a connection has ended; the time is nil for TCP, and when no server was reached.
-    case ended(owner: String, milliseconds: Int?)
+    case ended(serviceID: String, milliseconds: Int?)
 
     init?(_ line: Substring) {
         let words = line.split(separator: " ")
@@ -121,7 +121,7 @@ enum ProxyLogLine: Equatable {
         let times = words.dropFirst().compactMap { Int($0) }
         var latency: Int?
         if times.count == 4, times[1] >= 0 { latency = times[2] < 0 ? times[3] : times[0] + times[1] + times[2] }
-        self = .ended(owner: backend.owner, milliseconds: latency.map(Self.roundedUp))
+        self = .ended(serviceID: backend.serviceID, milliseconds: latency.map(Self.roundedUp))
     }
 
     private static func roundedUp(_ value: Int) -> Int {

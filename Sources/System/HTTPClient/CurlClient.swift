@@ -6,7 +6,7 @@ package final class CurlClient: HTTPClient {
     /// The client that providers share, so that its thread limit covers them all.
     package static let shared = CurlClient()
 
-    private typealias Outcome = Result<HTTPAnswer, HTTPError>
+    private typealias Outcome = Result<HTTPResponse, HTTPError>
 
     private final class Call: Sendable {
         let request: HTTPRequest
@@ -26,20 +26,20 @@ package final class CurlClient: HTTPClient {
     }
 
     private let timeLimit: Duration
-    private let answerLimitBytes: Int
+    private let responseLimitBytes: Int
     private let threadLimit: Int
     private let state = Mutex<(waiting: [Call], threadCount: Int)>(([], 0))
 
     /// Creates a client.
     ///
     /// Requests beyond `threadLimit` are queued, and their time in the queue counts towards `timeLimit`.
-    package init(timeLimit: Duration = .seconds(60), answerLimitBytes: Int = 8 << 20, threadLimit: Int = 32) {
+    package init(timeLimit: Duration = .seconds(60), responseLimitBytes: Int = 8 << 20, threadLimit: Int = 32) {
         self.timeLimit = timeLimit
-        self.answerLimitBytes = answerLimitBytes
+        self.responseLimitBytes = responseLimitBytes
         self.threadLimit = threadLimit
     }
 
-    package func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPAnswer {
+    package func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPResponse {
         guard !Task.isCancelled else { throw .cancelled }
         // A stream ends when its reader is cancelled, so the caller never waits for the thread to notice.
         let (outcomes, continuation) = AsyncStream.makeStream(of: Outcome.self)
@@ -64,7 +64,7 @@ package final class CurlClient: HTTPClient {
 
     private func work() {
         while let call = next() {
-            let transfer = CurlTransfer(limitBytes: answerLimitBytes) { call.isAbandoned.load(ordering: .relaxed) }
+            let transfer = CurlTransfer(limitBytes: responseLimitBytes) { call.isAbandoned.load(ordering: .relaxed) }
             do throws(HTTPError) {
                 call.outcome.yield(.success(try transfer.run(call.request, within: call.deadline - .now)))
             } catch {

@@ -6,7 +6,7 @@ internal import LinuxSystem
 final class CurlTransfer {
     private let limitBytes: Int
     private let isAbandoned: () -> Bool
-    private var answer = HTTPAnswer(status: 0)
+    private var answer = HTTPResponse(status: 0)
     private var receivedBytes = 0
     private var request: HTTPRequest?
     private var refusal: String?
@@ -16,7 +16,7 @@ final class CurlTransfer {
         self.isAbandoned = isAbandoned
     }
 
-    func run(_ request: HTTPRequest, within time: Duration) throws(HTTPError) -> HTTPAnswer {
+    func run(_ request: HTTPRequest, within time: Duration) throws(HTTPError) -> HTTPResponse {
         guard !isAbandoned() else { throw .cancelled }
         self.request = request
         // Zero would mean no limit to libcurl.
@@ -53,7 +53,7 @@ final class CurlTransfer {
             (CURLOPT_SSL_VERIFYHOST, 2), (CURLOPT_CONNECTTIMEOUT_MS, 15_000),
             (CURLOPT_TIMEOUT_MS, Int(time.nanoseconds / 1_000_000)),
             // Large transfers have long timeouts, so a stalled one is aborted separately.
-            (CURLOPT_LOW_SPEED_LIMIT, 1), (CURLOPT_LOW_SPEED_TIME, Int(request.silenceLimit.inSeconds)),
+            (CURLOPT_LOW_SPEED_LIMIT, 1), (CURLOPT_LOW_SPEED_TIME, Int(request.stallTimeout.inSeconds)),
         ]
         var texts: [(CURLoption, String?)] = [
             (CURLOPT_PROTOCOLS_STR, "http,https"), (CURLOPT_URL, request.url), (CURLOPT_CUSTOMREQUEST, request.method),
@@ -124,7 +124,7 @@ final class CurlTransfer {
                 let port = UInt16(exactly: unsafe godwit_curl_peer(peer, &host, UInt32(host.count)))
             else { return CURL_SOCKET_BAD }
             let address = String(decoding: host.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
-            let refusal = transfer.request?.refusal?(address, port)
+            let refusal = transfer.request?.addressCheck?(address, port)
             // If a name has several addresses, the IPv4 refusal is kept because it names the remedy.
             if transfer.refusal == nil || !address.contains(":") { transfer.refusal = refusal }
             return refusal == nil ? unsafe godwit_curl_socket(peer) : CURL_SOCKET_BAD
@@ -154,7 +154,7 @@ final class CurlTransfer {
         } else if bytes.starts(with: "HTTP/".utf8) {
             // Each response in a chain of redirects begins with a status line.
             let status = bytes.drop { $0 != UInt8(ascii: " ") }.dropFirst().prefix(3)
-            answer = HTTPAnswer(status: Int(String(decoding: status, as: UTF8.self)) ?? 0)
+            answer = HTTPResponse(status: Int(String(decoding: status, as: UTF8.self)) ?? 0)
         } else if let colon = bytes.firstIndex(of: UInt8(ascii: ":")) {
             let name = String(decoding: bytes[..<colon], as: UTF8.self).lowercased()
             answer.headers[name] = trimmed(String(decoding: bytes[(colon + 1)...], as: UTF8.self))

@@ -5,23 +5,23 @@ package protocol HTTPClient: Sendable {
     /// Sends a request and returns the response, whatever its status code.
     ///
     /// An error is `refused` only if nothing was sent and a retry would not help.
-    func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPAnswer
+    func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPResponse
 }
 
 extension HTTPClient {
-    /// Returns a client that applies this address check (``HTTPRequest/refusal``) to every request.
-    package func refusing(_ refusal: (@Sendable (String, UInt16) -> String?)?) -> any HTTPClient {
-        RefusingClient(client: self, refusal: refusal)
+    /// Returns a client that applies this address check (``HTTPRequest/addressCheck``) to every request.
+    package func withAddressCheck(_ addressCheck: (@Sendable (String, UInt16) -> String?)?) -> any HTTPClient {
+        AddressCheckingClient(client: self, addressCheck: addressCheck)
     }
 }
 
-private struct RefusingClient: HTTPClient {
+private struct AddressCheckingClient: HTTPClient {
     let client: any HTTPClient
-    let refusal: (@Sendable (String, UInt16) -> String?)?
+    let addressCheck: (@Sendable (String, UInt16) -> String?)?
 
-    func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPAnswer {
+    func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPResponse {
         var request = request
-        request.refusal = refusal
+        request.addressCheck = addressCheck
         return try await client.send(request)
     }
 }
@@ -91,15 +91,15 @@ package struct HTTPRequest: Sendable {
     /// Whether up to ten redirects are followed, none of them from https to http.
     package var followsRedirects = false
     /// How long a transfer may stall before it is aborted.
-    package var silenceLimit = Duration.seconds(60)
+    package var stallTimeout = Duration.seconds(60)
     /// A streamed body; `read` returns at most the requested number of bytes, or nil to abort.
     package var source: (byteCount: Int64, read: @Sendable (Int) -> [UInt8]?)?
     /// Streams a successful response's body, without buffering or a size limit; returning false aborts.
-    package var sink: (@Sendable (HTTPAnswer, [UInt8]) -> Bool)?
+    package var sink: (@Sendable (HTTPResponse, [UInt8]) -> Bool)?
     /// Checks the IP address and port of each connection, including redirects.
     ///
     /// It returns the reason for denying the connection, or nil to allow it.
-    package var refusal: (@Sendable (String, UInt16) -> String?)?
+    package var addressCheck: (@Sendable (String, UInt16) -> String?)?
 
     package init(_ method: String, _ url: String, headers: [String: String] = [:], body: String? = nil) {
         self.method = method
@@ -110,7 +110,7 @@ package struct HTTPRequest: Sendable {
 }
 
 /// An HTTP response.
-package struct HTTPAnswer: Sendable {
+package struct HTTPResponse: Sendable {
     /// The status code, such as 200.
     package var status: Int
     /// The header values, by lower-case name.

@@ -20,7 +20,7 @@ final class ImageReader: Sendable {
         fileprivate let stored: UnsafeMutableRawBufferPointer
         fileprivate let composed: UnsafeMutableRawBufferPointer
 
-        fileprivate init(_ sealings: [ImageSealing?]) throws {
+        fileprivate init(_ sealings: [CheckpointEncryption?]) throws {
             codec = try RegionCodec()
             ciphers = try sealings.map { try $0?.cipher() }
             unsafe stored = .allocate(byteCount: ImageIndex.regionBytes + ImageIndex.sealBytes, alignment: 4096)
@@ -34,7 +34,7 @@ final class ImageReader: Sendable {
         ) -> UnsafeRawBufferPointer? {
             guard unsafe XXHash64.hash(UnsafeRawBufferPointer(stored)) == extent.checksum else { return nil }
             guard let cipher = ciphers[Int(extent.source)] else { return UnsafeRawBufferPointer(stored) }
-            guard unsafe cipher.open(stored, nonce: ImageSealing.nonce(at: extent.offset)) else { return nil }
+            guard unsafe cipher.open(stored, nonce: CheckpointEncryption.nonce(at: extent.offset)) else { return nil }
             return unsafe UnsafeRawBufferPointer(rebasing: stored[..<(stored.count - ImageIndex.sealBytes)])
         }
 
@@ -48,11 +48,11 @@ final class ImageReader: Sendable {
     /// The key number and index digest; nil for an unencrypted checkpoint.
     let seal: ImageSeal?
     /// The encryption of the checkpoint's own data; nil if it is unencrypted, or only its outline is readable.
-    let sealing: ImageSealing?
+    let sealing: CheckpointEncryption?
     let place: CheckpointLocation
     /// The checkpoint's own data file, followed by the files that it shares with earlier generations.
     private let data: [PositionedFile]
-    private let sealings: [ImageSealing?]
+    private let sealings: [CheckpointEncryption?]
 
     /// The largest accepted index; 2 GiB would describe terabytes of images.
     private static let indexByteLimit = 1 << 31
@@ -69,9 +69,9 @@ final class ImageReader: Sendable {
         } catch {
             throw Self.unreadable(place, error)
         }
-        if ImageSealing.isSealed(bytes) {
-            let digest = try ImageSealing.digest(of: bytes)
-            let opened = try ImageSealing.open(index: bytes, of: place, keychain: keychain, orOutline: orOutline)
+        if CheckpointEncryption.isSealed(bytes) {
+            let digest = try CheckpointEncryption.digest(of: bytes)
+            let opened = try CheckpointEncryption.open(index: bytes, of: place, keychain: keychain, orOutline: orOutline)
             sealing = opened.sealing
             bytes = opened.index
             seal = ImageSeal(key: opened.key, digest: digest)
@@ -92,7 +92,7 @@ final class ImageReader: Sendable {
             )
         }
         var files: [PositionedFile] = []
-        var seals: [ImageSealing?] = [sealing]
+        var seals: [CheckpointEncryption?] = [sealing]
         do throws(SystemError) {
             files.append(try PositionedFile(place.dataPath, O_RDONLY))
             for source in index.sources {
@@ -129,7 +129,7 @@ final class ImageReader: Sendable {
         of source: DataSource,
         _ place: CheckpointLocation,
         _ keychain: CheckpointKeychain
-    ) throws -> ImageSealing? {
+    ) throws -> CheckpointEncryption? {
         guard source.key != 0 else { return nil }
         guard let key = keychain.bytes(source.key, for: place.job) else {
             throw ImageStoreError.damaged(
@@ -138,7 +138,7 @@ final class ImageReader: Sendable {
                     + "\(source.key), which this cluster does not have"
             )
         }
-        return try ImageSealing(key: source.key, salt: source.salt, key)
+        return try CheckpointEncryption(key: source.key, salt: source.salt, key)
     }
 
     private func checkData(_ data: PositionedFile, _ expected: DataFileHeader, length expectedLength: UInt64) throws {

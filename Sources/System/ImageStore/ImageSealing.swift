@@ -7,7 +7,7 @@ internal import Checkpointing
 /// offset in the data file can therefore be its nonce: it is unique, and a region that was moved or taken from another
 /// checkpoint fails to decrypt. The index is one message under the same key, and holds the job, the generation and each
 /// region's offset.
-struct ImageSealing: Sendable {
+struct CheckpointEncryption: Sendable {
     /// The number of the cluster's key.
     let key: UInt64
     let salt: [UInt8]
@@ -63,8 +63,8 @@ struct ImageSealing: Sendable {
     }
 
     /// The encryption of an earlier generation whose data this checkpoint shares.
-    func sealing(of source: DataSource) throws -> ImageSealing {
-        try ImageSealing(key: key, salt: source.salt, parent)
+    func sealing(of source: DataSource) throws -> CheckpointEncryption {
+        try CheckpointEncryption(key: key, salt: source.salt, parent)
     }
 
     /// A cipher for one thread.
@@ -122,7 +122,7 @@ struct ImageSealing: Sendable {
         of place: CheckpointLocation,
         keychain: CheckpointKeychain,
         orOutline: Bool
-    ) throws -> (key: UInt64, sealing: ImageSealing?, index: [UInt8]) {
+    ) throws -> (key: UInt64, sealing: CheckpointEncryption?, index: [UInt8]) {
         func refuse(_ what: String) -> ImageStoreError { .damaged(place, what) }
         let (outline, sealed) = try parts(of: file, at: place)
         let number = number(in: file[16..<24])
@@ -139,7 +139,7 @@ struct ImageSealing: Sendable {
                     + "from another cluster"
             )
         }
-        let sealing = try ImageSealing(key: number, salt: Array(file[24..<prefixByteCount]), key)
+        let sealing = try CheckpointEncryption(key: number, salt: Array(file[24..<prefixByteCount]), key)
         let cipher = try sealing.cipher()
         var body = Array(file[sealed])
         let isGood = unsafe body.withUnsafeMutableBytes {

@@ -114,7 +114,7 @@ package final class IncomingImage: Sendable {
         /// The data files to receive, with their ranges in the concatenated stream.
         var parts: [(file: PositionedFile, range: Range<UInt64>)] = []
         var dataLength: UInt64 { parts.last?.range.upperBound ?? 0 }
-        var spared: UInt64 = 0
+        var reusedBytes: UInt64 = 0
         /// The bytes of the checkpoint's own data that arrived before the index.
         var early: UInt64 = 0
         var kept: UInt64 = 0
@@ -128,7 +128,7 @@ package final class IncomingImage: Sendable {
     private let data: PositionedFile
     private let state = Mutex(State())
     /// The bytes of shared data that were already on this node; valid after `begin`.
-    package var spared: UInt64 { state.withLock { $0.spared } }
+    package var reusedBytes: UInt64 { state.withLock { $0.reusedBytes } }
     /// The bytes that arrived before the index and need not be sent again; valid after `begin`.
     package var kept: UInt64 { state.withLock { $0.kept } }
     /// The generations whose data is already on this node.
@@ -169,10 +169,10 @@ package final class IncomingImage: Sendable {
     ///   full.
     package func begin(index bytes: [UInt8], seal: ImageSeal) async throws -> UInt64 {
         try await WorkerThreads.run { [self] _ in
-            guard try ImageSealing.digest(of: bytes) == seal.digest else {
+            guard try CheckpointEncryption.digest(of: bytes) == seal.digest else {
                 throw ImageStoreError.damaged(place, "its index is not the one that the catalog knows")
             }
-            let opened = try ImageSealing.open(index: bytes, of: place, keychain: store.keychain, orOutline: true)
+            let opened = try CheckpointEncryption.open(index: bytes, of: place, keychain: store.keychain, orOutline: true)
             let index: ImageIndex
             do throws(ImageIndexError) { index = try ImageIndex.decode(opened.index.span) } catch {
                 throw ImageStoreError.undecodable(place, error)
@@ -202,11 +202,11 @@ package final class IncomingImage: Sendable {
                 end += source.dataLength
             }
             parts.append((data, end..<end + index.dataLength))
-            let spared = index.sources.reduce(UInt64(0)) { held.contains($1.generation) ? $0 + $1.dataLength : $0 }
+            let reusedBytes = index.sources.reduce(UInt64(0)) { held.contains($1.generation) ? $0 + $1.dataLength : $0 }
             state.withLock { state in
                 state.index = bytes
                 state.parts = parts
-                state.spared = spared
+                state.reusedBytes = reusedBytes
                 // Missing data of earlier generations is sent first, so the early bytes are a prefix only if there is
                 // none.
                 state.kept = missing.isEmpty ? state.early : 0

@@ -261,7 +261,7 @@ package final class ArchivedImage: Sendable {
         {
             throw Self.refuse("its data and its index are not of the same checkpoint")
         }
-        let sealing = try store.keychain.newest(for: place.job).map { try ImageSealing($0) }
+        let sealing = try store.keychain.newest(for: place.job).map { try CheckpointEncryption($0) }
         let cipher = try sealing?.cipher()
         let buffers = try reader.makeBuffers()
         var index = old
@@ -290,7 +290,7 @@ package final class ArchivedImage: Sendable {
                     if let cipher {
                         bytes += [UInt8](repeating: 0, count: ImageIndex.sealBytes)
                         try unsafe bytes.withUnsafeMutableBytes {
-                            try unsafe cipher.seal($0, nonce: ImageSealing.nonce(at: offset))
+                            try unsafe cipher.seal($0, nonce: CheckpointEncryption.nonce(at: offset))
                         }
                     }
                     try unsafe bytes.withUnsafeBytes { try unsafe file.write($0, at: offset) }
@@ -314,7 +314,7 @@ package final class ArchivedImage: Sendable {
         try indexFile.synchronize()
         try FileSystem.synchronizeFolder(of: indexFile.path)
         var record = CheckpointRecord(index)
-        record.seal = try sealing.map { ImageSeal(key: $0.key, digest: try ImageSealing.digest(of: encoded)) }
+        record.seal = try sealing.map { ImageSeal(key: $0.key, digest: try CheckpointEncryption.digest(of: encoded)) }
         record.storedBytes = record.storedBytes + .bytes(Int64(encoded.count))
         return record
     }

@@ -91,12 +91,12 @@ extension ImageStore {
     /// one.
     private func checkSpace(for files: [SourceFile], job: JobID) throws {
         let data = Double(files.reduce(0) { $0 + $1.dataBytes })
-        let last = try recordsNow(of: job).last { $0.state == .complete && $0.rawBytes > .zero }
+        let last = try readRecords(of: job).last { $0.state == .complete && $0.rawBytes > .zero }
         let ratio = last.map { min(1, 1.1 * Double($0.storedBytes.rawValue) / Double($0.rawBytes.rawValue)) } ?? 0.5
         let needed = ByteCount.bytes(Int64(data * ratio)) + .kibibytes(64)
         let available = try FileSystem.space(at: folder).available
         guard available < needed + configuration.reserve else { return }
-        let held = try jobsNow().flatMap { try recordsNow(of: $0) }.reduce(ByteCount.zero) { $0 + $1.storedBytes }
+        let held = try listJobs().flatMap { try readRecords(of: $0) }.reduce(ByteCount.zero) { $0 + $1.storedBytes }
         throw ImageStoreError(
             .noSpace,
             "A checkpoint of job \(job) needs about \(needed) in \(folder), but \(available) are free and "
@@ -123,7 +123,7 @@ private final class ImageWriter: Sendable {
         let input: UnsafeMutableRawBufferPointer
         let output: UnsafeMutableRawBufferPointer
 
-        init(_ configuration: ImageStoreConfiguration, sealing: ImageSealing?, base: SharedBase?) throws {
+        init(_ configuration: ImageStoreConfiguration, sealing: CheckpointEncryption?, base: SharedBase?) throws {
             cipher = try sealing?.cipher()
             known = try base.map(KnownPages.init)
             codec = try RegionCodec(
@@ -150,7 +150,7 @@ private final class ImageWriter: Sendable {
     private let files: [SourceFile]
     private let data: PositionedFile
     /// The checkpoint's encryption; nil if the cluster has no checkpoint key.
-    private let sealing: ImageSealing?
+    private let sealing: CheckpointEncryption?
     /// The view for concurrent readers; nil for an unencrypted checkpoint.
     let growing: GrowingImage?
     /// The earlier generation to deduplicate against.
@@ -170,7 +170,7 @@ private final class ImageWriter: Sendable {
         self.source = source
         self.place = place
         self.files = files
-        sealing = try store.keychain.newest(for: place.job).map { try ImageSealing($0) }
+        sealing = try store.keychain.newest(for: place.job).map { try CheckpointEncryption($0) }
         regions = Mutex(Array(repeating: [], count: files.count))
         data = try PositionedFile("\(place.partialPath)/data", O_RDWR | O_CREAT | O_EXCL)
         try data.setMode(0o600)
@@ -200,7 +200,7 @@ private final class ImageWriter: Sendable {
         let bytes = try sealing?.sealed(index: index) ?? index.encoded()
         try writeIndex(bytes)
         var record = CheckpointRecord(index)
-        record.seal = try sealing.map { ImageSeal(key: $0.key, digest: try ImageSealing.digest(of: bytes)) }
+        record.seal = try sealing.map { ImageSeal(key: $0.key, digest: try CheckpointEncryption.digest(of: bytes)) }
         record.storedBytes = record.storedBytes + .bytes(Int64(bytes.count))
         return record
     }
@@ -291,7 +291,7 @@ private final class ImageWriter: Sendable {
                     let first = Int(extent.offset)
                     let count = Int(extent.length)
                     let stored = unsafe UnsafeMutableRawBufferPointer(rebasing: buffers.output[first..<first + count])
-                    try unsafe cipher.seal(stored, nonce: ImageSealing.nonce(at: start + extent.offset))
+                    try unsafe cipher.seal(stored, nonce: CheckpointEncryption.nonce(at: start + extent.offset))
                     extent.checksum = unsafe XXHash64.hash(UnsafeRawBufferPointer(stored))
                 }
                 extent.offset += start

@@ -58,17 +58,17 @@ package final class ImageStore: Sendable {
 
     /// Every job that has checkpoints here, sorted.
     package func jobs() async throws -> [JobID] {
-        try await WorkerThreads.run { _ in try self.jobsNow() }
+        try await WorkerThreads.run { _ in try self.listJobs() }
     }
 
     /// The checkpoints of a job, oldest first; a generation whose index cannot be read is listed as damaged.
     package func generations(of job: JobID) async throws -> [CheckpointRecord] {
-        try await WorkerThreads.run { _ in try self.recordsNow(of: job) }
+        try await WorkerThreads.run { _ in try self.readRecords(of: job) }
     }
 
     /// The checkpoints of all jobs, by job and generation.
     package func allGenerations() async throws -> [CheckpointRecord] {
-        try await WorkerThreads.run { _ in try self.jobsNow().flatMap { try self.recordsNow(of: $0) } }
+        try await WorkerThreads.run { _ in try self.listJobs().flatMap { try self.readRecords(of: $0) } }
     }
 
     /// Reads a checkpoint's index, and verifies headers and lengths but not the data.
@@ -106,7 +106,7 @@ package final class ImageStore: Sendable {
     package func removeAll(of job: JobID) async throws {
         let parent = try jobFolder(job)
         try await WorkerThreads.run { _ in
-            for record in try self.recordsNow(of: job) { try self.removeNow(self.place(job, record.generation)) }
+            for record in try self.readRecords(of: job) { try self.removeNow(self.place(job, record.generation)) }
             if FileSystem.exists(parent), unsafe rmdir(parent) != 0, errno != ENOENT {
                 throw SystemError.last("remove folder", parent)
             }
@@ -123,7 +123,7 @@ package final class ImageStore: Sendable {
         arriving: ByteCount = .zero
     ) async throws -> [CheckpointRecord] {
         try await WorkerThreads.run { cancellation in
-            let records = try (job.map { [$0] } ?? self.jobsNow()).flatMap { try self.recordsNow(of: $0) }
+            let records = try (job.map { [$0] } ?? self.listJobs()).flatMap { try self.readRecords(of: $0) }
             var removed: [CheckpointRecord] = []
             for record in policy.retired(amongAll: records, arriving: arriving) {
                 try cancellation.check()
@@ -156,14 +156,14 @@ package final class ImageStore: Sendable {
 // MARK: On the store's own threads
 
 extension ImageStore {
-    func jobsNow() throws -> [JobID] {
+    func listJobs() throws -> [JobID] {
         try FileSystem.list(folder).filter { Self.isJobName($0) && $0 != ".lock" }.map(JobID.init(rawValue:))
     }
 
     private func occupiedNow() throws -> ByteCount {
         var counted: Set<UInt64> = []
         var sum: Int64 = 0
-        for job in try jobsNow() {
+        for job in try listJobs() {
             let parent = try jobFolder(job)
             guard FileSystem.status(parent)?.kind == .folder else { continue }
             for generation in try names(in: parent) where Self.generation(named: generation) != nil {
@@ -211,7 +211,7 @@ extension ImageStore {
         folders.withLock { _ in _ = unsafe rmdir(FileSystem.parent(of: place.path)) }
     }
 
-    func recordsNow(of job: JobID) throws -> [CheckpointRecord] {
+    func readRecords(of job: JobID) throws -> [CheckpointRecord] {
         try names(in: jobFolder(job)).compactMap(Self.generation(named:)).sorted().compactMap { generation in
             record(try place(job, generation))
         }
@@ -267,7 +267,7 @@ extension ImageStore {
 
     private func clearLeftovers() throws {
         try FileSystem.removeAll(importSpool)
-        for job in try jobsNow() {
+        for job in try listJobs() {
             let parent = try jobFolder(job)
             guard FileSystem.status(parent)?.kind == .folder else { continue }
             for name in try FileSystem.list(parent) {

@@ -61,7 +61,7 @@ internal import Glibc
             }
             parts += earlier.parts(for: same).compactMap { place($0, overlap) }
         }
-        return Self.worthTaking(parts, of: present)
+        return Self.partsToReuse(parts, of: present)
     }
 
     private func place(_ part: RegionPart, _ overlap: Overlap) -> RegionPart? {
@@ -76,7 +76,7 @@ internal import Glibc
     }
 
     /// Keeps the largest parts within the part limit; returns none if they cover less than half of the nonzero pages.
-    static func worthTaking(_ parts: [RegionPart], of present: UInt64) -> [RegionPart] {
+    static func partsToReuse(_ parts: [RegionPart], of present: UInt64) -> [RegionPart] {
         var parts = parts
         if parts.count >= RegionPart.limit {
             // Drop to half of the limit, so that the next generations need not drop parts again.

@@ -64,7 +64,7 @@ extension ImageStore {
         _ files: [SourceFile],
         for place: CheckpointLocation
     ) throws -> SharedBase? {
-        let newest = try recordsNow(of: source.job).last { record in
+        let newest = try readRecords(of: source.job).last { record in
             record.state == .complete && record.generation < place.generation
                 && record.seal?.key == keychain.newest(for: source.job)?.number
         }
@@ -97,7 +97,7 @@ extension ImageStore {
         // Source 0 is the generation's own data file.
         let all = [own] + index.sources
         let live = Self.liveBytes(of: index)
-        let kept = Self.worthKeeping(all.indices.map { (live: live[$0], length: all[$0].dataLength) })
+        let kept = Self.filesToReuse(all.indices.map { (live: live[$0], length: all[$0].dataLength) })
             .sorted { all[$0].generation < all[$1].generation }
         guard !kept.isEmpty else { return nil }
         var numbers = [UInt16](repeating: 0, count: all.count)
@@ -157,7 +157,7 @@ extension ImageStore {
     ///
     /// It keeps two bounds. The number of files stays below the index's source limit, by dropping those with the least
     /// live data. Dead bytes stay at most half of the total, by dropping the files with the highest share of them.
-    static func worthKeeping(_ files: [(live: UInt64, length: UInt64)]) -> [Int] {
+    static func filesToReuse(_ files: [(live: UInt64, length: UInt64)]) -> [Int] {
         var kept = files.indices.filter { files[$0].live > 0 }
         kept.sort { files[$0].live > files[$1].live }
         // Drop to half of the limit, so that the next generations need not drop files again.

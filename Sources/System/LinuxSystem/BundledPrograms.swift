@@ -18,7 +18,7 @@ package enum BundledPrograms {
     package static let shell = archive.map { $0 + "/libexec/sh" } ?? "/bin/sh"
 
     /// A search path with the archive's programs first.
-    package static func searchedFirst(in path: String) -> String { archive.map { "\($0)/libexec:\(path)" } ?? path }
+    package static func prependingArchive(to path: String) -> String { archive.map { "\($0)/libexec:\(path)" } ?? path }
 
     /// The CA bundle to pass to the archive's libraries, which by default look only at Debian's path.
     ///

@@ -20,7 +20,7 @@ extension Cgroup {
     }
 
     /// Whether tracing a stopped (SIGSTOP) process blocks until the thaw, as it does with the v1 freezer.
-    package var freezerHoldsTracers: Bool { hierarchy.controller("freezer")?.isUnified == false }
+    package var freezerBlocksPtrace: Bool { hierarchy.controller("freezer")?.isUnified == false }
 
     /// Whether the freeze has completed.
     package func isFrozen() throws -> Bool {

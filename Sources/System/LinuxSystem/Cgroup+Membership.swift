@@ -38,7 +38,7 @@ extension Cgroup {
         for _ in 0..<10 {
             let left = try other.processes().filter { $0 != staying }
             if left.isEmpty { return }
-            for place in hierarchy.places {
+            for place in hierarchy.managedMounts {
                 for pid in left { try CgroupSlice.move(pid, to: place.mountPoint + path) }
             }
         }
@@ -52,7 +52,7 @@ extension CgroupSlice {
     /// Moves the helper processes out of the agent's systemd service.
     ///
     /// Otherwise systemd would report them as left over from an unclean termination at the next start.
-    package func takeHelpersOfService() throws {
+    package func moveHelpersOutOfService() throws {
         // An agent that another service has started must leave that service's processes alone.
         guard ProcessRunner.environmentVariable("SYSTEMD_EXEC_PID") == "\(getpid())" else { return }
         let bytes = try FileSystem.read("/proc/self/cgroup")

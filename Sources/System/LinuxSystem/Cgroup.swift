@@ -15,7 +15,7 @@ package struct Cgroup: Sendable, Equatable {
     package var name: String { String(path.split(separator: "/").last ?? "") }
 
     /// Whether the cgroup exists in at least one hierarchy.
-    package var exists: Bool { hierarchy.places.contains { FileSystem.exists($0.mountPoint + path) } }
+    package var exists: Bool { hierarchy.managedMounts.contains { FileSystem.exists($0.mountPoint + path) } }
 
     /// The cgroup's folder for one controller; nil if the machine lacks that controller.
     ///
@@ -199,7 +199,7 @@ package struct Cgroup: Sendable, Equatable {
 
     /// Puts a process, with all its threads, into this cgroup in every hierarchy.
     package func add(process pid: Int32) throws(SystemError) {
-        for place in hierarchy.places {
+        for place in hierarchy.managedMounts {
             let folder = place.mountPoint + path
             if place.isUnified && hierarchy.mode != .v2 && !FileSystem.exists(folder) { continue }
             try FileSystem.writeValue("\(pid)\n", to: folder + "/cgroup.procs")

@@ -92,7 +92,7 @@ package struct CgroupHierarchy: Sendable, Equatable {
     }
 
     /// The distinct hierarchies in which Godwit creates a cgroup; the unified one comes last.
-    package var places: [(mountPoint: String, isUnified: Bool)] {
+    package var managedMounts: [(mountPoint: String, isUnified: Bool)] {
         var mountPoints: [String] = []
         for controller in controllers
         where !controller.isUnified && Self.wanted.contains(controller.name)

@@ -142,7 +142,7 @@ package final class CgroupSampler: Sendable {
 
     /// Reads the CPU pressure; nil, not zero, if the kernel does not report it.
     private func readPressure(_ buffer: inout [UInt8]) throws -> PressureSample? {
-        guard let pressure, let length = try pressure.readIfOn(into: &buffer) else { return nil }
+        guard let pressure, let length = try pressure.readIfEnabled(into: &buffer) else { return nil }
         return try PressureSample(parsing: buffer.span.extracting(first: length))
     }
 

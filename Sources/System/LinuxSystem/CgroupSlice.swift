@@ -91,7 +91,7 @@ package struct CgroupSlice: Sendable, Equatable {
 
     /// Creates the slice in every hierarchy and, on v2, enables the controllers for it and its children.
     package func setUp() throws {
-        for place in hierarchy.places {
+        for place in hierarchy.managedMounts {
             let folder = place.mountPoint + path
             // In a hybrid layout the unified hierarchy only adds pressure readings, so it is optional.
             if place.isUnified && hierarchy.mode != .v2 {
@@ -198,7 +198,7 @@ package struct CgroupSlice: Sendable, Equatable {
     /// `name` is one path component: letters, digits, `.`, `_`, `-`.
     package func create(_ name: String) throws(SystemError) -> Cgroup {
         let cgroup = try self.cgroup(name)
-        for place in hierarchy.places {
+        for place in hierarchy.managedMounts {
             if place.isUnified && hierarchy.mode != .v2 {
                 try? FileSystem.createFolder(place.mountPoint + cgroup.path)
             } else {
@@ -217,7 +217,7 @@ package struct CgroupSlice: Sendable, Equatable {
     /// The names of the cgroups below the slice, sorted; those of the agent and its helpers are not among them.
     package func names() throws(SystemError) -> [String] {
         var names: Set<String> = []
-        for place in hierarchy.places {
+        for place in hierarchy.managedMounts {
             let folder = place.mountPoint + path
             guard FileSystem.exists(folder) else { continue }
             for name in try FileSystem.list(folder) where FileSystem.status("\(folder)/\(name)")?.kind == .folder {

@@ -3,7 +3,8 @@ internal import Glibc
 
 /// A write lease (fcntl(2)) that blocks another process when it opens a file.
 ///
-/// The kernel breaks the lease when this process exits, or `lease-break-time` after the blocked open; see ``hasHeld``.
+/// The kernel breaks the lease when this process exits, or `lease-break-time` after the blocked open; see
+/// ``isStillValid``.
 package final class FileLease: Sendable {
     private let file: OwnedDescriptor
     /// The earliest time at which the kernel can break the lease.
@@ -19,7 +20,7 @@ package final class FileLease: Sendable {
     }
 
     /// Whether it is still too early for the kernel to have broken the lease.
-    package var hasHeld: Bool { ContinuousClock.now < end }
+    package var isStillValid: Bool { ContinuousClock.now < end }
 
     /// Blocks until another process tries to open the file; false on a timeout.
     @discardableResult

@@ -100,7 +100,7 @@ package enum FileSystem {
             // open(2) applied the umask, so set the exact mode.
             _ = try retrying("change the mode of", temporary) { fchmod(number, mode) }
             try file.synchronize(path: temporary)
-            if mode & 0o111 != 0 { try closeEverywhere(file, path: temporary) }
+            if mode & 0o111 != 0 { try closeExecutable(file, path: temporary) }
             _ = try retrying("rename", temporary) { unsafe rename(temporary, path) }
         } catch {
             _ = unsafe unlink(temporary)
@@ -113,7 +113,7 @@ package enum FileSystem {
     ///
     /// A child that another thread spawns holds a copy of the descriptor until it calls exec, and a file that is open
     /// for writing cannot be run (ETXTBSY). So this takes a flock(2) lock, which is released when the last copy closes.
-    package static func closeEverywhere(_ file: consuming OwnedDescriptor, path: String) throws(SystemError) {
+    package static func closeExecutable(_ file: consuming OwnedDescriptor, path: String) throws(SystemError) {
         let watcher = try OwnedDescriptor(opening: path, O_RDONLY)
         // Skip the wait if the file system does not support locks.
         guard flock(file.rawValue, LOCK_EX | LOCK_NB) == 0 else { return }

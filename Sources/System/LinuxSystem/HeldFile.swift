@@ -28,7 +28,7 @@ package final class HeldFile: Sendable {
     package var status: FileSystem.Status? { FileSystem.status(path, followingLinks: true) }
 
     /// Whether the file has no links: it was deleted, or is anonymous memory.
-    package var isNameless: Bool {
+    package var isUnlinked: Bool {
         var raw = stat()
         return unsafe fstat(descriptor.rawValue, &raw) == 0 && raw.st_nlink == 0
     }
@@ -49,7 +49,7 @@ package final class HeldFile: Sendable {
 
 extension FileSystem {
     /// Runs `body` with another user's file system credentials on this thread; it must start no thread or process.
-    package static func withRights<Result>(
+    package static func withCredentials<Result>(
         user: UInt32,
         group: UInt32,
         groups: [UInt32],

@@ -35,7 +35,7 @@ package final class KernelFile: Sendable {
     }
 
     /// Reads from the beginning, or gives nil when the file has been switched off (EOPNOTSUPP; `cgroup.pressure`).
-    package func readIfOn(into buffer: inout [UInt8]) throws(SystemError) -> Int? {
+    package func readIfEnabled(into buffer: inout [UInt8]) throws(SystemError) -> Int? {
         do throws(SystemError) { return try read(into: &buffer) } catch  where error.code == EOPNOTSUPP { return nil }
     }
 }

@@ -8,7 +8,7 @@ package enum Mounts {
     /// The staging folder for ID-mapped mounts.
     ///
     /// Each container with a user namespace has `NAME.root` and `NAME.sources` in it.
-    package static let shiftedStages = "/run/godwit-mounts"
+    package static let idMappedStagingFolder = "/run/godwit-mounts"
     /// The maximum length of mount(2) options, which must fit into one page.
     private static let optionLimit = 4095
 
@@ -136,10 +136,10 @@ package enum Mounts {
     /// Removes the staged mounts of containers that no longer exist.
     ///
     /// `isGone` receives the name of each container's network namespace.
-    package static func removeShiftedStages(where isGone: (String) -> Bool) {
-        for name in (try? FileSystem.list(shiftedStages)) ?? []
+    package static func removeStagedMounts(where isGone: (String) -> Bool) {
+        for name in (try? FileSystem.list(idMappedStagingFolder)) ?? []
         where isGone(name.split(separator: ".").dropLast().joined(separator: ".")) {
-            removeMountPoints(in: "\(shiftedStages)/\(name)")
+            removeMountPoints(in: "\(idMappedStagingFolder)/\(name)")
         }
     }
 

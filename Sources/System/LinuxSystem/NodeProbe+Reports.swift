@@ -64,7 +64,7 @@ extension NodeProbe {
     }
 
     private func writable(_ hierarchy: CgroupHierarchy) -> PrerequisiteReport {
-        let closed = hierarchy.places.first { unsafe access($0.mountPoint, W_OK) != 0 }
+        let closed = hierarchy.managedMounts.first { unsafe access($0.mountPoint, W_OK) != 0 }
         guard let closed else { return .present("cgroup.write", "groups can be made", isRequired: true) }
         return .absent(
             "cgroup.write",
@@ -188,7 +188,7 @@ extension NodeProbe {
             return [
                 .absent(
                     "criu",
-                    "\(version): \(criu.complaint)",
+                    "\(version): \(criu.errorMessage)",
                     cost: "No checkpoints: jobs restart from the beginning after a failure and cannot migrate.",
                     remedy: criu.tool.hasTimedOut ? Self.overloadRemedy : install
                 )
@@ -198,7 +198,7 @@ extension NodeProbe {
     }
 
     func lazyPages(_ criu: CRIUFacts, install: String) -> PrerequisiteReport {
-        let obstacle = criu.pageServerObstacle
+        let obstacle = criu.pageServerProblem
         if criu.hasLazyPages, obstacle == nil { return .present("criu.lazyPages", "userfaultfd") }
         return .absent(
             "criu.lazyPages",
@@ -246,7 +246,7 @@ extension NodeProbe {
     }
 
     private func fastSpace(_ memory: ByteCount) -> PrerequisiteReport {
-        let folder = configuration.fastFolder
+        let folder = configuration.tmpfsFolder
         guard let space = try? FileSystem.space(at: Self.existing(folder)), space.isMemory else {
             return .absent(
                 "tmpfs",

@@ -22,13 +22,13 @@ package struct CRIUFacts: Sendable, Equatable {
     /// Whether the kernel supports lazy (post-copy) restores.
     package var hasLazyPages: Bool
     /// The error of `criu check`; empty if CRIU works.
-    package var complaint: String
+    package var errorMessage: String
 
     /// The oldest CRIU with the page server protocol that Godwit speaks; earlier messages were 24 bytes long.
     static let oldestWithPageServer = VersionNumber(4, 2)
 
     /// Why this CRIU cannot do post-copy restores, regardless of the kernel; nil if it can.
-    package var pageServerObstacle: String? {
+    package var pageServerProblem: String? {
         if !works { return "no CRIU works on this node" }
         if let version = tool.version, version >= Self.oldestWithPageServer { return nil }
         return "CRIU \(tool.version?.description ?? "of unknown version") serves memory pages differently from "
@@ -75,7 +75,7 @@ package struct NodeProbe: Sendable {
         /// Where cgroups are mounted.
         package var cgroupRoot = "/sys/fs/cgroup"
         /// The folder for checkpoint images before compression, ideally on a tmpfs.
-        package var fastFolder = "/dev/shm"
+        package var tmpfsFolder = "/dev/shm"
         /// Where jobs, images and checkpoints are kept.
         package var stateFolder = "/var/lib/godwit"
         /// Lists the file systems that the kernel has loaded.
@@ -183,9 +183,9 @@ package struct NodeProbe: Sendable {
             )
         let required = Self.minimumCRIU(for: Machine.kernelVersion)
         let isNewEnough = tool.version.map { $0 >= required } ?? false
-        let complaint =
+        let errorMessage =
             if !check.isSuccess {
-                check.complaint
+                check.errorMessage
             } else if !isNewEnough {
                 "version \(tool.version?.description ?? "unknown") is older than \(required), "
                     + "which kernel \(Machine.kernelRelease) needs"
@@ -194,27 +194,27 @@ package struct NodeProbe: Sendable {
             }
         guard check.isSuccess else {
             var tool = tool
-            tool.hasTimedOut = check.complaint == timeoutMessage
-            return CRIUFacts(tool: tool, works: false, hasLazyPages: false, complaint: complaint)
+            tool.hasTimedOut = check.errorMessage == timeoutMessage
+            return CRIUFacts(tool: tool, works: false, hasLazyPages: false, errorMessage: errorMessage)
         }
         guard isRoot else {
-            return CRIUFacts(tool: tool, works: isNewEnough, hasLazyPages: false, complaint: complaint)
+            return CRIUFacts(tool: tool, works: isNewEnough, hasLazyPages: false, errorMessage: errorMessage)
         }
         let lazy = await criu(tool.path, ["check", "--feature", "uffd-noncoop"])
         return CRIUFacts(
             tool: tool,
             works: isNewEnough,
             hasLazyPages: lazy.isSuccess,
-            complaint: complaint
+            errorMessage: errorMessage
         )
     }
 
-    private func criu(_ path: String, _ arguments: [String]) async -> (isSuccess: Bool, complaint: String) {
+    private func criu(_ path: String, _ arguments: [String]) async -> (isSuccess: Bool, errorMessage: String) {
         do {
             let command = ProgramCommand.tool(path, arguments)
             let result = try await ProcessRunner.run(command, timeout: configuration.timeLimit, outputLimit: 64 << 10)
             if result.hasTimedOut { return (false, timeoutMessage) }
-            let lines = result.complaint.split(separator: "\n")
+            let lines = result.errorMessage.split(separator: "\n")
             // The first error is the cause, those after it follow from it.
             return (result.isSuccess, String(lines.first { $0.hasPrefix("Error") } ?? lines.last ?? ""))
         } catch {

@@ -10,7 +10,7 @@ package enum ProcessMemory {
     ///
     /// - Returns: the bytes of mappings that were let go of; zero when /proc cannot be read.
     @discardableResult
-    package static func releaseStartPages() -> Int {
+    package static func releaseStartupPages() -> Int {
         guard let maps = try? FileSystem.readText("/proc/self/maps") else { return 0 }
         var released = 0
         for range in executableFileRanges(maps) {

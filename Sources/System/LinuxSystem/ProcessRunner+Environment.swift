@@ -19,7 +19,7 @@ extension ProcessRunner {
             unsafe result.append(String(cString: variable))
             unsafe next += 1
         }
-        return result.filter { !isOfServiceManager($0) }
+        return result.filter { !isSystemdVariable($0) }
     }
 
     /// The whole environment of a system tool such as runc, tar or nft; the locale keeps its messages in English.
@@ -34,11 +34,11 @@ extension ProcessRunner {
         where !folders.contains(folder) {
             folders.append(folder)
         }
-        return BundledPrograms.searchedFirst(in: folders.joined(separator: ":"))
+        return BundledPrograms.prependingArchive(to: folders.joined(separator: ":"))
     }()
 
     /// Whether a variable is one that systemd.exec(5) sets for the main process of a service.
-    static func isOfServiceManager(_ variable: String) -> Bool {
+    static func isSystemdVariable(_ variable: String) -> Bool {
         [
             "NOTIFY_SOCKET=", "LISTEN_", "WATCHDOG_", "MAINPID=", "MANAGERPID=", "INVOCATION_ID=", "JOURNAL_STREAM=",
             "SYSTEMD_EXEC_PID=", "MEMORY_PRESSURE_", "RUNTIME_DIRECTORY=", "STATE_DIRECTORY=",
@@ -56,7 +56,7 @@ extension ProgramCommand {
     /// The same command with umask 022, for programs that create files which a container's users must be able to read.
     ///
     /// The agent's own umask is 077 under systemd, and posix_spawn(3) cannot change it.
-    package var withOpenUmask: ProgramCommand {
+    package var withStandardUmask: ProgramCommand {
         var command = self
         command.program = BundledPrograms.shell
         command.arguments = ["-c", #"umask 022 && exec "$@""#, "sh", program] + arguments

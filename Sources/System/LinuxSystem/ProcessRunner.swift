@@ -50,7 +50,7 @@ package struct ProgramResult: Sendable, Equatable {
     /// Standard error as text, without white space at its ends.
     package var errorText: String { String(decoding: errorOutput, as: UTF8.self).trimmed }
     /// The text to quote in an error message: standard error, or standard output if that is empty.
-    package var complaint: String { errorOutput.isEmpty ? outputText : errorText }
+    package var errorMessage: String { errorOutput.isEmpty ? outputText : errorText }
 }
 
 /// Starts programs with posix_spawn(3).
@@ -335,7 +335,7 @@ package enum ProcessRunner {
     package static func find(_ name: String, in searchPath: String? = nil) -> String? {
         if name.contains("/") { return FileSystem.isExecutable(name) ? name : nil }
         let own = environmentVariable("PATH") ?? "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-        let folders = searchPath ?? BundledPrograms.searchedFirst(in: own)
+        let folders = searchPath ?? BundledPrograms.prependingArchive(to: own)
         return folders.split(separator: ":").lazy.map { "\($0)/\(name)" }.first { FileSystem.isExecutable($0) }
     }
 

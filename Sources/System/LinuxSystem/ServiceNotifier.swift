@@ -12,7 +12,7 @@ package struct ServiceNotifier: Sendable {
         case reloading
         case stopping
         /// Extends the stop timeout by this long from now, overriding `TimeoutStopSec`.
-        case needsTime(Duration)
+        case extendTimeout(Duration)
         /// The keep-alive message, which must be sent every ``ServiceNotifier/watchdogInterval``.
         case watchdog
         case status(String)
@@ -62,7 +62,7 @@ package struct ServiceNotifier: Sendable {
             // Type=notify-reload (systemd 253) requires the timestamp too; see sd_notify(3).
             "RELOADING=1\nMONOTONIC_USEC=\(MonotonicClock.nanoseconds() / 1000)"
         case .stopping: "STOPPING=1"
-        case .needsTime(let time): "EXTEND_TIMEOUT_USEC=\(time.nanoseconds / 1000)"
+        case .extendTimeout(let time): "EXTEND_TIMEOUT_USEC=\(time.nanoseconds / 1000)"
         case .watchdog: "WATCHDOG=1"
         case .status(let text): "STATUS=\(oneLine(text))"
         case .mainProcess(let pid): "MAINPID=\(pid)"

@@ -16,7 +16,7 @@ package enum SystemThread {
     ///
     /// This speeds up a program that runs for only milliseconds. Two threads would contend for a single arena, and
     /// glibc grows each further arena with one system call per page.
-    package static func useTwoHeaps() { godwit_shape_heaps(2, 2 << 20) }
+    package static func limitMallocArenas() { godwit_shape_heaps(2, 2 << 20) }
 
     /// Starts a detached thread.
     package static func start(name: String, _ body: @escaping @Sendable () -> Void) throws(SystemError) {
@@ -28,7 +28,7 @@ package enum SystemThread {
     /// The thread is not pinned to that CPU.
     ///
     /// Linux often queues a new thread behind its creator for some milliseconds, even while another CPU is idle.
-    package static func startBeside(name: String, _ body: @escaping @Sendable () -> Void) throws(SystemError) {
+    package static func startOnOtherCPU(name: String, _ body: @escaping @Sendable () -> Void) throws(SystemError) {
         var attributes = pthread_attr_t()
         unsafe pthread_attr_init(&attributes)
         defer { unsafe pthread_attr_destroy(&attributes) }

@@ -21,7 +21,7 @@ package struct OpenIDProvider: Sendable, Hashable {
     /// The default HTTP client, with a timeout of ten seconds and a response limit of 1 MiB.
     package static let http: any HTTPClient = CurlClient(
         timeLimit: .seconds(10),
-        answerLimitBytes: 1 << 20,
+        responseLimitBytes: 1 << 20,
         threadLimit: 8
     )
 

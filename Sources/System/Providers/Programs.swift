@@ -48,7 +48,7 @@ enum Programs {
         while let step = rest.popFirst() {
             let next = "\(here)/\(step)"
             guard let status = FileSystem.status(next), linkCount < 40 else { return "\(next) cannot be inspected" }
-            guard Privileges.current.trusts(owner: status.user) else {
+            guard Privileges.current.trusts(clusterID: status.user) else {
                 return "\(next) belongs to user \(status.user), who could act as the agent; chown it to root"
             }
             if let target = FileSystem.linkTarget(next) {
@@ -68,7 +68,7 @@ enum Programs {
     }
 }
 
-extension MachineMark {
+extension MachineIdentity {
     /// Whether a text is a DNS label, and so neither an option nor a path.
     static func isName(_ text: some StringProtocol) -> Bool {
         (1...63).contains(text.utf8.count) && text.first != "-"

@@ -6,27 +6,27 @@ package protocol Provider: Sendable {
     /// Creates a machine, or resumes a suspended one.
     ///
     /// A running machine is left unchanged.
-    func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError)
+    func start(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError)
 
     /// Stops a machine and keeps its disk.
     ///
     /// A missing machine is not an error.
-    func suspend(_ machine: MachineMark) async throws(ProviderError)
+    func suspend(_ machine: MachineIdentity) async throws(ProviderError)
 
     /// Destroys a machine.
     ///
     /// It succeeds without effect if the machine is missing or has a different token.
-    func destroy(_ machine: MachineMark) async throws(ProviderError)
+    func destroy(_ machine: MachineIdentity) async throws(ProviderError)
 
-    /// Lists the existing machines of one cluster (`owner`).
+    /// Lists the existing machines of one cluster (`clusterID`).
     ///
     /// A new machine may take a while to appear.
-    func list(of owner: String) async throws(ProviderError) -> [FoundMachine]
+    func list(of clusterID: String) async throws(ProviderError) -> [FoundMachine]
 
     /// Returns the machines whose start has failed, among those that were started but are not running.
     ///
     /// Each has the condition `failed`. This is needed for providers that list such a machine as gone or suspended.
-    func failedStarts(among machines: [MachineMark]) async throws(ProviderError) -> [FoundMachine]
+    func failedStarts(among machines: [MachineIdentity]) async throws(ProviderError) -> [FoundMachine]
 
     /// Throws if ``list(of:)`` may currently omit existing machines.
     ///
@@ -44,7 +44,7 @@ extension Provider {
     package var canList: Bool { true }
 
     /// Empty by default, since most providers list failed machines.
-    package func failedStarts(among machines: [MachineMark]) async throws(ProviderError) -> [FoundMachine] { [] }
+    package func failedStarts(among machines: [MachineIdentity]) async throws(ProviderError) -> [FoundMachine] { [] }
 
     /// Does nothing by default, since most listings are complete or fail.
     package func requireCompleteList() async throws(ProviderError) {}
@@ -52,26 +52,26 @@ extension Provider {
     /// Lists the machines, and double-checks any `starting` machine that is not running or `existing` one that is
     /// missing.
     package func list(
-        of owner: String,
-        starting: [MachineMark],
-        existing: [MachineMark]
+        of clusterID: String,
+        starting: [MachineIdentity],
+        existing: [MachineIdentity]
     ) async throws(ProviderError) -> [FoundMachine] {
-        let found = try await list(of: owner)
-        if !Set(found.map(\.mark)).isSuperset(of: existing) { try await requireCompleteList() }
-        let running = Set(found.filter { $0.condition == .running }.map(\.mark))
+        let found = try await list(of: clusterID)
+        if !Set(found.map(\.identity)).isSuperset(of: existing) { try await requireCompleteList() }
+        let running = Set(found.filter { $0.condition == .running }.map(\.identity))
         let doubtful = starting.filter { !running.contains($0) }
         let failed = doubtful.isEmpty ? [] : try await failedStarts(among: doubtful)
-        let replaced = Set(failed.map(\.mark))
-        return found.filter { !replaced.contains($0.mark) } + failed
+        let replaced = Set(failed.map(\.identity))
+        return found.filter { !replaced.contains($0.identity) } + failed
     }
 }
 
 /// A machine's identity at its provider; it is chosen before the machine is requested.
-package struct MachineMark: Sendable, Hashable {
+package struct MachineIdentity: Sendable, Hashable {
     /// The cluster's ID, unique even among clusters of the same name.
     ///
     /// It has at most 50 characters from a-z, 0-9 and `-`.
-    package var owner: String
+    package var clusterID: String
     /// The node's name, a DNS label.
     package var name: String
     /// Sixteen hexadecimal digits that distinguish this machine from earlier and later ones of the same name.
@@ -79,8 +79,8 @@ package struct MachineMark: Sendable, Hashable {
     /// It is empty in the listings of a provider that stores no tokens. Such a machine is never treated as an orphan.
     package var token: String
 
-    package init(owner: String, name: String, token: String) {
-        self.owner = owner
+    package init(clusterID: String, name: String, token: String) {
+        self.clusterID = clusterID
         self.name = name
         self.token = token
     }
@@ -145,11 +145,11 @@ package struct FoundMachine: Sendable, Equatable {
         case failed(String)
     }
 
-    package var mark: MachineMark
+    package var identity: MachineIdentity
     package var condition: Condition
 
-    package init(_ mark: MachineMark, _ condition: Condition) {
-        self.mark = mark
+    package init(_ identity: MachineIdentity, _ condition: Condition) {
+        self.identity = identity
         self.condition = condition
     }
 }

@@ -32,7 +32,7 @@ struct ArchiveTable: JobArchive {
         """
 
     static func write(_ batch: StateBatch, to database: Database) throws {
-        guard !batch.archived.isEmpty || !batch.settled.isEmpty else { return }
+        guard !batch.archived.isEmpty || !batch.syncedRanges.isEmpty else { return }
         for job in batch.archived {
             try database.execute(
                 "INSERT OR REPLACE INTO archive VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
@@ -54,7 +54,7 @@ struct ArchiveTable: JobArchive {
                 .text(job.id.rawValue)
             )
         }
-        let settled = try settledNumbers(database).union(batch.settledNumbers)
+        let settled = try syncedNumbers(database).union(batch.syncedNumbers)
         try database.execute("DELETE FROM archiveSettled")
         for range in settled.ranges {
             try database.execute(
@@ -67,12 +67,12 @@ struct ArchiveTable: JobArchive {
 
     private static func value(_ number: some BinaryInteger) -> Database.Value { .integer(Int64(clamping: number)) }
 
-    private static func settledNumbers(_ database: Database) throws -> RangeSet<UInt64> {
+    private static func syncedNumbers(_ database: Database) throws -> RangeSet<UInt64> {
         let sql = "SELECT * FROM archiveSettled WHERE 0 < first AND first < beyond"
         return RangeSet(try database.rows(sql) { UInt64($0.integer(0))..<UInt64($0.integer(1)) })
     }
 
-    func settledNumbers() async throws -> RangeSet<UInt64> { try await store.reading(Self.settledNumbers) }
+    func syncedNumbers() async throws -> RangeSet<UInt64> { try await store.reading(Self.syncedNumbers) }
 
     func jobs(_ query: ArchiveQuery, limit: Int) async throws -> [ArchivedJob] {
         try await store.reading { database in
@@ -86,7 +86,7 @@ struct ArchiveTable: JobArchive {
                         [.text(name), .bytes(Array(part.utf8))]
                     )
                 // Exclude tasks, whose IDs begin with that of their array.
-                case .idBeginning(let text):
+                case .idPrefix(let text):
                     ("id >= ? AND id < ? AND id NOT LIKE '%-%' ORDER BY id", [.text(text), .text(text + "~")])
                 case .submission(let text): ("submission = ?", [.text(text)])
                 case .jobNumber(let limit): ("jobNumber <= ? ORDER BY jobNumber DESC", [Self.value(limit)])

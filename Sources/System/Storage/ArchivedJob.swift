@@ -35,7 +35,7 @@ package enum ArchiveQuery: Sendable {
     case id(JobID)
     /// Jobs with a name, newest first; `containing` is text that their record must have.
     case name(String, containing: String = "")
-    case idBeginning(String)
+    case idPrefix(String)
     case submission(String)
     /// Jobs up to a job number, in descending order.
     case jobNumber(upTo: Int)
@@ -58,10 +58,10 @@ package protocol JobArchive: Sendable {
     func expired(endedBy time: Timestamp, orBelow number: UInt64, limit: Int) async throws -> [JobID]
 
     /// The archive numbers that need not be fetched from other agents, because their jobs are here or purged.
-    func settledNumbers() async throws -> RangeSet<UInt64>
+    func syncedNumbers() async throws -> RangeSet<UInt64>
 }
 
 extension StateBatch {
     /// The archive numbers that no longer need fetching from other agents once this batch is written.
-    var settledNumbers: RangeSet<UInt64> { RangeSet(archived.map { $0.number..<$0.number + 1 } + settled) }
+    var syncedNumbers: RangeSet<UInt64> { RangeSet(archived.map { $0.number..<$0.number + 1 } + syncedRanges) }
 }

@@ -25,7 +25,7 @@ package struct AuditQuery: Sendable {
     package init() {}
 
     /// Whether `object` has something to search for.
-    package var hasWords: Bool { !AuditTable.words(in: object).isEmpty }
+    package var hasSearchTerms: Bool { !AuditTable.words(in: object).isEmpty }
 }
 
 /// Audit entries on disk.

@@ -12,7 +12,7 @@ final class InMemoryArchive: JobArchive {
         contents.withLock { contents in
             for job in batch.archived { contents.jobs[job.id] = job }
             for job in batch.forgotten { contents.jobs[job] = nil }
-            contents.settled.formUnion(batch.settledNumbers)
+            contents.settled.formUnion(batch.syncedNumbers)
         }
     }
 
@@ -25,7 +25,7 @@ final class InMemoryArchive: JobArchive {
                     $0.name == name && (part.isEmpty || Array($0.record).contains(Array(part.utf8)))
                 }
                 .sorted { $0.submitted > $1.submitted }
-            case .idBeginning(let text):
+            case .idPrefix(let text):
                 all.filter { $0.id.rawValue.hasPrefix(text) && !$0.id.rawValue.contains("-") }.sorted { $0.id < $1.id }
             case .submission(let text): all.filter { $0.submission == text }
             case .jobNumber(let limit):
@@ -58,5 +58,5 @@ final class InMemoryArchive: JobArchive {
         all.filter { $0.ended <= time || $0.number < number }.prefix(limit).map(\.id)
     }
 
-    func settledNumbers() -> RangeSet<UInt64> { contents.withLock { $0.settled } }
+    func syncedNumbers() -> RangeSet<UInt64> { contents.withLock { $0.settled } }
 }

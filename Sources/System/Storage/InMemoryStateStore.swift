@@ -119,7 +119,7 @@ package final class InMemoryStateStore: StateStoring {
         }
     }
 
-    package func erase(noting number: Int) async throws { try writing { $0.erasure = number } }
+    package func erase(recording number: Int) async throws { try writing { $0.erasure = number } }
 
     package func lastErasure() async throws -> Int { try reading { $0.erasure } }
 

@@ -3,7 +3,7 @@ extension StateStore {
     /// Rewrites the file, and records the erasure's number in its header.
     ///
     /// It needs the file's size again on disk and in memory, and blocks writes meanwhile.
-    package func erase(noting number: Int) async throws {
+    package func erase(recording number: Int) async throws {
         do {
             try await pool.writeWithoutTransaction { [file] database in
                 try database.run(script: "VACUUM")

@@ -49,7 +49,7 @@ extension StateStore {
     /// - Parameter batch: must have a member, a hard state and a snapshot, and no entries.
     /// - Throws: `StorageError`; then everything is as before.
     @concurrent
-    package func beginAnew(_ batch: StateBatch) async throws {
+    package func resetHistory(_ batch: StateBatch) async throws {
         precondition(batch.member != nil && batch.hardState != nil && batch.snapshot != nil && batch.entries.isEmpty)
         do {
             try await pool.write { database in

@@ -2,7 +2,7 @@ package import ClusterModel
 import Synchronization
 
 /// The changes since the last maintenance run, so that a run need not read everything.
-struct Upkeep: Sendable {
+struct MaintenanceState: Sendable {
     /// The time up to which each ``SampleBand`` has been downsampled; nil before the first run, which visits
     /// everything.
     var thinned: [Timestamp]?
@@ -27,11 +27,11 @@ struct Upkeep: Sendable {
 extension StateStore {
     /// Downsamples and trims the history that has changed since the last run; the first run visits all of it.
     package func maintain(now: Timestamp) async throws {
-        let work = upkeep.withLock { upkeep in
-            let work = upkeep
-            upkeep.thinned = SampleBand.all.map { now - $0.age }
-            upkeep.decided = []
-            upkeep.oldestSample = nil
+        let work = maintenance.withLock { maintenance in
+            let work = maintenance
+            maintenance.thinned = SampleBand.all.map { now - $0.age }
+            maintenance.decided = []
+            maintenance.oldestSample = nil
             return work
         }
         let decided = work.decided.map { $0.sorted() }
@@ -46,7 +46,7 @@ extension StateStore {
             if work.thinned == nil {
                 let found = try await archive.unknown(among: pool.read(SampleTable.jobs))
                 sampled.formUnion(found)
-                upkeep.withLock { $0.sampled.formUnion(found) }
+                maintenance.withLock { $0.sampled.formUnion(found) }
             }
             let long = try await pool.read { database in
                 try (decided ?? DecisionTable.jobs(database)).filter {
@@ -65,7 +65,7 @@ extension StateStore {
             }
         } catch {
             // Nothing was thinned, so the next run must look at everything.
-            upkeep.withLock { $0 = Upkeep() }
+            maintenance.withLock { $0 = MaintenanceState() }
             throw StorageError.from(error, doing: "tidy up", file: file)
         }
     }

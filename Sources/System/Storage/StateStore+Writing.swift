@@ -85,8 +85,8 @@ extension StateStore {
                 queue.transactions += 1
                 queue.batches += batches.count
             }
-            upkeep.withLock { upkeep in
-                for batch in batches { upkeep.note(batch) }
+            maintenance.withLock { maintenance in
+                for batch in batches { maintenance.note(batch) }
             }
         } catch {
             let failure = StorageError.from(error, doing: "write", file: file)

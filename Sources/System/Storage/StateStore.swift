@@ -11,7 +11,7 @@ package final class StateStore: StateStoring {
     let file: String
     let lock: FolderLock
     let queue: Mutex<WriteQueue>
-    let upkeep = Mutex(Upkeep())
+    let maintenance = Mutex(MaintenanceState())
     package let records: RecordStore
 
     private init(pool: DatabasePool, file: String, lock: FolderLock, range: LogRange, records: RecordStore) {

@@ -42,7 +42,7 @@ package protocol StateStoring: Sendable {
     func maintain(now: Timestamp) async throws
 
     /// Rewrites the files so that no deleted data remains, and then records the erasure's number.
-    func erase(noting number: Int) async throws
+    func erase(recording number: Int) async throws
 
     /// The number recorded by the last erasure; 0 if there was none.
     func lastErasure() async throws -> Int
@@ -65,7 +65,7 @@ extension StateStoring {
     ///
     /// - Parameter member: not 0.
     /// - Throws: `otherMember` when it is another one than before.
-    package func found(member: UInt64) async throws { try await commit(StateBatch(member: member)) }
+    package func bind(toMember member: UInt64) async throws { try await commit(StateBatch(member: member)) }
 }
 
 /// The size and write counters of a store.

@@ -2,7 +2,7 @@ package import ClusterModel
 
 /// The persistent part of the replicated state.
 package struct StoredState: Sendable, Equatable {
-    /// The member of the Raft group that the log belongs to; nil before `StateStoring.found(member:)`.
+    /// The member of the Raft group that the log belongs to; nil before `StateStoring.bind(toMember:)`.
     package var member: UInt64?
     /// The newest hard state in the caller's encoding; nil when none was written.
     package var hardState: [UInt8]?
@@ -66,7 +66,7 @@ package struct LogEntry: Sendable, Equatable {
 
 /// A set of changes that is written atomically.
 package struct StateBatch: Sendable, Equatable {
-    /// Says which member the log belongs to; see `StateStoring.found(member:)`.
+    /// Says which member the log belongs to; see `StateStoring.bind(toMember:)`.
     package var member: UInt64?
     /// Replaces the stored hard state.
     package var hardState: [UInt8]?
@@ -88,7 +88,7 @@ package struct StateBatch: Sendable, Equatable {
     /// The jobs to archive, each replacing any with the same archive number or ID.
     package var archived: [ArchivedJob] = []
     /// Further archive numbers that need not be fetched from other agents.
-    package var settled: [Range<UInt64>] = []
+    package var syncedRanges: [Range<UInt64>] = []
     /// Jobs whose decisions, samples and archived records are deleted.
     package var forgotten: [JobID] = []
 

@@ -28,7 +28,7 @@ enum FilterProgram {
                     "\(name) did not end within \(timeout.text); the machine may be overloaded. It is tried again."
             )
         }
-        let said = result.complaint.split(separator: "\n").prefix(2).joined(separator: ": ").prefix(300)
+        let said = result.errorMessage.split(separator: "\n").prefix(2).joined(separator: ": ").prefix(300)
         throw Failure(description: "\(name) failed (\(said)). It needs root and a kernel with nf_tables.")
     }
 }

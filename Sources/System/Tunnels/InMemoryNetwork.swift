@@ -50,7 +50,7 @@ package final class InMemoryNetwork: KernelNetwork, FramePort {
         }
     }
 
-    package func raiseLink(_ name: String, mtu: Int, alias: String?) throws(SystemError) {
+    package func bringUpLink(_ name: String, mtu: Int, alias: String?) throws(SystemError) {
         guard var link = link(name) else { throw SystemError("find the interface", name, code: ENODEV) }
         link.isOurs = true
         link.isUp = true

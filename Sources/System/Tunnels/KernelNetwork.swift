@@ -14,7 +14,7 @@ package protocol KernelNetwork: Sendable {
     /// Creates an interface that is marked as Godwit's, and leaves it down.
     func addLink(_ name: String, _ kind: LinkKind, hardwareAddress: [UInt8]?) throws(SystemError)
     /// Marks an interface as Godwit's, and brings it up.
-    func raiseLink(_ name: String, mtu: Int, alias: String?) throws(SystemError)
+    func bringUpLink(_ name: String, mtu: Int, alias: String?) throws(SystemError)
     /// Removes an interface if it exists and is Godwit's.
     func removeLink(_ name: String) throws(SystemError)
     /// Sets the permanent host addresses of an interface; it adds no routes and leaves floating addresses alone.
@@ -74,7 +74,7 @@ extension KernelNetwork {
         }
         for key in ["accept_dad", "accept_ra", "disable_ipv6"] { try set("ipv6/conf/\(name)/\(key)", to: "0") }
         if let found = try link(name), found.isOurs, found.isUp, found.mtu == mtu { return }
-        try raiseLink(name, mtu: mtu, alias: nil)
+        try bringUpLink(name, mtu: mtu, alias: nil)
     }
 
     /// Removes every rule, route and interface that carries the mark.

@@ -91,7 +91,7 @@ package actor Dnsmasq: NameServer {
         if result.hasTimedOut { throw failing("dnsmasq did not start within 20 s; the machine may be overloaded.") }
         guard result.isSuccess else {
             throw failing(
-                "\(result.complaint.prefix(200)). Have other name servers of this machine listen on their own addresses only."
+                "\(result.errorMessage.prefix(200)). Have other name servers of this machine listen on their own addresses only."
             )
         }
         try FileSystem.replace(addressFile, with: "\(address)\n")

@@ -47,7 +47,7 @@ package struct SteeringTable: Sendable {
         // After the UDP header come the message type, which is 4 for data, and the receiver index.
         let data = "@th,64,32 0x04000000"
         let index = "@th,96,32"
-        let guests = WireGuardNames.guestPort
+        let guests = WireGuardNames.vpnClientPort
         let onward = "ip daddr set \(index) map @address udp dport set \(index) map @port udp sport set \(port)"
         let source = "ip saddr set \(index) map @source"
         let body = """

@@ -5,7 +5,7 @@ package import LinuxSystem
 // Connects containers to a bridge. Running ip(8) for each step would double the time of a container's start.
 extension SystemNetwork {
     /// Makes a veth pair whose other end is `eth0` in the namespace at a path.
-    package func addPair(
+    package func addVethPair(
         _ name: String,
         hardwareAddress: [UInt8],
         peerAddress: [UInt8],
@@ -26,12 +26,12 @@ extension SystemNetwork {
     }
 
     /// Removes a veth pair by one of its ends, if it exists.
-    package func removePair(_ name: String) throws(SystemError) {
+    package func removeVethPair(_ name: String) throws(SystemError) {
         try change(.link, [], making: [], removing: [("the interface \(name)", Self.naming(name))])
     }
 
     /// Applies the given settings to any interface, even one that is not marked as Godwit's, and brings it up.
-    package func startLink(
+    package func configureLink(
         _ name: String,
         mtu: Int? = nil,
         hardwareAddress: [UInt8]? = nil,
@@ -78,12 +78,12 @@ extension SystemNetwork {
     }
 
     /// Adds a static forwarding entry to a bridge; a sticky one stays even if the address is seen on another port.
-    package func direct(_ hardwareAddress: [UInt8], to port: String, isSticky: Bool = false) throws(SystemError) {
+    package func addForwardingEntry(_ hardwareAddress: [UInt8], to port: String, isSticky: Bool = false) throws(SystemError) {
         try change(.neighbour, .replace, making: [try entry(hardwareAddress, at: port, isSticky: isSticky)])
     }
 
     /// Removes a static forwarding entry.
-    package func forget(_ hardwareAddress: [UInt8], at port: String) throws(SystemError) {
+    package func removeForwardingEntry(_ hardwareAddress: [UInt8], at port: String) throws(SystemError) {
         try change(.neighbour, [], making: [], removing: [try entry(hardwareAddress, at: port, isSticky: false)])
     }
 

@@ -167,7 +167,7 @@ package struct SystemNetwork: KernelNetwork {
         }
     }
 
-    package func raiseLink(_ name: String, mtu: Int, alias: String?) throws(SystemError) {
+    package func bringUpLink(_ name: String, mtu: Int, alias: String?) throws(SystemError) {
         var message = Self.naming(name)
         message.setLinkUp()
         message.attributes.add(IFLA.group, Self.mark)

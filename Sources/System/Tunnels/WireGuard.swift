@@ -8,7 +8,7 @@ package enum WireGuardNames {
     /// The name prefix of the interfaces between gateways.
     package static let tunnelPrefix = "gwt"
     /// The local port of the interface for VPN clients, to which the tunnel port forwards.
-    package static let guestPort: UInt16 = 7423
+    package static let vpnClientPort: UInt16 = 7423
 }
 
 /// A peer of a WireGuard interface.

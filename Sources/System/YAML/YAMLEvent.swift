@@ -85,7 +85,7 @@ struct YAMLEvent {
         let problem = unsafe state.problem.map { unsafe String(cString: $0) } ?? "memory is exhausted"
         guard unsafe state.error != YAML_READER_ERROR else {
             let place = TextDecoder.place(ofByte: unsafe state.problem_offset, in: Array(text.utf8))
-            return YAMLParseError(problem: problem, place: place, isOfCharacter: true)
+            return YAMLParseError(problem: problem, place: place, isInvalidCharacter: true)
         }
         var complaint = YAMLParseError(problem: problem, place: unsafe SourcePosition(state.problem_mark))
         complaint.context = unsafe state.context.map { unsafe (String(cString: $0), SourcePosition(state.context_mark)) }

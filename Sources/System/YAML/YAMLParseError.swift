@@ -5,13 +5,13 @@ struct YAMLParseError: Error {
     var problem: String
     var place = SourcePosition.start
     /// Whether the cause is a character that YAML does not allow anywhere.
-    var isOfCharacter = false
+    var isInvalidCharacter = false
     /// The construct that the parser was reading, and its start position.
     var context: (text: String, place: SourcePosition)?
 
     /// The error's usual cause, with the remedy.
     func explained(in text: String) -> String {
-        if isOfCharacter { return "\(problem); remove the character" }
+        if isInvalidCharacter { return "\(problem); remove the character" }
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
         let line = place.line <= lines.count ? lines[place.line - 1] : ""
         if line.hasPrefix("```") {

@@ -13,7 +13,7 @@ import Testing
         _ note: Comment
     ) async throws {
         let rollback = try job.compare(generation: generation)
-        #expect(rollback.doubts == [], note)
+        #expect(rollback.uncertainPaths == [], note)
         #expect(rollback.conflicts == [], note)
         #expect(try rollback.apply().failed == [], note)
         #expect(try await job.snapshot() == files, note)
@@ -96,8 +96,8 @@ import Testing
         try await job.run(commands[2].replacing("cp -p", with: "ln").replacing("sed -i", with: "sed -n"))
         try await job.crash(losingNode: losesNode)
         let theirs = try await job.outside("grep -r other | sort")
-        let rollback = try job.compare(neighbours: .unknown)
-        let named = job.relative(rollback.doubts + rollback.conflicts + (try rollback.apply().failed))
+        let rollback = try job.compare(otherWriters: .unknown)
+        let named = job.relative(rollback.uncertainPaths + rollback.conflicts + (try rollback.apply().failed))
         let note: Comment = "\(commands), \(other), named \(named)"
         #expect(try await job.outside("grep -r other | sort") == theirs, note)
         for line in before.symmetricDifference(try await job.snapshot().split(separator: "\n")) {
@@ -116,7 +116,7 @@ import Testing
         try await job.checkpoint()
         try await job.run("echo 2 >>log; echo new >state; mkdir d; echo made >d/file")
         try await job.crash()
-        let place = try #require(try job.compare().apply().setAsideOnNode)
+        let place = try #require(try job.compare().apply().backupOnNode)
         try job.store.expire(at: WallClock.now() + .seconds(6 * 86400))
         #expect(try await job.outside("cd \(place); grep -r . | sort") == "d/file:made\nlog.from-byte-2:2\nstate:new\n")
         try job.store.expire(at: WallClock.now() + .seconds(8 * 86400))
@@ -134,22 +134,22 @@ import Testing
         try await job.crash()
         if moment == 2 { try await job.outside(other) }
         let rollback = try job.compare()
-        #expect(job.relative(rollback.doubts) == ["log"])
+        #expect(job.relative(rollback.uncertainPaths) == ["log"])
         #expect(job.relative(try rollback.apply().changed) == ["own"])
         #expect(try await job.outside("sort log; cat theirs d/new") == "0\njob\nother\n0\nother\nother\n")
     }
 
     @Test("without the node's journal, only what a lone job was writing is put back", arguments: [false, true])
-    func lostNode(hasNeighbours: Bool) async throws {
+    func lostNode(hasOtherWriters: Bool) async throws {
         let job = try await TrackedShell()
         try await job.run("echo 1 >>log")
         try await job.checkpoint()
         try await job.run("echo 2 >>log; echo 1 >new")
         try await job.crash(losingNode: true)
-        let rollback = try job.compare(neighbours: hasNeighbours ? .unknown : .jobs([]))
-        #expect(job.relative(rollback.doubts) == (hasNeighbours ? ["log", "new"] : ["new"]))
+        let rollback = try job.compare(otherWriters: hasOtherWriters ? .unknown : .jobs([]))
+        #expect(job.relative(rollback.uncertainPaths) == (hasOtherWriters ? ["log", "new"] : ["new"]))
         _ = try rollback.apply()
-        #expect(try await job.outside("cat log new") == (hasNeighbours ? "1\n2\n1\n" : "1\n1\n"))
+        #expect(try await job.outside("cat log new") == (hasOtherWriters ? "1\n2\n1\n" : "1\n1\n"))
     }
 
     @Test(
@@ -164,8 +164,8 @@ import Testing
         try await job.run("echo 2 >&3")
         try await job.crash(losingNode: true)
         try await job.outside("echo 1 >first")
-        let doubts = job.relative(try job.compare(neighbours: .jobs([neighbour])).doubts)
-        #expect(doubts == (neighbour == "idle" ? ["first"] : ["log", "first"]))
+        let uncertainPaths = job.relative(try job.compare(otherWriters: .jobs([neighbour])).uncertainPaths)
+        #expect(uncertainPaths == (neighbour == "idle" ? ["first"] : ["log", "first"]))
     }
 
     @Test("a file that only another member of the gang writes is left to that member")
@@ -182,8 +182,8 @@ import Testing
         let journal = "../data.recovery/journal-member-0"
         try await job.outside("mkdir \(journal); printf '\(records)' >\(journal)/1.0.records")
         try await job.outside("echo 2 | tee -a both theirs unknown")
-        let rollback = try job.compare(neighbours: .jobs(["member"]), members: ["member"])
-        #expect(job.relative(rollback.doubts) == ["both", "unknown"])
+        let rollback = try job.compare(otherWriters: .jobs(["member"]), members: ["member"])
+        #expect(job.relative(rollback.uncertainPaths) == ["both", "unknown"])
     }
 
     @Test("an open file that comes back as a copy is named")
@@ -204,25 +204,25 @@ import Testing
         try await job.outside("echo user >>result")
         try await job.crash()
         let rollback = try job.compare()
-        #expect(job.relative(rollback.doubts) == ["result", "unread"])
+        #expect(job.relative(rollback.uncertainPaths) == ["result", "unread"])
         let result = try rollback.apply()
         #expect(job.relative(result.changed) == ["new/"])
-        #expect(try FileSystem.readText(try #require(result.setAsideOnNode) + "/result") == "job\nuser\n")
+        #expect(try FileSystem.readText(try #require(result.backupOnNode) + "/result") == "job\nuser\n")
     }
 
     @Test("an empty file from the moment of the kill is the job's, unless it has neighbours", arguments: [false, true])
-    func killedInOpen(hasNeighbours: Bool) {
+    func killedInOpen(hasOtherWriters: Bool) {
         let records = "begin 0 0\nseen  folder 1 0 0 493 0 0 \nlisted \nend 9000000000\n"
         let segment = Segment(id: .start(of: 1), records: JournalRecord.parse(Array(records.utf8)), dataSize: 0)
         let history = FileHistory([segment], incarnations: 1, isStopped: false)
-        var now = Survey(entries: history.before)
+        var now = MountScan(entries: history.before)
         for (name, second) in [("/early", 1), ("/lock", 8), ("/later", 10)] {
             let version = FileVersion(id: FileID(10 + second), size: 0, modified: Int64(second) * 1_000_000_000)
             now.entries[MountPath(name.utf8)] = FileEntry(kind: .file, version: version, mode: 0, user: 0, group: 0)
         }
-        let plan = RollbackPlanner.plan(history, now: now, hasNeighbours: hasNeighbours)
-        #expect(plan.removals.map(\.text) == (hasNeighbours ? [] : ["/lock"]))
-        #expect(plan.doubts.count == (hasNeighbours ? 3 : 2))
+        let plan = RollbackPlanner.plan(history, now: now, hasOtherWriters: hasOtherWriters)
+        #expect(plan.removals.map(\.text) == (hasOtherWriters ? [] : ["/lock"]))
+        #expect(plan.uncertainPaths.count == (hasOtherWriters ? 3 : 2))
     }
 
     @Test("a large mount is in doubt as a whole only when the journal is lost", arguments: [false, true])
@@ -232,7 +232,7 @@ import Testing
         try await job.run("echo 2 >>many/7")
         try await job.crash(losingNode: losesNode)
         let rollback = try job.compare()
-        #expect(rollback.doubts == (losesNode ? [job.data + "/"] : []))
+        #expect(rollback.uncertainPaths == (losesNode ? [job.data + "/"] : []))
         #expect(job.relative(rollback.changes) == (losesNode ? [] : ["many/7"]))
     }
 
@@ -255,7 +255,7 @@ import Testing
         try await job.run(step.command)
         if hasLaterCheckpoint { try await job.checkpoint() }
         try await job.crash()
-        #expect(job.relative(try job.compare(generation: 1).doubts) == step.named)
+        #expect(job.relative(try job.compare(generation: 1).uncertainPaths) == step.named)
     }
 
     @Test("a file beyond the budget that was changed in place is a conflict, and one deleted unread a doubt")
@@ -267,7 +267,7 @@ import Testing
         try await job.crash()
         let rollback = try job.compare()
         #expect(job.relative(rollback.conflicts) == (hasReflinks ? [] : ["huge"]))
-        #expect(job.relative(rollback.doubts) == ["unread"])
+        #expect(job.relative(rollback.uncertainPaths) == ["unread"])
     }
 
     @Test("a file that the job's user may not read does not come back as that user's copy")
@@ -289,7 +289,7 @@ import Testing
         try await job.crash(losingNode: true)
         try await job.outside("echo user >>out; echo user >notes")
         let rollback = try job.compare(isStopped: true)
-        #expect(job.relative(rollback.doubts) == ["out"])
+        #expect(job.relative(rollback.uncertainPaths) == ["out"])
         #expect(rollback.changes == [])
     }
 
@@ -300,7 +300,7 @@ import Testing
         try await job.checkpoint()
         try await job.run("rm -r d; ln -s ../outside d")
         try await job.crash()
-        #expect(job.relative(try job.compare(neighbours: .unknown).apply().failed) == ["d/file"])
+        #expect(job.relative(try job.compare(otherWriters: .unknown).apply().failed) == ["d/file"])
         #expect(try await job.outside("ls ../outside") == "")
     }
 }

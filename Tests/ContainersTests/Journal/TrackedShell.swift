@@ -106,7 +106,7 @@ final class TrackedShell {
     func compare(
         generation: Int? = nil,
         isStopped: Bool = false,
-        neighbours: Neighbours = .jobs([]),
+        otherWriters: OtherWriters = .jobs([]),
         members: [String] = []
     ) throws -> MountRollback {
         let generation = generation ?? checkpoints.count
@@ -118,7 +118,7 @@ final class TrackedShell {
         return try MountRollback(
             mount(images: images("\(generation)")),
             to: point,
-            neighbours: neighbours,
+            otherWriters: otherWriters,
             members: members
         )
     }

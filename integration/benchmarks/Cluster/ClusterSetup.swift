@@ -111,7 +111,7 @@ extension BenchmarkContext {
             ProgramCommand("integration/harness/sites", [verb, label] + words),
             timeout: .seconds(60)
         )
-        guard result.isSuccess else { throw BenchmarkFailure("integration/harness/sites \(verb): \(result.complaint)") }
+        guard result.isSuccess else { throw BenchmarkFailure("integration/harness/sites \(verb): \(result.errorMessage)") }
     }
 
     /// Runs a line of sh(1) on a machine, and returns its output.
@@ -119,7 +119,7 @@ extension BenchmarkContext {
     func run(_ line: String, on machine: String) async throws -> String {
         let command = ProgramCommand("nsenter", ["--net=/run/netns/\(label)-\(machine)", "sh", "-ec", line])
         let result = try await ProcessRunner.run(command, timeout: .seconds(120))
-        guard result.isSuccess else { throw BenchmarkFailure("`\(line)` on \(machine): \(result.complaint)") }
+        guard result.isSuccess else { throw BenchmarkFailure("`\(line)` on \(machine): \(result.errorMessage)") }
         return result.outputText
     }
 }

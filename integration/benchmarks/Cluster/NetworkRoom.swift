@@ -77,7 +77,7 @@ struct NetworkRoom: Sendable {
     private static func run(_ program: String, _ arguments: [String]) throws -> String {
         let result = try ProcessRunner.runBlocking(ProgramCommand(program, arguments), timeout: .seconds(20))
         guard result.isSuccess else {
-            throw BenchmarkFailure("\(program) \(arguments.joined(separator: " ")) failed: \(result.complaint)")
+            throw BenchmarkFailure("\(program) \(arguments.joined(separator: " ")) failed: \(result.errorMessage)")
         }
         return result.outputText
     }

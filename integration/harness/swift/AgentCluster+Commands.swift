@@ -32,10 +32,10 @@ extension ScenarioRun {
     /// Runs a script of `godwit` commands, which stops at the first one that goes wrong.
     func script(_ command: ProgramCommand, within limit: Duration) async throws {
         let result = try await ProcessRunner.run(command, timeout: limit)
-        try expectInTime(!result.hasTimedOut, "the commands did not end within \(limit.text): \(result.complaint)")
+        try expectInTime(!result.hasTimedOut, "the commands did not end within \(limit.text): \(result.errorMessage)")
         guard !result.isSuccess else { return }
-        try expectInTime(!Verdict.isTimeout(inScript: result.errorText), "a command timed out: \(result.complaint)")
-        throw Broken("a command went wrong: \(result.complaint)")
+        try expectInTime(!Verdict.isTimeout(inScript: result.errorText), "a command timed out: \(result.errorMessage)")
+        throw Broken("a command went wrong: \(result.errorMessage)")
     }
 }
 

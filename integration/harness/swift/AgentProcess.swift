@@ -327,7 +327,7 @@ actor AgentProcess {
             try? FileSystem.removeAll("/dev/shm/godwit-scenario-\(maker)-\(agent)")
             for name in (try? FileSystem.list("\(folder)/\(agent)/state/containers")) ?? [] {
                 await ScenarioNetwork.removeNamespace(ofContainer: name)
-                Mounts.removeShiftedStages { $0.hasSuffix("-\(name)") }
+                Mounts.removeStagedMounts { $0.hasSuffix("-\(name)") }
             }
         }
         for mount in ((try? Machine.mounts()) ?? []).reversed() where mount.mountPoint.hasPrefix(folder + "/") {

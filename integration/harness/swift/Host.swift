@@ -32,7 +32,7 @@ struct Host: Sendable {
     func run(_ line: String) async throws -> String {
         let result = try await ProcessRunner.run(command(line), timeout: .seconds(30))
         try expectInTime(!result.hasTimedOut, "`\(line)` at \(name) did not end")
-        try expect(result.isSuccess, "`\(line)` at \(name): \(result.complaint)")
+        try expect(result.isSuccess, "`\(line)` at \(name): \(result.errorMessage)")
         return result.outputText
     }
 

@@ -34,8 +34,8 @@ struct NodeInstaller: Sendable {
         let result = try await ProcessRunner.run(command, input: Array(token.utf8), timeout: .seconds(55))
         // `join` gives up on agents that are too busy to answer, or to learn of the invitation.
         let isLate = result.hasTimedOut || !token.isEmpty && !result.isSuccess
-        try expectInTime(!isLate, "`godwitd \(line)` on \(node) did not get through: \(result.complaint)")
-        try expect(result.isSuccess, "`godwitd \(line)` on \(node): \(result.complaint)")
+        try expectInTime(!isLate, "`godwitd \(line)` on \(node) did not get through: \(result.errorMessage)")
+        try expect(result.isSuccess, "`godwitd \(line)` on \(node): \(result.errorMessage)")
     }
 
     private func installByHand() throws {

@@ -209,7 +209,7 @@ final class ScenarioRun: Sendable {
             )
             try expect(
                 result.isSuccess,
-                "\(workload).c could not be compiled (run from the project's folder): \(result.complaint)"
+                "\(workload).c could not be compiled (run from the project's folder): \(result.errorMessage)"
             )
         }
         return root

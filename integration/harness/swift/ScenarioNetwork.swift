@@ -164,7 +164,7 @@ struct ScenarioNetwork: Sendable {
         let result = try await ProcessRunner.run(command, input: Array(input.utf8), timeout: .seconds(60))
         try expect(
             result.isSuccess,
-            "`\(program) \(arguments.joined(separator: " "))` failed (install iproute2, util-linux and iptables): \(result.complaint)"
+            "`\(program) \(arguments.joined(separator: " "))` failed (install iproute2, util-linux and iptables): \(result.errorMessage)"
         )
     }
 }

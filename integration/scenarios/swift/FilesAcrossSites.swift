@@ -37,7 +37,7 @@ struct FilesAcrossSites: SitesScenario {
         let (cluster, folder, south) = (sites.cluster, sites.run.folder, sites["south3"])
         let command = ProgramCommand("/bin/sh", ["-ec", Self.prepares], workingDirectory: folder)
         let made = try await ProcessRunner.run(command, timeout: .seconds(40))
-        try expect(made.isSuccess, "the files were not made: \(made.complaint)")
+        try expect(made.isSuccess, "the files were not made: \(made.errorMessage)")
         let digest = String(made.outputText.prefix(64))
         let begun = try Array(FileSystem.read(folder + "/big", limit: 4 * Self.half).prefix(Self.half))
         try await sites.start()

@@ -68,7 +68,7 @@ struct LogsAcrossRestart: Scenario {
         try await cluster.done("job cancel talker --grace 100ms", asking: n1)
         for (file, reader) in readers {
             let result = try await reader.value
-            try expect(result.isSuccess, "`job logs -f` failed: \(result.complaint)")
+            try expect(result.isSuccess, "`job logs -f` failed: \(result.errorMessage)")
             let (all, shown) = (counts(try await n2.ask { try await $0.output(job) }), try printed(file))
             try expect(shown == all, "\(file) has \(shown) of \(all.count) lines")
         }

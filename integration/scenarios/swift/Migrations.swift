@@ -374,7 +374,7 @@ private struct MigrationStory {
 
     private func must(_ program: String, _ words: [String]) async throws {
         let result = try await ProcessRunner.run(ProgramCommand(program, words), timeout: .seconds(10))
-        try expect(result.isSuccess, "\(program) failed: \(result.complaint)")
+        try expect(result.isSuccess, "\(program) failed: \(result.errorMessage)")
     }
 
     private func seconds(_ value: Double) -> String { Duration.seconds(value).text }

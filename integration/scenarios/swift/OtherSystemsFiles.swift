@@ -77,8 +77,8 @@ struct OtherSystemsFiles: Scenario {
         func shell(_ text: String, _ words: [String] = []) async throws -> String {
             let command = ProgramCommand("/bin/sh", ["-ec", text] + words, workingDirectory: folder)
             let result = try await ProcessRunner.run(command, timeout: .seconds(40))
-            try expectInTime(!result.hasTimedOut, "`\(text)` did not end within 40 s: \(result.complaint)")
-            try expect(result.isSuccess, "`\(text)` failed: \(result.complaint)")
+            try expectInTime(!result.hasTimedOut, "`\(text)` did not end within 40 s: \(result.errorMessage)")
+            try expect(result.isSuccess, "`\(text)` failed: \(result.errorMessage)")
             return result.outputText
         }
         try await shell(Self.makesRoot)

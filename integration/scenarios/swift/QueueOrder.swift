@@ -167,7 +167,7 @@ struct QueueTraces: Scenario {
             let rows = result.outputText.split(separator: "\n").dropFirst().map {
                 Row(cells: $0.split(separator: " ").map(String.init))
             }
-            try expect(result.isSuccess && rows.contains { $0.start > $0.submitted }, "\(line): \(result.complaint)")
+            try expect(result.isSuccess && rows.contains { $0.start > $0.submitted }, "\(line): \(result.errorMessage)")
             let began = ContinuousClock.now
             for row in rows.sorted(by: { $0.number < $1.number }) {
                 try await Task.sleep(until: began + .seconds(row.submitted))

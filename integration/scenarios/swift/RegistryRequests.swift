@@ -41,7 +41,7 @@ extension ScenarioRun {
         ]
         let command = ProgramCommand("env", words, workingDirectory: folder)
         let result = try await ProcessRunner.run(command, timeout: .seconds(240))
-        try expectInTime(!result.hasTimedOut, "the commands did not end within 240 s: \(result.complaint)")
-        try expect(result.isSuccess, "a command went wrong: \(result.complaint)")
+        try expectInTime(!result.hasTimedOut, "the commands did not end within 240 s: \(result.errorMessage)")
+        try expect(result.isSuccess, "a command went wrong: \(result.errorMessage)")
     }
 }

@@ -71,7 +71,7 @@ extension ContentService {
         try await shared?.requireUnchanged(manifest)
         let folder = try shared ?? GuardedFolder(held: HeldFile(entry.tree), account: nil)
         let reader = ContentReader(selection, of: manifest, in: SourceFolder(folder.held))
-        while let piece = try await folder.withRights({ try reader.next() }) { try await send(piece) }
+        while let piece = try await folder.withCredentials({ try reader.next() }) { try await send(piece) }
     }
 
     // MARK: Fetching
@@ -113,7 +113,7 @@ extension ContentService {
             try await link.stream(.datasetFetch, WireDatasetReadRequest(version.id, for: job), from: source) { piece in
                 try received.value.withLock { bytes in
                     bytes += piece.data
-                    guard bytes.count <= Manifest.byteLimit else { throw Manifest.excess }
+                    guard bytes.count <= Manifest.byteLimit else { throw Manifest.tooLargeError }
                 }
             }
             let manifest = try await tryOnThread { try Manifest(bytes: received.value.withLock { $0 }) }

@@ -25,16 +25,16 @@ struct GuardedFolder: Sendable {
     let account: UnixUser?
 
     /// Runs blocking work with that user's rights.
-    func withRights<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws -> Value {
+    func withCredentials<Value: Sendable>(_ body: @escaping @Sendable () throws -> Value) async throws -> Value {
         try await tryOnThread {
             guard let account else { return try body() }
-            return try FileSystem.withRights(user: account.uid, group: account.gid, groups: account.groups, body)
+            return try FileSystem.withCredentials(user: account.uid, group: account.gid, groups: account.groups, body)
         }
     }
 
     /// Lists the folder, and refuses mounts below it, which a container would not see.
     func list() async throws -> [Manifest.Entry] {
-        try await withRights { try SourceFolder(held).list(refusingMounts: true) }
+        try await withCredentials { try SourceFolder(held).list(refusingMounts: true) }
     }
 
     /// Throws if any name, size or modification time differs from the manifest.
@@ -137,7 +137,7 @@ extension ContentService {
         let listedEntries = try await folder.list().withDigests(from: earlierManifest)
         let total = listedEntries.unhashedSize
         return try await withCancellationCheck { check in
-            try await folder.withRights {
+            try await folder.withCredentials {
                 try SourceFolder(folder.held).hashed(listedEntries) {
                     progress.note($0, of: total)
                     try check()
@@ -160,7 +160,7 @@ extension ContentService {
                 listedEntries.append(.init(.folder, path: folder))
                 path = folder
             }
-            guard listedEntries.count <= Manifest.entryLimit else { throw Manifest.excess }
+            guard listedEntries.count <= Manifest.entryLimit else { throw Manifest.tooLargeError }
         }
         listedEntries = listedEntries.withDigests(from: earlierManifest)
         progress.note(0, of: listedEntries.unhashedSize)

@@ -81,7 +81,7 @@ package actor ArchiveService: Service {
         }
         var failure: (any Error)?
         var batch = StateBatch()
-        for voter in voters.shuffled() where batch.settled.isEmpty {
+        for voter in voters.shuffled() where batch.syncedRanges.isEmpty {
             do {
                 let reply = try await link.call(.archiveFetch, request, on: voter.node)
                 guard gap.contains(reply.first), reply.first < reply.beyond else { continue }
@@ -89,16 +89,16 @@ package actor ArchiveService: Service {
                 let fetchedJobs = try reply.jobs.map { try StateCoding.decode(TransferredJob.self, from: Array($0)) }
                     .filter { range.contains($0.job.number) }
                 batch.archived = fetchedJobs.map(\.job)
-                batch.settled = [range]
+                batch.syncedRanges = [range]
                 batch.decisions = fetchedJobs.flatMap(\.decisions).filter { $0.sequence <= state.lastDecision }
             } catch { failure = error }
         }
-        if batch.settled.isEmpty {
+        if batch.syncedRanges.isEmpty {
             if let failure { throw failure }
             failedRounds += 1
             guard failedRounds >= Self.failedRoundLimit else { return false }
             logger.warning("archive.lost", metadata: ["jobs": "\(gap.count)", "reason": "no voter has them"])
-            batch.settled = [gap]
+            batch.syncedRanges = [gap]
         }
         try await store.commit(batch)
         return true
@@ -108,7 +108,7 @@ package actor ArchiveService: Service {
         let archive = await replica.archive()
         let requestedNumbers = RangeSet(request.first..<max(request.first, request.beyond))
         var reply = WireArchiveFetchReply()
-        guard let range = try await archive.settledNumbers().intersection(requestedNumbers).ranges.first else { return reply }
+        guard let range = try await archive.syncedNumbers().intersection(requestedNumbers).ranges.first else { return reply }
         reply.first = range.lowerBound
         reply.beyond = range.upperBound
         var remainingBytes = Self.replyLimits.bytes

@@ -59,8 +59,8 @@ package final class GPUMonitor: Sendable {
         }
         state.withLock { state in
             state.hasDriverFailed = failure != nil
-            if let failure { return state.health.take(failure: failure) }
-            state.health.take(samples, errors: errors, at: WallClock.now(), recoveryTime: configuration.recoveryTime)
+            if let failure { return state.health.record(failure: failure) }
+            state.health.record(samples, errors: errors, at: WallClock.now(), recoveryTime: configuration.recoveryTime)
             for sample in samples where !sample.processes.isEmpty {
                 state.unmeasured.remove(sample.uuid)
                 if sample.processes.allSatisfy({ $0.memory == nil }) { state.unmeasured.insert(sample.uuid) }
@@ -89,7 +89,7 @@ package final class GPUMonitor: Sendable {
         let (samples, last) = state.withLock { ($0.health.devices, $0.mps?.time) }
         guard configuration.mpsFolder != nil, last.map({ .now - $0 >= .seconds(10) }) ?? true else { return }
         var mpsDevices: Set<String> = []
-        for sample in samples where await mpsDaemon(of: sample)?.answers() == true { mpsDevices.insert(sample.uuid) }
+        for sample in samples where await mpsDaemon(of: sample)?.isRunning() == true { mpsDevices.insert(sample.uuid) }
         state.withLock { $0.mps = (mpsDevices, .now) }
     }
 

@@ -118,12 +118,12 @@ import LinuxSystem
         let neighbours = await context.newestState.neighbours(of: record, since: time)
         let members = await context.newestState.otherMembers(of: record)
         return try await tryOnThread {
-            try mounts.map { try MountRollback($0, to: point, neighbours: neighbours, members: members) }
+            try mounts.map { try MountRollback($0, to: point, otherWriters: neighbours, members: members) }
         }
     }
 
     private static func findings(of rollbacks: [MountRollback]) -> FileFindings {
-        FileFindings(conflicts: rollbacks.flatMap(\.conflicts), doubts: rollbacks.flatMap(\.doubts))
+        FileFindings(conflicts: rollbacks.flatMap(\.conflicts), doubts: rollbacks.flatMap(\.uncertainPaths))
     }
 
     private func rollBack(_ rollbacks: [MountRollback], to point: String, _ findings: inout FileFindings) async throws {
@@ -146,7 +146,7 @@ import LinuxSystem
         let sentences = [
             result.changed.isEmpty
                 ? nil : "Files were put back as they were at \(point): \(FileFindings.list(result.changed)).",
-            result.setAsideOnNode.map {
+            result.backupOnNode.map {
                 "What changed after \(point) is kept for a week on node \(context.node), in \($0)."
             },
         ].compactMap(\.self)
@@ -157,7 +157,7 @@ import LinuxSystem
                     + "or delete: \(FileFindings.list(result.renumbered))."
             )
         }
-        guard let folder = result.setAsideInMount else { return }
+        guard let folder = result.backupInMount else { return }
         await context.warnAboutFiles(
             "For lack of space, what it wrote after \(point) was moved to a folder that you can delete: \(folder)."
         )

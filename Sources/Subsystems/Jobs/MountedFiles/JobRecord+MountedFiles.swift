@@ -62,7 +62,7 @@ extension ClusterState {
     }
 
     /// The other jobs that could have written to this job's mounts or volumes since `time`.
-    func neighbours(of record: JobRecord, since time: Timestamp) -> Neighbours {
+    func neighbours(of record: JobRecord, since time: Timestamp) -> OtherWriters {
         // The siblings of an array task or function call may already be archived, so they cannot be listed.
         if attemptOwner(of: record).arrayID != nil || record.role.returnsResult { return .unknown }
         let others = jobs(in: .all).filter { other in

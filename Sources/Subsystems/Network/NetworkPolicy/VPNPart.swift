@@ -60,7 +60,7 @@ package actor VPNPart: NetworkPart {
         }
         try stop(but: layout.peers.isEmpty ? nil : name)
         if !layout.peers.isEmpty {
-            try wireGuard.start(name, secret: keys.secret, port: WireGuardNames.guestPort, mtu: plan.settings.mtu)
+            try wireGuard.start(name, secret: keys.secret, port: WireGuardNames.vpnClientPort, mtu: plan.settings.mtu)
             try wireGuard.setPeers(layout.peers, on: name)
             try context.kernel.setAddresses([IPAddress(plan.own.address)], on: name)
         }

@@ -38,7 +38,7 @@ struct SiteInterfaces {
         let site = NetworkNames.site
         try kernel.ensureLink(bridge, .bridge, mtu: settings.mtu, hardwareAddress: RoutedNetwork.hardwareAddress)
         if try kernel.link(bridge)?.alias == nil {
-            try kernel.raiseLink(bridge, mtu: settings.mtu, alias: own.node.rawValue)
+            try kernel.bringUpLink(bridge, mtu: settings.mtu, alias: own.node.rawValue)
         }
         try kernel.setAddresses(settings.both(settings.gateway).map(\.address), on: bridge)
         for family in ["ipv4", "ipv6"] {

@@ -24,7 +24,7 @@ package struct Apptainer: Sendable {
             let mount = ApptainerRoot.Bind(source: root + "/etc", target: "/mnt", isReadOnly: true)
             let words = options(root: root, mounts: [mount], directory: "/", hostname: "trial") + [InitProcess.path]
             let result = try await Tool(program).run(words, timeout: .seconds(45))
-            return result.complaint.contains("Usage: godwit-init") ? nil : lastErrorLine(of: result.complaint)
+            return result.errorMessage.contains("Usage: godwit-init") ? nil : lastErrorLine(of: result.errorMessage)
         } catch { return "\(error)" }
     }
 

@@ -181,10 +181,10 @@ struct BundleBuilder {
         guard let unixUser else { return try body(image.rootFolder) }
         // Initialize this static now, because the Unix user may not be able to read the agent's executable.
         _ = ContainerFiles.own
-        if image.key.isHostFolder { return try unixUser.withRights { try body(image.rootFolder) } }
+        if image.key.isHostFolder { return try unixUser.withCredentials { try body(image.rootFolder) } }
         // The Unix user cannot traverse the parents of an unpacked image, so reach it through a descriptor.
         let root = try HeldFile(image.rootFolder)
-        return try withExtendedLifetime(root) { try unixUser.withRights { try body(root.path) } }
+        return try withExtendedLifetime(root) { try unixUser.withCredentials { try body(root.path) } }
     }
 
     /// Adapts a checkpointed container's specification to its new folder and cgroup, and removes its CPU and memory

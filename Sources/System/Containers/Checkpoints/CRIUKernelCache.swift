@@ -41,7 +41,7 @@ package enum CRIUKernelCache {
         guard result.isSuccess, !result.output.isEmpty, result.output.count <= byteLimit else {
             throw ContainerError(
                 .toolMissing,
-                "CRIU did not cache its kernel checks: \(result.complaint)",
+                "CRIU did not cache its kernel checks: \(result.errorMessage)",
                 remedy: "Run `criu check` to see why."
             )
         }

@@ -8,7 +8,7 @@ struct ObstacleSearch {
     let processes: [Int32]
     let tcpEstablished: Bool
     let specification: RuntimeSpecification
-    /// Whether a process that SIGSTOP has stopped cannot be dumped; see `Cgroup.freezerHoldsTracers`.
+    /// Whether a process that SIGSTOP has stopped cannot be dumped; see `Cgroup.freezerBlocksPtrace`.
     let refusesStopped: Bool
     /// The peer of each Unix socket in the container's network namespace, by inode; nil if unavailable.
     let peers: [UInt32: UInt32]?

@@ -55,7 +55,7 @@ package struct CheckpointDump: Sendable, Equatable {
     /// How long runc and CRIU took; part of `frozen`.
     package var dumping: Duration
     /// The network frames that were buffered during the freeze and delivered afterwards.
-    package var held = HeldCount()
+    package var held = HeldFrameStatistics()
     package var takenAt: Timestamp
 }
 

@@ -18,7 +18,7 @@ extension ContainerRuntime {
             processes: try ownProcesses(of: id),
             tcpEstablished: tcpEstablished,
             specification: specification,
-            refusesStopped: try !isPortable(id) && cgroup(of: id).freezerHoldsTracers,
+            refusesStopped: try !isPortable(id) && cgroup(of: id).freezerBlocksPtrace,
             peers: peers ?? nil
         )
         return search.run()
@@ -97,7 +97,7 @@ extension ContainerRuntime {
         } onCancel: {
             cancellation.cancel()
             // Thaw, because CRIU may be waiting for a frozen process, and cannot even be killed in that state.
-            if !specification.isPortable, (group as? Cgroup)?.freezerHoldsTracers == true {
+            if !specification.isPortable, (group as? Cgroup)?.freezerBlocksPtrace == true {
                 bestEffort("thaw after a cancellation", of: id) { try unfreeze(id) }
             }
         }
@@ -213,7 +213,7 @@ extension ContainerRuntime {
             let layerBytes = try await layer
             // A cancellation may have thawed the container during the dump.
             try cancellation.check()
-            var held = HeldCount()
+            var held = HeldFrameStatistics()
             switch options.afterwards {
             case .thaw:
                 try await thaw(id)
@@ -277,7 +277,7 @@ extension ContainerRuntime {
             .checkpointFailed,
             "The container \(id) could not be checkpointed and keeps running",
             log: "\(options.folder)/work/dump.log",
-            complaint: result.complaint
+            complaint: result.errorMessage
         )
     }
 
@@ -306,7 +306,7 @@ extension ContainerRuntime {
     /// tar exits with 1 if a file changed or vanished while being read, and with 2 if a file could not be read.
     private func concernsOnlyCRIU(_ result: ProgramResult) -> Bool {
         result.exit == .exited(code: 1)
-            && result.complaint.split(separator: "\n").allSatisfy {
+            && result.errorMessage.split(separator: "\n").allSatisfy {
                 $0.contains(": .: file changed") || $0.contains(": ./tmp: file changed") || $0.contains("/cr-tmpfs.")
             }
     }
@@ -326,10 +326,10 @@ extension ContainerRuntime {
         )
         guard result.isSuccess || concernsOnlyCRIU(result) else {
             throw ContainerError(
-                reportsFullDisk(result.complaint) ? .diskFull : .checkpointFailed,
-                "The files that the container has written could not be captured: \(lastErrorLine(of: result.complaint))",
+                reportsFullDisk(result.errorMessage) ? .diskFull : .checkpointFailed,
+                "The files that the container has written could not be captured: \(lastErrorLine(of: result.errorMessage))",
                 remedy: "Free memory or space in \(FileSystem.parent(of: archive)).",
-                details: result.complaint
+                details: result.errorMessage
             )
         }
         return FileSystem.status(archive)?.size ?? .zero

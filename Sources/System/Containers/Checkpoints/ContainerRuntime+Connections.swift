@@ -99,7 +99,7 @@ extension ContainerRuntime {
                     input: "*filter\n\(rules.joined())COMMIT\n",
                     timeout: .seconds(10)
                 )
-                if !result.isSuccess { complaint = lastErrorLine(of: result.complaint) }
+                if !result.isSuccess { complaint = lastErrorLine(of: result.errorMessage) }
             } catch { complaint = "\(error)" }
         }
         return complaint

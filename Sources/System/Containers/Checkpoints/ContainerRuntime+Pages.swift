@@ -38,7 +38,7 @@ extension ContainerRuntime {
     package var lazyRestoreObstacle: String? {
         guard let criu else { return "no CRIU works on this node" }
         guard Privileges.current.isRoot else { return "this node's agent is not root" }
-        if let obstacle = criu.pageServerObstacle { return obstacle }
+        if let obstacle = criu.pageServerProblem { return obstacle }
         return NodeProbe.hasUserfaultfd
             ? nil : "this node's kernel has no userfaultfd, or does not let the agent use it"
     }

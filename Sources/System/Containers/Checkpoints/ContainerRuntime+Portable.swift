@@ -214,6 +214,6 @@ extension ContainerRuntime {
         let lines = String(decoding: log ?? [], as: UTF8.self).split(separator: "\n")
             .filter { !$0.contains("net: Unexpected error") && !$0.contains("RLIMIT_NOFILE for self") }
         try FileSystem.writePlain(Array(lines.joined(separator: "\n").utf8), to: work + "/criu.log")
-        throw CRIULog.failure(code, failure, log: work + "/criu.log", complaint: result.complaint)
+        throw CRIULog.failure(code, failure, log: work + "/criu.log", complaint: result.errorMessage)
     }
 }

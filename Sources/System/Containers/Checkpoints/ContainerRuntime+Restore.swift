@@ -175,10 +175,10 @@ extension ContainerRuntime {
             .unpackLayer(file, isPortable: isPortable)
         if result.isSuccess { return }
         throw ContainerError(
-            reportsFullDisk(result.complaint) ? .diskFull : .restoreFailed,
-            "The files of the checkpoint could not be unpacked: \(lastErrorLine(of: result.complaint))",
+            reportsFullDisk(result.errorMessage) ? .diskFull : .restoreFailed,
+            "The files of the checkpoint could not be unpacked: \(lastErrorLine(of: result.errorMessage))",
             remedy: "Free space in \(configuration.stateFolder), or restore the previous generation.",
-            details: result.complaint
+            details: result.errorMessage
         )
     }
 

@@ -20,7 +20,7 @@ final class Dumper {
 
     /// Throws if the lease may have expired before the freeze, in which case memory and layer could be inconsistent.
     func requireHeld(_ id: ContainerID) throws(ContainerError) {
-        guard earlyRun?.lease.hasHeld == false else { return }
+        guard earlyRun?.lease.isStillValid == false else { return }
         throw ContainerError(
             .checkpointFailed,
             "The container \(id) could not be checkpointed and keeps running: its agent was stalled for too long.",

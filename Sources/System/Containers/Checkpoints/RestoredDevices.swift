@@ -135,7 +135,7 @@ extension ContainerRuntime {
             else { return }
             // The node's root cannot own a file in a user namespace.
             let root: UInt32 = specification.hasUserNamespace ? UserNamespace.firstID : 0
-            try FileSystem.withRights(user: root, group: root, groups: []) {
+            try FileSystem.withCredentials(user: root, group: root, groups: []) {
                 try devices.apply(making: specification.linux.devices ?? [], in: dev.rawValue)
             }
             try FileSystem.writePlain([], to: marker)

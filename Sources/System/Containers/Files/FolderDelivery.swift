@@ -25,7 +25,7 @@ struct FolderDelivery {
         let target = ([root] + names).joined(separator: "/")
         if let file = FileSystem.status(source), file.kind == .file {
             if !names.isEmpty { try copy(source, .file, mode: file.mode, to: target) }
-        } else if replacesFolder, !names.isEmpty, try unixUser.withRights({ FileSystem.status(target)?.kind }) != .file
+        } else if replacesFolder, !names.isEmpty, try unixUser.withCredentials({ FileSystem.status(target)?.kind }) != .file
         {
             try replace(target, with: source)
         } else {
@@ -37,7 +37,7 @@ struct FolderDelivery {
 
     /// Creates a folder with exactly this mode, regardless of the umask; an existing folder is left unchanged.
     func makeFolder(_ path: String, mode: UInt32) throws {
-        try unixUser.withRights {
+        try unixUser.withCredentials {
             if FileSystem.status(path, followingLinks: true)?.kind == .folder { return }
             try FileSystem.createFolder(path)
             let folder = try OwnedDescriptor(opening: path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
@@ -57,18 +57,18 @@ struct FolderDelivery {
     /// Fills a hidden folder, then swaps it with the target.
     private func replace(_ target: String, with source: String) throws {
         let temporary = temporaryPath(of: source, beside: target)
-        func removeTemporary() throws { try unixUser.withRights { try FileSystem.removeAll(temporary) } }
+        func removeTemporary() throws { try unixUser.withCredentials { try FileSystem.removeAll(temporary) } }
         try removeTemporary()
         do {
             // Keep the old folder's mode, which its owner may have restricted.
-            let earlier = try unixUser.withRights { FileSystem.status(target) }
+            let earlier = try unixUser.withCredentials { FileSystem.status(target) }
             try makeFolder(temporary, mode: earlier.flatMap { $0.kind == .folder ? $0.mode | 0o700 : nil } ?? 0o755)
             // Keep its group too. This fails harmlessly if the user is not a member of that group.
-            if let earlier { try unixUser.withRights { _ = unsafe lchown(temporary, .max, earlier.group) } }
+            if let earlier { try unixUser.withCredentials { _ = unsafe lchown(temporary, .max, earlier.group) } }
             var hidden = FolderDelivery(unixUser: unixUser, modified: modified)
             try hidden.merge(source, into: temporary)
             try permit?.requireBlocking()
-            try unixUser.withRights { try FileSystem.swap(temporary, with: target) }
+            try unixUser.withCredentials { try FileSystem.swap(temporary, with: target) }
         } catch {
             bestEffort("remove a partial output folder") { try removeTemporary() }
             throw error
@@ -83,20 +83,20 @@ struct FolderDelivery {
 
     /// Flushes the folders, because the agent deletes its own copy next.
     private func synchronize(_ folders: [String]) throws {
-        try unixUser.withRights { for folder in folders { try FileSystem.synchronizeFolder(of: folder + "/x") } }
+        try unixUser.withCredentials { for folder in folders { try FileSystem.synchronizeFolder(of: folder + "/x") } }
     }
 
     /// Copies one entry atomically; a symbolic link at the destination is replaced, not followed.
     private mutating func copy(_ source: String, _ kind: FileSystem.Status.Kind, mode: UInt32, to path: String) throws {
-        let existing = try unixUser.withRights { FileSystem.status(path) }
+        let existing = try unixUser.withCredentials { FileSystem.status(path) }
         if kind == .other || kind == .folder && existing?.kind == .folder { return }
         if kind == .folder {
             try permit?.requireBlocking()
-            if existing?.kind == .symbolicLink { try unixUser.withRights { _ = unsafe unlink(path) } }
+            if existing?.kind == .symbolicLink { try unixUser.withCredentials { _ = unsafe unlink(path) } }
             return try makeFolder(path, mode: mode & 0o755 | 0o700)
         }
         let temporary = temporaryPath(of: source, beside: path)
-        try unixUser.withRights { _ = unsafe unlink(temporary) }
+        try unixUser.withCredentials { _ = unsafe unlink(temporary) }
         if let existing, existing.kind == .file, existing.modified == modified,
             existing.size == FileSystem.status(source)?.size
         {
@@ -107,24 +107,24 @@ struct FolderDelivery {
                 try write(source, to: temporary, mode: mode, named: path)
             } else {
                 let target = FileSystem.linkTarget(source) ?? ""
-                try unixUser.withRights { try FileSystem.link(temporary, to: target) }
+                try unixUser.withCredentials { try FileSystem.link(temporary, to: target) }
             }
             try permit?.requireBlocking()
-            let existed = try unixUser.withRights {
+            let existed = try unixUser.withCredentials {
                 let existed = FileSystem.status(path) != nil
                 guard unsafe rename(temporary, path) == 0 else { throw SystemError.last("replace", path) }
                 return existed
             }
             if existed { overwritten += 1 }
         } catch {
-            try unixUser.withRights { _ = unsafe unlink(temporary) }
+            try unixUser.withCredentials { _ = unsafe unlink(temporary) }
             throw error
         }
     }
 
     private func write(_ source: String, to temporary: String, mode: UInt32, named path: String) throws {
         let file = try OwnedDescriptor(opening: source, O_RDONLY | O_NOFOLLOW)
-        try unixUser.withRights {
+        try unixUser.withCredentials {
             let copy = try FileSystem.create(temporary, mode: mode & 0o755 | 0o600)
             try file.copy(to: copy, path: path)
             if let (seconds, rest) = modified?.rawValue.quotientAndRemainder(dividingBy: 1_000_000_000) {

@@ -75,12 +75,12 @@ private struct TreeCopier {
         do {
             guard status.kind == .folder else {
                 let copy = try FileSystem.create(target, mode: status.mode & 0o111 == 0 ? 0o644 : 0o755)
-                return try unixUser.withRights {
+                return try unixUser.withCredentials {
                     try OwnedDescriptor(opening: source.path, O_RDONLY).copy(to: copy, path: target)
                 }
             }
             try FileSystem.createFolder(target)
-            for name in try unixUser.withRights({ try FileSystem.list(source.path + "/.") }) {
+            for name in try unixUser.withCredentials({ try FileSystem.list(source.path + "/.") }) {
                 guard let entry = try open(name, in: source, at: path) else { continue }
                 try copy(entry, to: "\(target)/\(name)", above: above + [path])
             }
@@ -96,10 +96,10 @@ private struct TreeCopier {
     /// Opens an entry, or returns nil for a dangling link; only links and mount points need the guard's slow check.
     private func open(_ name: String, in folder: HeldFile, at path: String) throws -> HeldFile? {
         let place = "\(folder.path)/\(name)"
-        let entry = try? unixUser.withRights { try HeldFile(place) }
+        let entry = try? unixUser.withCredentials { try HeldFile(place) }
         if let entry, entry.realPath == "\(path)/\(name)", entry.mount == folder.mount { return entry }
         if let linked = try pathGuard.open("\(path)/\(name)", for: .mount(isWritten: false)) { return linked }
-        guard try unixUser.withRights({ FileSystem.status(place) }) == nil else { return nil }
+        guard try unixUser.withCredentials({ FileSystem.status(place) }) == nil else { return nil }
         throw ContainerError(.pathRefused, "\(path)/\(name) was removed meanwhile, or is not UTF-8.", remedy: "")
     }
 }

@@ -72,7 +72,7 @@ package struct UserFiles: Sendable {
                 let target = try pathGuard.require(path, for: .mount(isWritten: true))
                 defer { withExtendedLifetime(target) {} }
                 held = target.path
-                try unixUser.withRights { try target.require(W_OK | X_OK) }
+                try unixUser.withCredentials { try target.require(W_OK | X_OK) }
                 if let source { try delivery.deliver(source, to: held, below: names, replacesFolder: replacesFolder) }
                 return delivery.overwritten
             } catch let error as SystemError {
@@ -96,7 +96,7 @@ package struct UserFiles: Sendable {
         return try await tryOnThread {
             guard let root = try pathGuard.open(path, for: .mount(isWritten: true)) else { return [] }
             defer { withExtendedLifetime(root) {} }
-            return try (securityContext?.unixUser ?? Self.owner(of: path)).withRights {
+            return try (securityContext?.unixUser ?? Self.owner(of: path)).withCredentials {
                 let folder = "\(root.path)/\(name)"
                 return FileSystem.status(folder)?.kind == .folder ? try FileSystem.tree(at: folder) : []
             }
@@ -118,7 +118,7 @@ package struct UserFiles: Sendable {
             defer { withExtendedLifetime(root) {} }
             let entries = try FileSystem.tree(at: source)
             let own = Set(entries.map(\.path))
-            return try (securityContext?.unixUser ?? Self.owner(of: path)).withRights {
+            return try (securityContext?.unixUser ?? Self.owner(of: path)).withCredentials {
                 try entries.filter { $0.status.kind == .folder }
                     .flatMap { folder in
                         try FileSystem.list(root.path + folder.path + "/.").map { "\(folder.path)/\($0)" }
@@ -147,7 +147,7 @@ package struct UserFiles: Sendable {
             }
             do {
                 let copy = try FileSystem.create(target, mode: 0o644)
-                try (securityContext?.unixUser ?? UnixUser(uid: 0, gid: 0)).withRights {
+                try (securityContext?.unixUser ?? UnixUser(uid: 0, gid: 0)).withCredentials {
                     let file = try HeldFile("\(root.path)/\(name)")
                     defer { withExtendedLifetime((root, file)) {} }
                     guard file.status?.kind == .file, file.realPath == "\(real == "/" ? "" : real)/\(name)" else {

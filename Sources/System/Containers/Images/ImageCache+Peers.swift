@@ -33,8 +33,8 @@ extension ImageCache {
             timeout: timeout
         )
         if result.isSuccess { return }
-        throw reportsFullDisk(result.complaint)
-            ? diskFull("packing \(image.key)") : ContainerError.damagedImage("\(image.key)", result.complaint)
+        throw reportsFullDisk(result.errorMessage)
+            ? diskFull("packing \(image.key)") : ContainerError.damagedImage("\(image.key)", result.errorMessage)
     }
 
     /// Caches an image from another node; `archive` downloads its tar, and is called only on a cache miss.

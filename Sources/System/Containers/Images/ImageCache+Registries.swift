@@ -198,7 +198,7 @@ extension ImageCache {
             timeout: timeout
         )
         if result.isSuccess { return result }
-        let complaint = result.complaint
+        let complaint = result.errorMessage
         if reportsFullDisk(complaint) { throw diskFull("fetching \(name)") }
         if complaint.contains("connect: permission denied"), let refusal = lastRefusal.text.withLock({ $0 }) {
             throw ContainerError(.pathRefused, "The image \(name) was not fetched: \(refusal).", remedy: "")

@@ -92,8 +92,8 @@ extension ImageUnpacker {
             timeout: timeout
         )
         if result.isSuccess { return result }
-        if reportsFullDisk(result.complaint) { throw cache.diskFull("unpacking \(name)") }
-        throw ContainerError.damagedImage(name, result.complaint)
+        if reportsFullDisk(result.errorMessage) { throw cache.diskFull("unpacking \(name)") }
+        throw ContainerError.damagedImage(name, result.errorMessage)
     }
 
     // MARK: Docker archives
@@ -126,8 +126,8 @@ extension ImageUnpacker {
             let command = #"exec gzip --decompress --stdout <"$1" >"$2""#
             let result = try await Tool("sh").run(["-c", command, "sh", file.path, plain], timeout: timeout)
             guard result.isSuccess else {
-                throw reportsFullDisk(result.complaint)
-                    ? cache.diskFull("unpacking \(path)") : ContainerError.damagedImage(path, result.complaint)
+                throw reportsFullDisk(result.errorMessage)
+                    ? cache.diskFull("unpacking \(path)") : ContainerError.damagedImage(path, result.errorMessage)
             }
             try withErrorContext("naming \(plain)") { () throws(SystemError) in try FileSystem.move(plain, to: archive)
             }

@@ -145,8 +145,8 @@ struct ImageUnpacker: Sendable {
                     as: FileSystem.name(of: root)
                 )
             guard result.isSuccess else {
-                if reportsFullDisk(result.complaint) { throw cache.diskFull("unpacking \(layout.name)") }
-                throw ContainerError.damagedImage(layout.name, result.complaint)
+                if reportsFullDisk(result.errorMessage) { throw cache.diskFull("unpacking \(layout.name)") }
+                throw ContainerError.damagedImage(layout.name, result.errorMessage)
             }
             return describe(found.configuration.config, key: key, root: root)
         }
@@ -171,12 +171,12 @@ struct ImageUnpacker: Sendable {
     func unpackTar(_ file: HeldFile, named path: String, into root: String) async throws {
         let result = try await Extractor(into: root, timeout: timeout).unpackImage(file)
         if result.isSuccess { return }
-        if reportsFullDisk(result.complaint) { throw cache.diskFull("unpacking \(path)") }
+        if reportsFullDisk(result.errorMessage) { throw cache.diskFull("unpacking \(path)") }
         throw ContainerError(
             .imageInvalid,
-            "\(path) could not be unpacked: \(lastErrorLine(of: result.complaint))",
+            "\(path) could not be unpacked: \(lastErrorLine(of: result.errorMessage))",
             remedy: "Check it with `tar --list --file \(path)`.",
-            details: result.complaint
+            details: result.errorMessage
         )
     }
 

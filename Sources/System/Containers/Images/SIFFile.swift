@@ -132,10 +132,10 @@ extension ImageUnpacker {
         return try await cache.store(key) { root, _ in
             let result = try await Extractor(into: FileSystem.parent(of: root), timeout: timeout)
                 .unpackSquashFS(file, offset: sif.offset, as: FileSystem.name(of: root))
-            if reportsFullDisk(result.complaint) { throw cache.diskFull("unpacking \(name)") }
+            if reportsFullDisk(result.errorMessage) { throw cache.diskFull("unpacking \(name)") }
             // Exit code 2 means that an owner or a device could not be set, which is usual without root.
             guard result.isSuccess || result.exit == .exited(code: 2) else {
-                throw ContainerError.damagedImage(name, result.complaint)
+                throw ContainerError.damagedImage(name, result.errorMessage)
             }
             try requireRootFileSystem(root, name: name)
             let settings = sif.ociConfiguration.flatMap {

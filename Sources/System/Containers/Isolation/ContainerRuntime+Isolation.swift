@@ -104,13 +104,13 @@ extension ContainerRuntime {
     /// The staging folder for a container's mount sources during its start.
     func stage(of id: ContainerID, isShifted: Bool) -> MountStage {
         isShifted
-            ? MountStage(path: "\(Mounts.shiftedStages)/\(networkPrefix)\(id).sources", group: UserNamespace.firstID)
+            ? MountStage(path: "\(Mounts.idMappedStagingFolder)/\(networkPrefix)\(id).sources", group: UserNamespace.firstID)
             : MountStage(path: "\(configuration.runtimeFolder)/mounts/\(id)")
     }
 
     /// The staging folder for the root of a container with a user namespace; it stays mounted for `runc exec`.
     func rootStage(of id: ContainerID) -> MountStage {
-        MountStage(path: "\(Mounts.shiftedStages)/\(networkPrefix)\(id).root", group: UserNamespace.firstID)
+        MountStage(path: "\(Mounts.idMappedStagingFolder)/\(networkPrefix)\(id).root", group: UserNamespace.firstID)
     }
 
     func clearSources(of id: ContainerID) {

@@ -40,14 +40,14 @@ struct ContainerLink: Sendable {
         try await name(process)
         try await atBridge { (kernel) throws(SystemError) in
             if network.routed == nil { try kernel.pinAddress(ofBridge: bridge.name) }
-            try kernel.addPair(
+            try kernel.addVethPair(
                 host,
                 hardwareAddress: Self.portAddress(),
                 peerAddress: network.hardwareAddress,
                 peerNamespace: NetworkNamespace.path(namespace)
             )
             if network.routed != nil { try? kernel.set("ipv6/conf/\(host)/disable_ipv6", to: "1") }
-            try kernel.startLink(host, mtu: network.routed?.mtu)
+            try kernel.configureLink(host, mtu: network.routed?.mtu)
         }
         try await Self.change(at: NetworkNamespace.path(namespace)) { (kernel) throws(SystemError) in
             try Self.startLoopback(kernel)
@@ -57,7 +57,7 @@ struct ContainerLink: Sendable {
             // IPv6 autoconfiguration would announce the container too early.
             try? kernel.set("ipv6/conf/eth0/disable_ipv6", to: "1")
             try kernel.addAddress(IPAddress(network.address.address), length: network.address.length, on: "eth0")
-            try kernel.startLink("eth0")
+            try kernel.configureLink("eth0")
             if let gateway = network.gateway { try kernel.addDefaultRoute(via: IPAddress(gateway), on: "eth0") }
         }
     }
@@ -77,7 +77,7 @@ struct ContainerLink: Sendable {
 
     /// Sets `lo` up, and lets every user run ping(8) and listen on any port, as in Docker.
     static func startLoopback(_ kernel: SystemNetwork) throws(SystemError) {
-        try kernel.startLink("lo")
+        try kernel.configureLink("lo")
         // Both settings are conveniences, which a restricted kernel may reject.
         try? kernel.set("ipv4/ping_group_range", to: "0 2147483647")
         try? kernel.set("ipv4/ip_unprivileged_port_start", to: "0")
@@ -103,7 +103,7 @@ struct ContainerLink: Sendable {
             // No link-local address.
             try kernel.set("ipv6/conf/eth0/addr_gen_mode", to: "1")
         }
-        try kernel.startLink("eth0", mtu: routed.mtu)
+        try kernel.configureLink("eth0", mtu: routed.mtu)
         for (own, gateway) in pairs {
             try kernel.addAddress(own, length: own.bytes.count * 8, on: "eth0")
             try kernel.addDefaultRoute(via: gateway, on: "eth0")
@@ -122,7 +122,7 @@ struct ContainerLink: Sendable {
     /// Adds the container's port to the bridge, after which the container can send and answers ARP requests.
     func join() async throws {
         try await atBridge { (kernel) throws(SystemError) in
-            try kernel.startLink(host, bridge: bridge.name)
+            try kernel.configureLink(host, bridge: bridge.name)
             // In the cluster network, isolated ports keep containers from bypassing the firewall rules.
             if bridge.name == RoutedNetwork.bridge { try kernel.isolatePort(host) }
         }
@@ -146,7 +146,7 @@ struct ContainerLink: Sendable {
     func attach(_ network: ContainerNetwork) async throws {
         try await atBridge { (kernel) throws(SystemError) in
             try kernel.setPort(host, isForwarding: true)
-            try kernel.direct(network.hardwareAddress, to: host)
+            try kernel.addForwardingEntry(network.hardwareAddress, to: host)
         }
     }
 
@@ -154,13 +154,13 @@ struct ContainerLink: Sendable {
     func divert(_ network: ContainerNetwork) async throws {
         try await atBridge { (kernel) throws(SystemError) in
             try? kernel.set("ipv6/conf/\(hold)/disable_ipv6", to: "1")
-            try kernel.startLink(hold, mtu: network.routed?.mtu, hardwareAddress: Self.portAddress(), queueLength: 4096)
-            try kernel.startLink(hold, bridge: bridge.name)
+            try kernel.configureLink(hold, mtu: network.routed?.mtu, hardwareAddress: Self.portAddress(), queueLength: 4096)
+            try kernel.configureLink(hold, bridge: bridge.name)
         }
         try await forward(hold)
         // The entry is sticky, so that the bridge does not relearn the address from the container's own frames.
         try await atBridge { (kernel) throws(SystemError) in
-            try kernel.direct(network.hardwareAddress, to: hold, isSticky: true)
+            try kernel.addForwardingEntry(network.hardwareAddress, to: hold, isSticky: true)
         }
     }
 
@@ -173,7 +173,7 @@ struct ContainerLink: Sendable {
     func release(_ network: ContainerNetwork) async throws {
         try await atBridge { (kernel) throws(SystemError) in
             try kernel.setPort(host, isForwarding: false)
-            try kernel.forget(network.hardwareAddress, at: hold)
+            try kernel.removeForwardingEntry(network.hardwareAddress, at: hold)
         }
     }
 
@@ -184,7 +184,7 @@ struct ContainerLink: Sendable {
     func remove() async throws {
         guard FileSystem.exists(NetworkNamespace.path(namespace)) else { return }
         // Delete the pair explicitly, because the namespace lives until its last process has exited.
-        try? await atBridge { (kernel) throws(SystemError) in try kernel.removePair(host) }
+        try? await atBridge { (kernel) throws(SystemError) in try kernel.removeVethPair(host) }
         try await Self.netns(["delete", namespace])
     }
 
@@ -207,7 +207,7 @@ struct ContainerLink: Sendable {
     private static func netns(_ arguments: [String]) async throws {
         let result = try await Tool("ip", package: "iproute2").run(["netns"] + arguments, timeout: .seconds(30))
         if result.isSuccess { return }
-        throw failure("`ip netns \(arguments.joined(separator: " "))`: \(lastErrorLine(of: result.complaint))")
+        throw failure("`ip netns \(arguments.joined(separator: " "))`: \(lastErrorLine(of: result.errorMessage))")
     }
 
     private static func failure(_ cause: String) -> ContainerError {

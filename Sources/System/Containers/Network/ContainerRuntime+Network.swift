@@ -64,7 +64,7 @@ extension ContainerRuntime {
     /// Delivers frames to a container ahead of those that this node has buffered for it.
     package func inject(_ held: HeldFrames, into id: ContainerID) async throws {
         guard !held.frames.isEmpty, let (link, _) = try link(of: id) else { return }
-        if let hold = hold(of: id) { return hold.give(held) }
+        if let hold = hold(of: id) { return hold.inject(held) }
         try await NetworkNamespace.run(in: link.bridge.namespace) { () throws(SystemError) in
             let frameSocket = try FrameSocket(link.host)
             for frame in held.frames { try? frameSocket.send(frame) }
@@ -101,11 +101,11 @@ extension ContainerRuntime {
     ///
     /// Does nothing for a container on the node's network.
     @discardableResult
-    package func unlockNetwork(of id: ContainerID) async throws -> HeldCount {
-        guard let (link, network) = try link(of: id) else { return HeldCount() }
+    package func unlockNetwork(of id: ContainerID) async throws -> HeldFrameStatistics {
+        guard let (link, network) = try link(of: id) else { return HeldFrameStatistics() }
         guard let hold = holds.withLock({ $0.removeValue(forKey: id) }) else {
             try await link.attach(network)
-            return HeldCount()
+            return HeldFrameStatistics()
         }
         // Reopen the port first, because the container acknowledges replayed frames immediately.
         do { try await link.open() } catch {
@@ -119,7 +119,7 @@ extension ContainerRuntime {
             throw error
         }
         let rest = await hold.end()
-        hold.give(rest)
+        hold.inject(rest)
         count.add(rest)
         return count
     }

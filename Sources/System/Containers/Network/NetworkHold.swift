@@ -73,18 +73,18 @@ final class NetworkHold: Sendable {
     func take() -> HeldFrames { ring.withLock { $0.take() } }
 
     /// Sends frames to the container; a failed send counts as ordinary packet loss.
-    func give(_ held: HeldFrames) {
+    func inject(_ held: HeldFrames) {
         for frame in held.frames { try? frameSocket.send(frame) }
     }
 
     /// Sends buffered frames to the container until the buffer is empty; buffering continues.
-    func replay() -> HeldCount {
-        var count = HeldCount()
+    func replay() -> HeldFrameStatistics {
+        var count = HeldFrameStatistics()
         while true {
             let held = take()
             count.add(held)
             if held.frames.isEmpty { return count }
-            give(held)
+            inject(held)
         }
     }
 
@@ -103,7 +103,7 @@ final class NetworkHold: Sendable {
 }
 
 /// Statistics of the frames that were buffered during one freeze.
-package struct HeldCount: Sendable, Equatable {
+package struct HeldFrameStatistics: Sendable, Equatable {
     /// The number of frames that were replayed or handed to another node.
     package var frames = 0
     /// The total size of those frames.

@@ -35,7 +35,7 @@ struct KeptInodes: Sendable, Codable {
             guard let kind = file.database(), let inode = file.status()?.inode, seen.insert(file.path).inserted
             else { continue }
             let obstacle: String? =
-                if file.place == .memory { "it is in a tmpfs" } else if !file.hasOneName() {
+                if file.place == .memory { "it is in a tmpfs" } else if !file.hasSingleLink() {
                     "it has several hard links"
                 } else if file.path.unicodeScalars.contains("\u{FFFD}") {
                     "its name is not UTF-8"
@@ -122,7 +122,7 @@ struct KeptInodes: Sendable, Codable {
         let result = try await Tool("cp", package: "coreutils").run(["-a", path, placeholder], timeout: .seconds(600))
         guard result.isSuccess, held.status?.inode == file.inode else {
             let why = result.isSuccess ? "this kernel does not keep its inode number" : "it could not be copied"
-            throw refusal(reportsFullDisk(result.complaint) ? .diskFull : .restoreObstructed, file.path, because: why)
+            throw refusal(reportsFullDisk(result.errorMessage) ? .diskFull : .restoreObstructed, file.path, because: why)
         }
         try FileSystem.move(placeholder, to: path, durably: false)
         return held
@@ -151,7 +151,7 @@ struct KeptInodes: Sendable, Codable {
             try image.write(extent.bytes, path: path)
         }
         let result = try await Tool("mount").run(["-t", "erofs", "-o", "loop,ro", path, target], timeout: .seconds(30))
-        guard result.isSuccess else { throw ContainerError(.toolMissing, result.complaint, remedy: "") }
+        guard result.isSuccess else { throw ContainerError(.toolMissing, result.errorMessage, remedy: "") }
         hasWorked.store(true, ordering: .relaxed)
     }
 

@@ -37,7 +37,7 @@ extension ContainerRuntime {
         guard !mounts.isEmpty else { return }
         try await tryOnThread { [self] in
             let user = try existingFolder(of: id).readSpecification().process.user
-            let listings = try FileSystem.withRights(user: user.uid, group: user.gid, groups: user.additionalGids ?? [])
+            let listings = try FileSystem.withCredentials(user: user.uid, group: user.gid, groups: user.additionalGids ?? [])
             {
                 MountListings(mounts)
             }
@@ -49,7 +49,7 @@ extension ContainerRuntime {
     package func requireSameMounts(_ mounts: [JobSpecification.Mount], as unixUser: UnixUser?, images: String) throws {
         guard let bytes = try? FileSystem.read("\(images)/\(MountListings.name)", limit: 8 << 20) else { return }
         let earlier = try JSONDecoder().decode(MountListings.self, from: Data(bytes))
-        let present = try unixUser?.withRights { MountListings(mounts) } ?? MountListings(mounts)
+        let present = try unixUser?.withCredentials { MountListings(mounts) } ?? MountListings(mounts)
         guard let source = present.replacedSource(since: earlier) else { return }
         throw ContainerError(
             .restoreObstructed,

@@ -86,7 +86,7 @@ struct ProcessFile: Sendable {
     /// Whether this is probably a lock file that guards other files: a locked folder, or a locked file under 512 bytes.
     func isLockFile() -> Bool { hasExternalLock && status()?.size.rawValue ?? 0 < 512 }
 
-    func hasOneName() -> Bool {
+    func hasSingleLink() -> Bool {
         var raw = stat()
         return unsafe stat(link, &raw) != 0 || raw.st_nlink <= 1
     }

@@ -9,7 +9,7 @@ struct FileVersion: Hashable, Sendable {
     var modified: Int64
 
     /// Compares size and modification time only, because a recreated file has a new ID.
-    func looksLike(_ other: FileVersion) -> Bool { size == other.size && modified == other.modified }
+    func hasSameSizeAndTime(_ other: FileVersion) -> Bool { size == other.size && modified == other.modified }
 }
 
 /// The metadata of a path at one moment.

@@ -96,7 +96,7 @@ struct FileHistory: Sendable {
     }
 
     /// Whether the job has ever written the file, or has had it open since the checkpoint.
-    func concernsJob(_ id: FileID) -> Bool { used.contains(id) || owned[id] != nil }
+    func isUsedByJob(_ id: FileID) -> Bool { used.contains(id) || owned[id] != nil }
 
     private mutating func add(_ record: JournalRecord, of segment: Segment) {
         switch record {

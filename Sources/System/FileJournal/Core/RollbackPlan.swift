@@ -1,5 +1,5 @@
 /// The current state of the paths that a ``FileHistory`` covers.
-struct Survey: Sendable {
+struct MountScan: Sendable {
     var entries: [MountPath: FileEntry] = [:]
     /// Folders that could not be listed.
     var unreadable: Set<MountPath> = []
@@ -12,7 +12,7 @@ struct Survey: Sendable {
     /// SQLite databases and their journals, which are made for several writers.
     var databases: Set<FileID> = []
     /// The files that other jobs have written; nil unless the journals of all of them could be read.
-    var writtenByNeighbours: Set<FileID>?
+    var writtenByOtherJobs: Set<FileID>?
     /// The files written by other members of the job's gang.
     ///
     /// Each member restores or reports its own files.
@@ -40,7 +40,7 @@ struct RollbackPlan: Equatable, Sendable {
     var contents: [MountPath: Content] = [:]
     var modes: Set<MountPath> = []
     /// Changes of unknown origin, and files that others have written too.
-    var doubts: Set<MountPath> = []
+    var uncertainPaths: Set<MountPath> = []
     /// The job's own changes that cannot be undone.
     var conflicts: Set<MountPath> = []
     /// Open files that are recreated with a new inode number, which programs such as xz notice.

@@ -5,26 +5,26 @@
 /// that no step touches a file that somebody else may have written.
 struct RollbackPlanner {
     private let history: FileHistory
-    private let now: Survey
+    private let now: MountScan
     /// Whether other jobs could write the mount since the checkpoint.
-    private let hasNeighbours: Bool
+    private let hasOtherWriters: Bool
     /// The new path of each file that was created, renamed or linked since the checkpoint.
     private var newPaths: [FileID: MountPath] = [:]
     private var plan = RollbackPlan()
 
-    static func plan(_ history: FileHistory, now: Survey, hasNeighbours: Bool) -> RollbackPlan {
-        var planner = Self(history: history, now: now, hasNeighbours: hasNeighbours)
+    static func plan(_ history: FileHistory, now: MountScan, hasOtherWriters: Bool) -> RollbackPlan {
+        var planner = Self(history: history, now: now, hasOtherWriters: hasOtherWriters)
         if history.hasRun { planner.planRollback() } else { planner.findChangesWhileStopped() }
-        let doubts = planner.plan.doubts.filter { !planner.isLeftToOtherMember($0) }
-        planner.plan.doubts = doubts
+        let uncertainPaths = planner.plan.uncertainPaths.filter { !planner.isLeftToOtherMember($0) }
+        planner.plan.uncertainPaths = uncertainPaths
         return planner.plan
     }
 
     private mutating func findChangesWhileStopped() {
-        for (path, entry) in history.before where history.concernsJob(entry.id) {
-            if now.entries[path]?.version.looksLike(entry.version) != true { plan.doubts.insert(path) }
+        for (path, entry) in history.before where history.isUsedByJob(entry.id) {
+            if now.entries[path]?.version.hasSameSizeAndTime(entry.version) != true { plan.uncertainPaths.insert(path) }
         }
-        plan.doubts.formUnion(history.absent.filter { now.entries[$0] != nil })
+        plan.uncertainPaths.formUnion(history.absent.filter { now.entries[$0] != nil })
     }
 
     private mutating func planRollback() {
@@ -37,10 +37,10 @@ struct RollbackPlanner {
         let files = history.before.filter { $0.value.kind == .file }.sorted { $0.key < $1.key }
         for (path, old) in files { putBack(old, at: path) }
         let moved = Set(plan.moves.values)
-        var isAlone = !hasNeighbours
+        var isAlone = !hasOtherWriters
         for (path, entry) in newEntries where entry.kind == .file && !moved.contains(path) {
             removeNewFile(entry, at: path)
-            if !history.concernsJob(entry.id), !plan.removals.contains(path) { isAlone = false }
+            if !history.isUsedByJob(entry.id), !plan.removals.contains(path) { isAlone = false }
         }
         planFoldersAndLinks(newEntries.filter { $0.value.kind != .file }, isAlone: isAlone)
         dropBlockedSteps()
@@ -52,7 +52,7 @@ struct RollbackPlanner {
         guard old.kind == .file else { return old.target == present.target }
         // Some file systems report a different file ID on each node.
         return old.id == present.id
-            || old.version.looksLike(present.version) && history.writes[old.id] != .maps
+            || old.version.hasSameSizeAndTime(present.version) && history.writes[old.id] != .maps
                 && !history.used.contains(present.id) && history.pathsBefore[present.id] == nil
     }
 
@@ -75,12 +75,12 @@ struct RollbackPlanner {
     private func mayBeShared(_ entry: FileEntry) -> Bool {
         let id = entry.id
         if isKnownShared(entry) { return true }
-        if hasNeighbours, history.exposed.contains(id) || now.busy.contains(id) { return true }
+        if hasOtherWriters, history.exposed.contains(id) || now.busy.contains(id) { return true }
         if history.isComplete, !history.unwatched.contains(id) { return false }
         let ownership = history.owned[id] ?? []
         let isCreator = ownership.contains(.created) || history.created.contains(id)
         let suitsSharing = !isCreator || history.appended.contains(id) || now.databases.contains(id)
-        return ownership.contains(.shared) || hasNeighbours && now.writtenByNeighbours?.contains(id) ?? suitsSharing
+        return ownership.contains(.shared) || hasOtherWriters && now.writtenByOtherJobs?.contains(id) ?? suitsSharing
     }
 
     /// How the job has written a file; nil if it has not.
@@ -90,7 +90,7 @@ struct RollbackPlanner {
     private func access(to id: FileID) -> WriteAccess? {
         if let access = history.writes[id] { return access }
         let wasWriting = history.owned[id] == [.created, .active]
-        return wasWriting && !history.isComplete && !hasNeighbours ? .probablyExtends : nil
+        return wasWriting && !history.isComplete && !hasOtherWriters ? .probablyExtends : nil
     }
 
     // MARK: Files
@@ -100,38 +100,38 @@ struct RollbackPlanner {
             return putBackContent(old, of: present, at: path)
         }
         // Another task may have claimed this input by renaming or deleting it.
-        let mayBeTaken = hasNeighbours && history.owned[old.id] == nil && history.writes[old.id] == nil
+        let mayBeTaken = hasOtherWriters && history.owned[old.id] == nil && history.writes[old.id] == nil
         if let source = newPaths.removeValue(forKey: old.id), let present = now.entries[source] {
-            let isKnown = history.concernsJob(old.id) || history.inputs.contains(old.id)
-            guard isKnown, !mayBeTaken, !mayBeShared(present) else { return doubt(path) }
+            let isKnown = history.isUsedByJob(old.id) || history.inputs.contains(old.id)
+            guard isKnown, !mayBeTaken, !mayBeShared(present) else { return markUncertain(path) }
             plan.moves[path] = source
             return putBackContent(old, of: present, at: path)
         }
-        if let occupant = now.entries[path], !history.concernsJob(occupant.id) {
-            if history.concernsJob(old.id) || !isForeign(occupant) { doubt(path) }
-        } else if history.shared.contains(old.id) || !history.concernsJob(old.id) {
-            doubt(path)
+        if let occupant = now.entries[path], !history.isUsedByJob(occupant.id) {
+            if history.isUsedByJob(old.id) || !isForeign(occupant) { markUncertain(path) }
+        } else if history.shared.contains(old.id) || !history.isUsedByJob(old.id) {
+            markUncertain(path)
         } else if let copy = history.copies[old.version] {
             plan.contents[path] = .recreated(copy)
-            if mayBeTaken { doubt(path) }
+            if mayBeTaken { markUncertain(path) }
             if history.open.contains(old.id), !path.isDatabaseJournal { plan.renumbered.insert(path) }
         } else if history.used.contains(old.id) {
             plan.conflicts.insert(path)
         } else {
-            doubt(path)
+            markUncertain(path)
         }
     }
 
     private mutating func putBackContent(_ old: FileEntry, of present: FileEntry, at path: MountPath) {
-        let isChanged = !old.version.looksLike(present.version) || history.writes[old.id] == .maps
+        let isChanged = !old.version.hasSameSizeAndTime(present.version) || history.writes[old.id] == .maps
         guard let access = access(to: old.id) else {
             // truncate(2) causes no open event, so the job may have shrunk the file without a journal record.
             let mayBeOwn = !history.isComplete || present.size < old.size
-            if isChanged, mayBeOwn || history.concernsJob(old.id) { doubt(path) }
+            if isChanged, mayBeOwn || history.isUsedByJob(old.id) { markUncertain(path) }
             return
         }
         if mayBeShared(present) {
-            if isChanged { doubt(path) }
+            if isChanged { markUncertain(path) }
             return
         }
         if old.mode != present.mode { plan.modes.insert(path) }
@@ -140,9 +140,9 @@ struct RollbackPlanner {
             plan.contents[path] = .rewritten(copy)
         } else if isChanged, access <= .probablyExtends, now.extended.contains(old.id) {
             plan.contents[path] = .truncated
-            if access == .probablyExtends { doubt(path) }
+            if access == .probablyExtends { markUncertain(path) }
         } else if isChanged, history.writes[old.id] == nil {
-            doubt(path)
+            markUncertain(path)
         } else if isChanged {
             plan.conflicts.insert(path)
         }
@@ -150,18 +150,18 @@ struct RollbackPlanner {
 
     private mutating func removeNewFile(_ entry: FileEntry, at path: MountPath) {
         let keepsName = history.pathsBefore[entry.id].map { now.entries[$0]?.id == entry.id || plan.moves[$0] != nil }
-        let isNewLink = keepsName == true && history.concernsJob(entry.id)
+        let isNewLink = keepsName == true && history.isUsedByJob(entry.id)
         let replacesLostFile =
             history.before[path]?.kind == .file && plan.moves[path] == nil && plan.contents[path] == nil
         // If the job is killed while its open waits, the kernel drops the event and leaves an empty file.
         let lastMoments: Int64 = 2_000_000_000
         let isLastOpen =
-            entry.size == 0 && !hasNeighbours && history.isComplete && !now.busy.contains(entry.id)
+            entry.size == 0 && !hasOtherWriters && history.isComplete && !now.busy.contains(entry.id)
             && history.ended.map { entry.version.modified > max(history.began, $0 &- lastMoments) } == true
         if history.created.contains(entry.id) || isNewLink || isLastOpen, !mayBeShared(entry), !replacesLostFile {
             plan.removals.insert(path)
         } else if !isForeign(entry) {
-            doubt(path)
+            markUncertain(path)
         }
     }
 
@@ -170,7 +170,7 @@ struct RollbackPlanner {
     /// This excludes a file older than the checkpoint, which the job may have renamed, and an empty file, which the job
     /// may have been opening when it was killed.
     private func isForeign(_ entry: FileEntry) -> Bool {
-        history.isComplete && entry.kind == .file && !history.concernsJob(entry.id) && entry.size > 0
+        history.isComplete && entry.kind == .file && !history.isUsedByJob(entry.id) && entry.size > 0
             && entry.version.modified > history.began
     }
 
@@ -195,7 +195,7 @@ struct RollbackPlanner {
         for (path, entry) in newEntries.reversed() where childCounts[path, default: 0] == 0 {
             let isUsed = entry.kind == .folder && (work.contains(path) || vacated.contains(path))
             guard isUsed || isOwn(path), !now.unreadable.contains(path) else {
-                doubt(path)
+                markUncertain(path)
                 continue
             }
             if entry.kind == .folder { plan.newFolders.insert(path) } else { plan.removals.insert(path) }
@@ -207,9 +207,9 @@ struct RollbackPlanner {
             switch old.kind {
             case .folder where needed.contains(path) || isOwn(path):
                 plan.missingFolders.insert(path)
-                if !history.listed.contains(path) { doubt(path) }
+                if !history.listed.contains(path) { markUncertain(path) }
             case .link where isOwn(path): plan.missingLinks.insert(path)
-            default: doubt(path)
+            default: markUncertain(path)
             }
         }
     }
@@ -231,24 +231,24 @@ struct RollbackPlanner {
                 plan.modes.remove(path)
                 plan.missingFolders.remove(path)
                 plan.missingLinks.remove(path)
-                doubt(path)
+                markUncertain(path)
             }
         }
     }
 
     private mutating func findBlindSpots() {
-        if !history.isComplete && !history.coversMount || now.unlistedFolders == nil { doubt(.top) }
-        plan.doubts.formUnion(now.unreadable)
+        if !history.isComplete && !history.coversMount || now.unlistedFolders == nil { markUncertain(.top) }
+        plan.uncertainPaths.formUnion(now.unreadable)
         // chmod(2) causes no event, so a user may have changed the mode. Undoing that could expose the file.
         for (path, old) in history.before where !plan.modes.contains(path) {
             guard let present = now.entries[plan.moves[path] ?? path], isSame(old, present) else { continue }
-            if present.mode != old.mode { doubt(path) }
+            if present.mode != old.mode { markUncertain(path) }
         }
         // Without an earlier listing, only a folder's time shows that something in it was made, renamed or deleted.
         for (path, modified) in history.lateListings.merging(now.unlistedFolders ?? [:], uniquingKeysWith: max) {
-            if modified > history.began &- now.clockSlack { doubt(path) }
+            if modified > history.began &- now.clockSlack { markUncertain(path) }
         }
     }
 
-    private mutating func doubt(_ path: MountPath) { plan.doubts.insert(path) }
+    private mutating func markUncertain(_ path: MountPath) { plan.uncertainPaths.insert(path) }
 }

@@ -79,4 +79,4 @@ package struct JournalFolder: Sendable, Codable {
 }
 
 /// The number of bytes that one segment or rollback may store in a folder: a tenth of the free space.
-func spareBytes(in folder: String) -> Int64 { ((try? FileSystem.space(at: folder))?.available.rawValue ?? 0) / 10 }
+func storageBudget(in folder: String) -> Int64 { ((try? FileSystem.space(at: folder))?.available.rawValue ?? 0) / 10 }

@@ -20,7 +20,7 @@ struct MountTree: Sendable {
     }
 
     /// Runs `body` with the job's credentials; calls must not be nested.
-    func asUser<Result>(_ body: () throws -> Result) throws -> Result { try user.withRights(body) }
+    func asUser<Result>(_ body: () throws -> Result) throws -> Result { try user.withCredentials(body) }
 
     /// The metadata of a path; nil if it does not exist.
     func entry(_ path: MountPath) throws -> FileEntry? {
@@ -159,8 +159,8 @@ package struct FileCredentials: Sendable, Codable {
 
 extension FileCredentials? {
     /// Runs `body` with these credentials, or with the agent's for nil.
-    func withRights<Result>(_ body: () throws -> Result) throws -> Result {
+    func withCredentials<Result>(_ body: () throws -> Result) throws -> Result {
         guard let self else { return try body() }
-        return try FileSystem.withRights(user: self.user, group: self.group, groups: self.groups, body)
+        return try FileSystem.withCredentials(user: self.user, group: self.group, groups: self.groups, body)
     }
 }

@@ -24,7 +24,7 @@ final class SegmentWriter {
         self.id = id
         records = try folder.open(id.recordsName, O_WRONLY | O_CREAT | O_APPEND)
         data = try folder.open(id.dataName, O_WRONLY | O_CREAT)
-        budget = min(Self.byteLimit, spareBytes(in: folder.path))
+        budget = min(Self.byteLimit, storageBudget(in: folder.path))
         add(.begin(time: began, previous: previous?.number ?? 0))
     }
 

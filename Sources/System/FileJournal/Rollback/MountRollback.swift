@@ -41,44 +41,44 @@ package struct RollbackResult: Sendable {
     /// Open files that were recreated with a new inode number.
     package var renumbered: [String] = []
     /// The folder of the node that keeps the removed bytes for a week.
-    package var setAsideOnNode: String?
+    package var backupOnNode: String?
     /// The folder in the mount that keeps the removed bytes if the node lacks space.
-    package var setAsideInMount: String?
+    package var backupInMount: String?
 }
 
 /// Compares one mount with its state at a ``ResumePoint``, and undoes the job's later changes.
 package struct MountRollback: Sendable {
     private let mount: TrackedMount
     private let incarnation: UInt32
-    private var comparison: (history: FileHistory, survey: Survey)?
+    private var comparison: (history: FileHistory, survey: MountScan)?
     private var plan = RollbackPlan()
 
     /// Plans the rollback without changing the mount; `members` are the gang's other jobs, which roll back too.
-    package init(_ mount: TrackedMount, to point: ResumePoint, neighbours: Neighbours, members: [String] = []) throws {
+    package init(_ mount: TrackedMount, to point: ResumePoint, otherWriters: OtherWriters, members: [String] = []) throws {
         self.mount = mount
         incarnation = point.incarnation
         // Always write a segment, so that an attempt that ends before it has a container leaves no gap in the journal.
         if !mount.isExempt { try SegmentWriter(.rollback(of: incarnation), in: mount.journal).flush() }
         if !mount.isExempt, let history = Self.history(in: mount.journal, from: point) {
             var survey = try mount.tree.survey(for: history)
-            survey.writtenByNeighbours = neighbours.writtenFiles(journaledIn: mount.sharedFolder)
-            survey.writtenByMembers = Neighbours.jobs(members).writtenFiles(journaledIn: mount.sharedFolder) ?? []
+            survey.writtenByOtherJobs = otherWriters.writtenFiles(journaledIn: mount.sharedFolder)
+            survey.writtenByMembers = OtherWriters.jobs(members).writtenFiles(journaledIn: mount.sharedFolder) ?? []
             comparison = (history, survey)
-            plan = RollbackPlanner.plan(history, now: survey, hasNeighbours: neighbours != .jobs([]))
+            plan = RollbackPlanner.plan(history, now: survey, hasOtherWriters: otherWriters != .jobs([]))
         } else if Self.mayHaveRun(since: point) {
-            plan.doubts = Set([.top] + mount.tree.filesModified(after: point.time.rawValue))
+            plan.uncertainPaths = Set([.top] + mount.tree.filesModified(after: point.time.rawValue))
         }
     }
 
     /// The changed files that the job may not have changed itself.
     ///
     /// Files that the job uses come first. A trailing slash means everything in that folder.
-    package var doubts: [String] {
-        guard let (history, survey) = comparison else { return names(plan.doubts) }
-        let used = plan.doubts.filter { path in
-            [history.before[path], survey.entries[path]].contains { $0.map { history.concernsJob($0.id) } ?? false }
+    package var uncertainPaths: [String] {
+        guard let (history, survey) = comparison else { return names(plan.uncertainPaths) }
+        let used = plan.uncertainPaths.filter { path in
+            [history.before[path], survey.entries[path]].contains { $0.map { history.isUsedByJob($0.id) } ?? false }
         }
-        return names(used) + names(plan.doubts.subtracting(used))
+        return names(used) + names(plan.uncertainPaths.subtracting(used))
     }
 
     /// The job's own changes that cannot be undone.
@@ -91,7 +91,7 @@ package struct MountRollback: Sendable {
         guard let (history, survey) = comparison else { return RollbackResult() }
         let writer = try SegmentWriter(.rollback(of: incarnation), in: mount.journal)
         for id in plan.shared { writer.add(.shared(id, time: writer.began)) }
-        let aside = SetAside(for: mount, bytes: bytesToSetAside(history, survey))
+        let aside = RollbackBackup(for: mount, bytes: bytesToSetAside(history, survey))
         var run = RollbackRun(mount: mount, history: history, survey: survey, plan: plan, writer: writer, aside: aside)
         run.run()
         writer.flush()
@@ -100,12 +100,12 @@ package struct MountRollback: Sendable {
             failed: names(run.failed),
             failure: run.failure,
             renumbered: names(plan.renumbered.intersection(run.changed)),
-            setAsideOnNode: aside.isInMount ? nil : aside.place,
-            setAsideInMount: aside.isInMount ? aside.place : nil
+            backupOnNode: aside.isInMount ? nil : aside.place,
+            backupInMount: aside.isInMount ? aside.place : nil
         )
     }
 
-    private func bytesToSetAside(_ history: FileHistory, _ survey: Survey) -> Int64 {
+    private func bytesToSetAside(_ history: FileHistory, _ survey: MountScan) -> Int64 {
         let removed = plan.removals.map { survey.entries[$0]?.size ?? 0 }
         let replaced = plan.contents.map { path, content in
             let size = survey.entries[plan.moves[path] ?? path]?.size ?? 0

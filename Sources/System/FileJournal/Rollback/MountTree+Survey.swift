@@ -8,9 +8,9 @@ extension MountTree {
     private static let networkClockSlack: Int64 = 2_000_000_000
 
     /// Reads the current state of the paths in a history, including new subfolders of its listed folders.
-    func survey(for history: FileHistory) throws -> Survey {
+    func survey(for history: FileHistory) throws -> MountScan {
         let isNetwork = isNetwork
-        var survey = Survey(clockSlack: isNetwork ? Self.networkClockSlack : 0)
+        var survey = MountScan(clockSlack: isNetwork ? Self.networkClockSlack : 0)
         var queue = history.listed.sorted()[...]
         while let folder = queue.popFirst() {
             do {
@@ -45,7 +45,7 @@ extension MountTree {
     }
 
     /// The modification times of the folders that a history has not listed; nil if there are too many.
-    private func unlistedFolders(of history: FileHistory, _ survey: Survey) throws -> [MountPath: Int64]? {
+    private func unlistedFolders(of history: FileHistory, _ survey: MountScan) throws -> [MountPath: Int64]? {
         let limit = Self.folderSearchLimit
         let deadline = MonotonicClock.nanoseconds() + limit.nanoseconds
         var times: [MountPath: Int64] = [:]

@@ -1,7 +1,7 @@
 internal import LinuxSystem
 
 /// The other jobs that have had write access to a mount since a checkpoint.
-package enum Neighbours: Equatable, Sendable {
+package enum OtherWriters: Equatable, Sendable {
     case jobs([String])
     /// The jobs are too many to list, or not all of them are known.
     case unknown

@@ -9,10 +9,10 @@ struct RollbackRun {
 
     let mount: TrackedMount
     let history: FileHistory
-    let survey: Survey
+    let survey: MountScan
     let plan: RollbackPlan
     let writer: SegmentWriter
-    let aside: SetAside
+    let aside: RollbackBackup
     private(set) var changed: Set<MountPath> = []
     private(set) var failed: Set<MountPath> = []
     /// The reason for the first failed step.
@@ -38,9 +38,9 @@ struct RollbackRun {
 
     /// Backs up files that may have other writers, because the resumed job may overwrite their changes.
     private func keepSharedFiles() {
-        var left = aside.isInMount ? 0 : min(Self.sharedCopyLimit, spareBytes(in: mount.journal.path))
-        for path in plan.doubts.subtracting(changed).sorted() {
-            guard let entry = survey.entries[path], history.concernsJob(entry.id), entry.size <= left else { continue }
+        var left = aside.isInMount ? 0 : min(Self.sharedCopyLimit, storageBudget(in: mount.journal.path))
+        for path in plan.uncertainPaths.subtracting(changed).sorted() {
+            guard let entry = survey.entries[path], history.isUsedByJob(entry.id), entry.size <= left else { continue }
             left -= entry.size
             // The job gets a warning about the file even if the backup fails.
             bestEffort("set a shared file aside", of: mount.journals.job) {
@@ -135,7 +135,7 @@ struct RollbackRun {
         let reading = try tree.open(path)
         let present = try reading.entry()
         let hasOnlyGrown = try copy.map { try reading.begins(with: old.size, of: data(of: $0), at: $0.offset) } ?? true
-        if hasOnlyGrown, present.version.looksLike(old.version) { return false }
+        if hasOnlyGrown, present.version.hasSameSizeAndTime(old.version) { return false }
         try requireUnchanged(present, since: survey.entries[plan.moves[path] ?? path])
         let file = try tree.open(path, O_RDWR, id: present.id)
         try aside.copy(file, at: path, from: hasOnlyGrown ? old.size : 0)

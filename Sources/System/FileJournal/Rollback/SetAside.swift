@@ -5,7 +5,7 @@ internal import LinuxSystem
 /// A backup of all data that a rollback removes or overwrites, under the original relative paths.
 ///
 /// The folder is outside the mount, so that the job's own `find` or `tar` does not see it, unless the node lacks space.
-final class SetAside {
+final class RollbackBackup {
     private let mount: TrackedMount
     private let name: String
     private var made: MountTree?
@@ -15,7 +15,7 @@ final class SetAside {
     init(for mount: TrackedMount, bytes: Int64) {
         self.mount = mount
         name = "\(mount.journals.job)-\(WallClock.now().rawValue)"
-        isInMount = bytes > spareBytes(in: mount.journal.path)
+        isInMount = bytes > storageBudget(in: mount.journal.path)
     }
 
     /// The folder's path, in the container if `isInMount` and otherwise on the host; nil while nothing is set aside.

@@ -34,7 +34,7 @@ final class FileEvents {
 
     /// Starts reporting file accesses through a container's mount.
     func watch(mount: OpenFile, reportsCloses: Bool) throws {
-        try user.withRights {
+        try user.withCredentials {
             try checked("watch a mount", godwit_fanotify_ignore_mount(foreign.descriptor, mount.descriptor))
             try checked("watch a mount", godwit_fanotify_hold_opens(own.descriptor, mount.descriptor, reportsCloses))
         }
@@ -43,7 +43,7 @@ final class FileEvents {
     /// Starts or stops reporting writes to a file through this machine's other mounts; returns false on failure.
     @discardableResult
     func setWatched(_ file: OpenFile, _ isWatched: Bool) -> Bool {
-        (try? user.withRights { godwit_fanotify_watch_file(foreign.descriptor, file.descriptor, isWatched) }) == 0
+        (try? user.withCredentials { godwit_fanotify_watch_file(foreign.descriptor, file.descriptor, isWatched) }) == 0
     }
 
     /// Handles one batch of a group's events, and lets each open continue afterwards.
@@ -52,7 +52,7 @@ final class FileEvents {
     @discardableResult
     func read(from group: Int32, _ handle: (Event, OpenFile?) -> Void) -> Bool {
         // The kernel opens each file with the reader's credentials, and NFS may deny root access.
-        let count = (try? user.withRights { unsafe godwit_fanotify_read(group, &buffer) }) ?? 0
+        let count = (try? user.withCredentials { unsafe godwit_fanotify_read(group, &buffer) }) ?? 0
         guard count > 0 else { return false }
         for raw in buffer[..<Int(count)] {
             handle(event(raw, of: group), raw.descriptor < 0 ? nil : OpenFile(owning: raw.descriptor))

@@ -35,7 +35,7 @@ package final class TrackerProcess {
     private var container: OpenFile?
 
     /// If this process was started as a tracker, runs until its container is gone and exits; otherwise returns.
-    package static func serveIfAsked() {
+    package static func runIfRequested() {
         let arguments = CommandLine.arguments
         if arguments.count == 3, arguments[1] == argument { serve(folder: arguments[2]) }
     }

@@ -5,11 +5,11 @@ package struct CloudTimeouts: Sendable {
     /// The delays between attempts; jitter shortens each by up to half.
     package var pauses: [Duration]
     /// How long a requested machine may take to appear in the cloud's listings.
-    package var settlingTime: Duration
+    package var visibilityDelay: Duration
 
-    package init(pauses: [Duration] = [0.5, 1, 2, 4, 8].map { .seconds($0) }, settlingTime: Duration = .seconds(120)) {
+    package init(pauses: [Duration] = [0.5, 1, 2, 4, 8].map { .seconds($0) }, visibilityDelay: Duration = .seconds(120)) {
         self.pauses = pauses
-        self.settlingTime = settlingTime
+        self.visibilityDelay = visibilityDelay
     }
 
     /// Sleeps before the retry of `attempt`, counted from 0; returns false if no retries are left.

@@ -3,13 +3,13 @@ internal import ClusterModel
 
 /// An instance as EC2 describes it.
 struct EC2Instance {
-    static let ownerTag = "godwit:owner"
+    static let clusterTag = "godwit:owner"
     static let nameTag = "godwit:name"
     static let tokenTag = "godwit:token"
 
     let id: String
     let state: String
-    let mark: MachineMark
+    let identity: MachineIdentity
     let canHibernate: Bool
     /// EC2's reason for the instance's state; may be empty.
     let reason: String
@@ -20,7 +20,7 @@ struct EC2Instance {
         }
         id = item["instanceId"].text
         state = item["instanceState"]["name"].text
-        mark = MachineMark(owner: tag(Self.ownerTag), name: tag(Self.nameTag), token: tag(Self.tokenTag))
+        identity = MachineIdentity(clusterID: tag(Self.clusterTag), name: tag(Self.nameTag), token: tag(Self.tokenTag))
         canHibernate = item["hibernationOptions"]["configured"].text == "true"
         reason = item["stateReason"]["message"].text
     }
@@ -50,7 +50,7 @@ struct EC2Instance {
 }
 
 /// The parameters of RunInstances.
-struct EC2Order {
+struct RunInstancesRequest {
     private(set) var parameters = [
         "MinCount": "1", "MaxCount": "1", "TagSpecification.1.ResourceType": "instance",
         // The hop limit hides the user data from containers that have their own network. Containers on the host network
@@ -60,7 +60,7 @@ struct EC2Order {
     ]
     let secrets: [String]
 
-    init(_ machine: MachineMark, _ launch: Launch, noticeAddress: String) throws(ProviderError) {
+    init(_ machine: MachineIdentity, _ launch: Launch, noticeAddress: String) throws(ProviderError) {
         let options = try ClassOptions(launch, known: EC2Provider.options)
         parameters["ImageId"] = try options.required("image", example: "the id of an image, ami-...")
         parameters["InstanceType"] = try options.required("type", example: "an instance type such as m7i.large")
@@ -90,7 +90,7 @@ struct EC2Order {
             parameters["HibernationOptions.Configured"] = "true"
         }
         let tags = [
-            (EC2Instance.ownerTag, machine.owner), (EC2Instance.nameTag, machine.name),
+            (EC2Instance.clusterTag, machine.clusterID), (EC2Instance.nameTag, machine.name),
             (EC2Instance.tokenTag, machine.token), ("Name", machine.name),
         ]
         for (index, tag) in tags.enumerated() {
@@ -110,7 +110,7 @@ struct EC2Order {
     /// The idempotency token, which must be the same on every agent and release.
     ///
     /// Owner and name are hashed (FNV-1a) to fit EC2's limit of 64 characters.
-    private static func clientToken(of machine: MachineMark) -> String {
-        "godwit-\(machine.token)-\(String(stableHash("\(machine.owner)/\(machine.name)"), radix: 16))"
+    private static func clientToken(of machine: MachineIdentity) -> String {
+        "godwit-\(machine.token)-\(String(stableHash("\(machine.clusterID)/\(machine.name)"), radix: 16))"
     }
 }

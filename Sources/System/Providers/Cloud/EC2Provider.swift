@@ -2,8 +2,8 @@ package import HTTPClient
 
 /// An autoscaling provider for on-demand and spot instances of Amazon EC2.
 ///
-/// Each instance is tagged with its identity (``MachineMark``). The client token is derived from that identity, so EC2
-/// itself rejects a duplicate.
+/// Each instance is tagged with its identity (``MachineIdentity``). The client token is derived from that identity, so
+/// EC2 itself rejects a duplicate.
 package struct EC2Provider: Provider {
     /// The options of a machine class.
     package static let options = [
@@ -19,7 +19,7 @@ package struct EC2Provider: Provider {
         recent = RecentStarts(configuration.timeouts)
     }
 
-    package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
+    package func start(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
         // Look for the instance before validating the options, which may have changed since an earlier call created it.
         let found = try await findExisting(machine)
         if let instance = found.first(where: { !$0.isEnding }) {
@@ -27,15 +27,15 @@ package struct EC2Provider: Provider {
         }
         if let instance = found.first { throw ended(machine, instance) }
         guard !launch.isWaking else {
-            try recent.requireSettled(machine)
+            try recent.requireNotPending(machine)
             throw ProviderError(.refused, "machine \(machine.name) is not there to be woken")
         }
         do { try await create(machine, launch) } catch { throw recent.qualify(error, of: machine) }
     }
 
-    package func suspend(_ machine: MachineMark) async throws(ProviderError) {
+    package func suspend(_ machine: MachineIdentity) async throws(ProviderError) {
         let found = try await instances(of: machine)
-        if found.isEmpty { try recent.requireSettled(machine) }
+        if found.isEmpty { try recent.requireNotPending(machine) }
         for instance in found where instance.condition == .running {
             let parameters = ["InstanceId.1": instance.id]
             do throws(EC2Client.Failure) {
@@ -47,11 +47,11 @@ package struct EC2Provider: Provider {
         }
     }
 
-    package func destroy(_ machine: MachineMark) async throws(ProviderError) {
+    package func destroy(_ machine: MachineIdentity) async throws(ProviderError) {
         let found = try await instances(of: machine)
         var ids = found.filter { !$0.isEnding }.map(\.id)
         if found.isEmpty {
-            if let id = recent[machine]?.id { ids = [id] } else { try recent.requireSettled(machine) }
+            if let id = recent[machine]?.id { ids = [id] } else { try recent.requireNotPending(machine) }
         }
         for id in ids {
             do { _ = try await client.call("TerminateInstances", ["InstanceId.1": id]) } catch { throw error.error }
@@ -59,21 +59,21 @@ package struct EC2Provider: Provider {
         recent.forget(machine)
     }
 
-    package func list(of owner: String) async throws(ProviderError) -> [FoundMachine] {
+    package func list(of clusterID: String) async throws(ProviderError) -> [FoundMachine] {
         let states = ["pending", "running", "stopping", "stopped", "shutting-down"]
-        let found = try await describe([("tag:\(EC2Instance.ownerTag)", [owner]), ("instance-state-name", states)])
-            .filter { $0.mark.owner == owner && !$0.mark.name.isEmpty && !$0.mark.token.isEmpty }
-        var seen: Set<MachineMark> = []
+        let found = try await describe([("tag:\(EC2Instance.clusterTag)", [clusterID]), ("instance-state-name", states)])
+            .filter { $0.identity.clusterID == clusterID && !$0.identity.name.isEmpty && !$0.identity.token.isEmpty }
+        var seen: Set<MachineIdentity> = []
         // Of two instances with one mark, the one that is not terminating is preferred.
         return (found.filter { !$0.isEnding } + found.filter(\.isEnding)).compactMap { instance in
-            guard let condition = instance.condition, seen.insert(instance.mark).inserted else { return nil }
-            return FoundMachine(instance.mark, condition)
+            guard let condition = instance.condition, seen.insert(instance.identity).inserted else { return nil }
+            return FoundMachine(instance.identity, condition)
         }
     }
 
-    package func failedStarts(among machines: [MachineMark]) async throws(ProviderError) -> [FoundMachine] {
-        guard let owner = machines.first?.owner else { return [] }
-        let instances = Dictionary(grouping: try await describe([("tag:\(EC2Instance.ownerTag)", [owner])]), by: \.mark)
+    package func failedStarts(among machines: [MachineIdentity]) async throws(ProviderError) -> [FoundMachine] {
+        guard let clusterID = machines.first?.clusterID else { return [] }
+        let instances = Dictionary(grouping: try await describe([("tag:\(EC2Instance.clusterTag)", [clusterID])]), by: \.identity)
         return machines.compactMap { machine in
             let reasons = (instances[machine] ?? []).map(\.startFailure)
             guard !reasons.contains(nil), case let reason?? = reasons.first else { return nil }
@@ -81,8 +81,8 @@ package struct EC2Provider: Provider {
         }
     }
 
-    private func create(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
-        let order = try EC2Order(machine, launch, noticeAddress: client.configuration.noticeAddress)
+    private func create(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
+        let order = try RunInstancesRequest(machine, launch, noticeAddress: client.configuration.noticeAddress)
         let answer: XMLElement
         do { answer = try await client.call("RunInstances", order.parameters, hiding: order.secrets) } catch {
             // An earlier request, with a different certificate in its user data, has already created the instance.
@@ -100,7 +100,7 @@ package struct EC2Provider: Provider {
         recent.note(machine, id: instance?.id)
     }
 
-    private func ended(_ machine: MachineMark, _ instance: EC2Instance) -> ProviderError {
+    private func ended(_ machine: MachineIdentity, _ instance: EC2Instance) -> ProviderError {
         recent.forget(machine)
         let reason = instance.reason.isEmpty ? "" : ": \(printable(instance.reason))"
         return ProviderError(.refused, "machine \(machine.name) was terminated\(reason)")
@@ -109,7 +109,7 @@ package struct EC2Provider: Provider {
     private func wake(_ instance: EC2Instance) async throws(ProviderError) {
         guard instance.condition != .running else { return }
         guard instance.condition == .suspended else {
-            throw ProviderError(.uncertain, "machine \(instance.mark.name) is still stopping; it is woken later")
+            throw ProviderError(.uncertain, "machine \(instance.identity.name) is still stopping; it is woken later")
         }
         do { _ = try await client.call("StartInstances", ["InstanceId.1": instance.id]) } catch { throw error.error }
     }
@@ -126,15 +126,15 @@ package struct EC2Provider: Provider {
     }
 
     /// Looks the machine up; a failure is `uncertain`, because the machine may exist.
-    private func findExisting(_ machine: MachineMark) async throws(ProviderError) -> [EC2Instance] {
+    private func findExisting(_ machine: MachineIdentity) async throws(ProviderError) -> [EC2Instance] {
         do { return try await instances(of: machine) } catch { throw error.asUncertain }
     }
 
-    private func instances(of machine: MachineMark) async throws(ProviderError) -> [EC2Instance] {
+    private func instances(of machine: MachineIdentity) async throws(ProviderError) -> [EC2Instance] {
         let filters = [
-            ("tag:\(EC2Instance.ownerTag)", [machine.owner]), ("tag:\(EC2Instance.tokenTag)", [machine.token]),
+            ("tag:\(EC2Instance.clusterTag)", [machine.clusterID]), ("tag:\(EC2Instance.tokenTag)", [machine.token]),
         ]
-        return try await describe(filters).filter { $0.mark == machine }
+        return try await describe(filters).filter { $0.identity == machine }
     }
 
     private func describe(_ filters: [(name: String, values: [String])]) async throws(ProviderError) -> [EC2Instance] {

@@ -2,7 +2,7 @@ internal import HTTPClient
 
 extension HTTPClient {
     /// Sends a request on behalf of a provider.
-    func call(_ request: HTTPRequest) async throws(ProviderError) -> HTTPAnswer {
+    func call(_ request: HTTPRequest) async throws(ProviderError) -> HTTPResponse {
         do { return try await send(request) } catch { throw ProviderError(error) }
     }
 }

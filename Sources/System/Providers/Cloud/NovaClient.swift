@@ -6,7 +6,7 @@ internal import Synchronization
 final class NovaClient: Sendable {
     /// A response with any status code.
     struct Reply {
-        let answer: HTTPAnswer
+        let answer: HTTPResponse
         /// The request's name for error messages, such as `Nova POST /servers`.
         let subject: String
         let secrets: [String]
@@ -97,7 +97,7 @@ final class NovaClient: Sendable {
     }
 
     /// Sends a request, and retries while it is throttled.
-    private func send(_ request: HTTPRequest, _ credentials: OpenRC) async throws(ProviderError) -> HTTPAnswer {
+    private func send(_ request: HTTPRequest, _ credentials: OpenRC) async throws(ProviderError) -> HTTPResponse {
         var request = request
         request.headers["Accept"] = "application/json"
         if request.body != nil { request.headers["Content-Type"] = "application/json" }

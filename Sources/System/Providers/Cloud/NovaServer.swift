@@ -6,7 +6,7 @@ struct NovaServer: Decodable {
     /// The prefix of the owner's tag.
     ///
     /// The machine's name may exceed a tag's 60 characters, so it is stored in the metadata, which survives a rename.
-    static let ownerTag = "godwit:"
+    static let clusterTag = "godwit:"
     static let tokenTag = "godwit-token:"
     static let nameKey = "godwit:name"
 
@@ -28,13 +28,13 @@ struct NovaServer: Decodable {
     /// The task in progress; the status changes only when it is done.
     let task: String?
 
-    var mark: MachineMark? {
+    var identity: MachineIdentity? {
         func tag(_ prefix: String) -> String? {
             tags?.first { $0.hasPrefix(prefix) }.map { String($0.dropFirst(prefix.count)) }
         }
-        guard let owner = tag(Self.ownerTag), let token = tag(Self.tokenTag), let name = metadata?[Self.nameKey] ?? name
+        guard let clusterID = tag(Self.clusterTag), let token = tag(Self.tokenTag), let name = metadata?[Self.nameKey] ?? name
         else { return nil }
-        return MachineMark(owner: owner, name: name, token: token)
+        return MachineIdentity(clusterID: clusterID, name: name, token: token)
     }
 
     var isGone: Bool { status == "DELETED" || status == "SOFT_DELETED" }
@@ -60,14 +60,14 @@ struct NovaServer: Decodable {
 }
 
 /// The request for a new server.
-struct NovaOrder {
+struct CreateServerRequest {
     /// The flavor's ID or name.
     let flavor: String
     let secrets: [String]
     /// The request's fields, with JSON-encoded values.
     private var fields: [String: String] = [:]
 
-    init(_ machine: MachineMark, _ launch: Launch) throws(ProviderError) {
+    init(_ machine: MachineIdentity, _ launch: Launch) throws(ProviderError) {
         func objects(_ key: String, _ values: [String]) -> String {
             "[\(values.map { #"{"\#(key)":\#(jsonString($0))}"# }.joined(separator: ","))]"
         }
@@ -82,7 +82,7 @@ struct NovaOrder {
         fields["availability_zone"] = options["availabilityZone"].map(jsonString)
         fields["name"] = jsonString(machine.name)
         fields["metadata"] = "{\(jsonString(NovaServer.nameKey)):\(jsonString(machine.name))}"
-        let tags = [NovaServer.ownerTag + machine.owner, NovaServer.tokenTag + machine.token]
+        let tags = [NovaServer.clusterTag + machine.clusterID, NovaServer.tokenTag + machine.token]
         fields["tags"] = "[\(tags.map(jsonString).joined(separator: ","))]"
         // Nova takes 65,535 bytes of Base64.
         let data = try options.userData(name: machine.name, limitBytes: 49_149)

@@ -4,8 +4,9 @@ internal import LinuxSystem
 
 /// An autoscaling provider for OpenStack servers.
 ///
-/// Nova has no idempotency token, so concurrent agents can create two servers with the same identity (``MachineMark``).
-/// An agent that finds duplicates keeps the oldest and deletes the rest, so all agents keep the same one.
+/// Nova has no idempotency token, so concurrent agents can create two servers with the same identity
+/// (``MachineIdentity``). An agent that finds duplicates keeps the oldest and deletes the rest, so all agents keep the
+/// same one.
 package struct OpenStackProvider: Provider {
     /// The options of a machine class.
     package static let options = [
@@ -46,14 +47,14 @@ package struct OpenStackProvider: Provider {
         recent = RecentStarts(configuration.timeouts)
     }
 
-    package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
+    package func start(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
         // Look for the server before validating the options, which may have changed since an earlier call created it.
         if let server = try await findExisting(machine) {
             guard !server.isEnding else { throw ProviderError(.refused, "machine \(machine.name) is being deleted") }
             do { return try await wake(server, machine) } catch { throw launch.isWaking ? error : error.asUncertain }
         }
         guard !launch.isWaking else {
-            try recent.requireSettled(machine)
+            try recent.requireNotPending(machine)
             try await requireCompleteList()
             throw ProviderError(.refused, "machine \(machine.name) is not there to be woken")
         }
@@ -62,9 +63,9 @@ package struct OpenStackProvider: Provider {
         do { try await create(machine, launch) } catch { throw recent.qualify(error, of: machine) }
     }
 
-    package func suspend(_ machine: MachineMark) async throws(ProviderError) {
+    package func suspend(_ machine: MachineIdentity) async throws(ProviderError) {
         guard let server = await sole(of: try await servers(of: machine)) else {
-            try recent.requireSettled(machine)
+            try recent.requireNotPending(machine)
             return try await requireCompleteList()
         }
         guard server.condition == .running else { return }
@@ -72,24 +73,24 @@ package struct OpenStackProvider: Provider {
         try await act("os-stop", on: server, machine) { $0?.condition != .running }
     }
 
-    package func destroy(_ machine: MachineMark) async throws(ProviderError) {
+    package func destroy(_ machine: MachineIdentity) async throws(ProviderError) {
         // Includes servers that are being deleted: Nova can get stuck there, and a second request helps.
         var ids = try await servers(of: machine).map(\.id)
         if ids.isEmpty {
-            if let id = recent[machine]?.id { ids = [id] } else { try recent.requireSettled(machine) }
+            if let id = recent[machine]?.id { ids = [id] } else { try recent.requireNotPending(machine) }
         }
         for id in ids { try await delete(id) }
         recent.forget(machine)
     }
 
-    package func list(of owner: String) async throws(ProviderError) -> [FoundMachine] {
+    package func list(of clusterID: String) async throws(ProviderError) -> [FoundMachine] {
         var found: [FoundMachine] = []
-        for (mark, group) in Dictionary(grouping: try await servers(tagged: [NovaServer.ownerTag + owner]), by: \.mark)
+        for (identity, group) in Dictionary(grouping: try await servers(tagged: [NovaServer.clusterTag + clusterID]), by: \.identity)
         {
-            guard let mark, mark.owner == owner, let server = await sole(of: group) else { continue }
-            found.append(FoundMachine(mark, server.condition))
+            guard let identity, identity.clusterID == clusterID, let server = await sole(of: group) else { continue }
+            found.append(FoundMachine(identity, server.condition))
         }
-        return found.sorted { ($0.mark.name, $0.mark.token) < ($1.mark.name, $1.mark.token) }
+        return found.sorted { ($0.identity.name, $0.identity.token) < ($1.identity.name, $1.identity.token) }
     }
 
     /// Throws if a Nova cell is down.
@@ -109,12 +110,12 @@ package struct OpenStackProvider: Provider {
         )
     }
 
-    private func create(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
+    private func create(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
         struct Created: Decodable {
             struct Server: Decodable { let id: String }
             let server: Server
         }
-        let order = try NovaOrder(machine, launch)
+        let order = try CreateServerRequest(machine, launch)
         let body = order.body(flavorID: try await flavorID(order.flavor, of: launch))
         do throws(ProviderError) {
             let reply = try await nova.call("POST", "/servers", body: body, hiding: order.secrets)
@@ -143,7 +144,7 @@ package struct OpenStackProvider: Provider {
         throw ProviderError(.refused, "class \(launch.className): no flavor '\(printable(wanted))'; \(remedy)")
     }
 
-    private func wake(_ server: NovaServer, _ machine: MachineMark) async throws(ProviderError) {
+    private func wake(_ server: NovaServer, _ machine: MachineIdentity) async throws(ProviderError) {
         if server.condition == .stopping {
             throw ProviderError(.uncertain, "machine \(machine.name) is still stopping; it is woken later")
         }
@@ -155,7 +156,7 @@ package struct OpenStackProvider: Provider {
     private func act(
         _ action: String,
         on server: NovaServer,
-        _ machine: MachineMark,
+        _ machine: MachineIdentity,
         isReached: (NovaServer?) -> Bool
     ) async throws(ProviderError) {
         let path = "/servers/\(percentEncoded(server.id))/action"
@@ -191,20 +192,20 @@ package struct OpenStackProvider: Provider {
     }
 
     /// Looks the machine up; a failure is `uncertain`, because the machine may exist.
-    private func findExisting(_ machine: MachineMark) async throws(ProviderError) -> NovaServer? {
+    private func findExisting(_ machine: MachineIdentity) async throws(ProviderError) -> NovaServer? {
         do { return await sole(of: try await servers(of: machine)) } catch { throw error.asUncertain }
     }
 
-    private func servers(of machine: MachineMark) async throws(ProviderError) -> [NovaServer] {
-        try await servers(tagged: [NovaServer.ownerTag + machine.owner, NovaServer.tokenTag + machine.token])
-            .filter { $0.mark == machine }
+    private func servers(of machine: MachineIdentity) async throws(ProviderError) -> [NovaServer] {
+        try await servers(tagged: [NovaServer.clusterTag + machine.clusterID, NovaServer.tokenTag + machine.token])
+            .filter { $0.identity == machine }
     }
 
     private func servers(tagged tags: [String]) async throws(ProviderError) -> [NovaServer] {
         let path = "/servers/detail?tags=\(percentEncoded(tags.joined(separator: ",")))&"
         let found = try await pages(path, id: \NovaServer.id)
         // Once Nova has listed a server, it keeps listing it until it is deleted.
-        for mark in found.compactMap(\.mark) { recent.forget(mark) }
+        for identity in found.compactMap(\.identity) { recent.forget(identity) }
         return found.filter { !$0.isGone }
     }
 

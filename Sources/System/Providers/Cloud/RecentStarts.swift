@@ -11,32 +11,32 @@ final class RecentStarts: Sendable {
         let end: ContinuousClock.Instant
     }
 
-    private let settlingTime: Duration
-    private let entries = Mutex<[MachineMark: Entry]>([:])
+    private let visibilityDelay: Duration
+    private let entries = Mutex<[MachineIdentity: Entry]>([:])
 
-    init(_ timeouts: CloudTimeouts) { settlingTime = timeouts.settlingTime }
+    init(_ timeouts: CloudTimeouts) { visibilityDelay = timeouts.visibilityDelay }
 
-    subscript(machine: MachineMark) -> Entry? {
+    subscript(machine: MachineIdentity) -> Entry? {
         entries.withLock { $0[machine] }.flatMap { $0.end > .now ? $0 : nil }
     }
 
-    func note(_ machine: MachineMark, id: String? = nil) {
+    func note(_ machine: MachineIdentity, id: String? = nil) {
         let now = ContinuousClock.now
         entries.withLock { entries in
             entries = entries.filter { $0.value.end > now }
-            entries[machine] = Entry(id: id ?? entries[machine]?.id, end: now + settlingTime)
+            entries[machine] = Entry(id: id ?? entries[machine]?.id, end: now + visibilityDelay)
         }
     }
 
-    func forget(_ machine: MachineMark) { entries.withLock { $0[machine] = nil } }
+    func forget(_ machine: MachineIdentity) { entries.withLock { $0[machine] = nil } }
 
     /// Turns a start error into `uncertain` while an earlier request may still create the machine.
-    func qualify(_ error: ProviderError, of machine: MachineMark) -> ProviderError {
+    func qualify(_ error: ProviderError, of machine: MachineIdentity) -> ProviderError {
         self[machine] == nil ? error : error.asUncertain
     }
 
     /// Throws when a machine that was not found may still appear.
-    func requireSettled(_ machine: MachineMark) throws(ProviderError) {
+    func requireNotPending(_ machine: MachineIdentity) throws(ProviderError) {
         guard self[machine] != nil else { return }
         throw ProviderError(.uncertain, "machine \(machine.name) was asked for a moment ago and is not listed yet")
     }

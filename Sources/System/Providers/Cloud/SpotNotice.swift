@@ -14,7 +14,7 @@ package struct SpotNotice: Sendable {
         // A separate client, so that it never queues behind provider calls: the notice gives only two minutes.
         self.init(
             address: address,
-            http: CurlClient(timeLimit: .seconds(5), answerLimitBytes: 16 << 10, threadLimit: 2)
+            http: CurlClient(timeLimit: .seconds(5), responseLimitBytes: 16 << 10, threadLimit: 2)
         )
     }
 
@@ -43,14 +43,14 @@ package struct SpotNotice: Sendable {
         return moment
     }
 
-    private func send(_ request: HTTPRequest) async throws(ProviderError) -> HTTPAnswer {
+    private func send(_ request: HTTPRequest) async throws(ProviderError) -> HTTPResponse {
         var request = request
         // A proxy would return the metadata of its own machine.
         request.isDirect = true
         return try await http.call(request)
     }
 
-    private func failure(_ wanted: String, _ answer: HTTPAnswer) -> ProviderError {
+    private func failure(_ wanted: String, _ answer: HTTPResponse) -> ProviderError {
         let words = "the metadata service at \(address) gave no \(wanted) (status \(answer.status))"
         guard answer.status == 403 else { return ProviderError(.uncertain, words) }
         return ProviderError(.refused, "\(words); switch it on for this instance")

@@ -15,17 +15,17 @@ struct ExecCall {
 
     private static let prefix = ".call-"
 
-    init(_ action: String, _ machine: MachineMark) throws(ProviderError) {
+    init(_ action: String, _ machine: MachineIdentity) throws(ProviderError) {
         try machine.requireName()
         self.action = action
         arguments = [machine.name]
-        variables = ["NAME": machine.name, "TOKEN": machine.token, "OWNER": machine.owner]
+        variables = ["NAME": machine.name, "TOKEN": machine.token, "OWNER": machine.clusterID]
     }
 
-    init(listing owner: String) {
+    init(listing clusterID: String) {
         action = "list"
         arguments = []
-        variables = ["OWNER": owner]
+        variables = ["OWNER": clusterID]
     }
 
     /// Adds the variables that describe the machine.

@@ -60,28 +60,28 @@ package struct ExecProvider: Provider {
 
     package var canList: Bool { listProgram != nil }
 
-    package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
+    package func start(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
         var call = try ExecCall(launch.isWaking ? "wake" : "start", machine)
         try call.add(launch, name: machine.name)
         _ = try await run(startProgram, call)
     }
 
-    package func suspend(_ machine: MachineMark) async throws(ProviderError) {
+    package func suspend(_ machine: MachineIdentity) async throws(ProviderError) {
         _ = try await run(stopProgram, ExecCall("suspend", machine))
     }
 
-    package func destroy(_ machine: MachineMark) async throws(ProviderError) {
+    package func destroy(_ machine: MachineIdentity) async throws(ProviderError) {
         _ = try await run(stopProgram, ExecCall("destroy", machine))
     }
 
-    package func list(of owner: String) async throws(ProviderError) -> [FoundMachine] {
+    package func list(of clusterID: String) async throws(ProviderError) -> [FoundMachine] {
         // An empty answer would say that all machines are gone.
         guard let listProgram else { throw ProviderError(.refused, "there is no program `list`; name one") }
-        let result = try await run(listProgram, ExecCall(listing: owner))
+        let result = try await run(listProgram, ExecCall(listing: clusterID))
         guard result.output.count < Self.outputLimit else {
             throw ProviderError(.uncertain, "\(listProgram) printed 1 MiB or more; print one line for each machine")
         }
-        return try Self.machines(of: owner, in: result.output, from: listProgram)
+        return try Self.machines(of: clusterID, in: result.output, from: listProgram)
     }
 
     // MARK: Running
@@ -128,7 +128,7 @@ package struct ExecProvider: Provider {
     ///
     /// One invalid line fails the whole list, because a skipped machine would count as gone.
     private static func machines(
-        of owner: String,
+        of clusterID: String,
         in output: [UInt8],
         from program: String
     ) throws(ProviderError) -> [FoundMachine] {
@@ -136,7 +136,7 @@ package struct ExecProvider: Provider {
             "running": .running, "stopping": .stopping, "suspended": .suspended,
             "failed": .failed("\(program) lists it as failed"),
         ]
-        var (found, seen): ([FoundMachine], Set<MachineMark>) = ([], [])
+        var (found, seen): ([FoundMachine], Set<MachineIdentity>) = ([], [])
         for (index, bytes) in output.split(separator: 10, omittingEmptySubsequences: false).enumerated() {
             let line = String(decoding: bytes, as: UTF8.self)
             let words = line.split(whereSeparator: \.isWhitespace)
@@ -145,7 +145,7 @@ package struct ExecProvider: Provider {
                 ProviderError(.uncertain, "line \(index + 1) of \(program), '\(printable(String(line)))': \(remedy)")
             }
             guard (2...3).contains(words.count) else { throw bad("print NAME CONDITION [TOKEN]") }
-            guard MachineMark.isName(words[0]) else { throw bad("a name has only letters, digits and -") }
+            guard MachineIdentity.isName(words[0]) else { throw bad("a name has only letters, digits and -") }
             guard let condition = conditions[words[1]] else {
                 throw bad("the condition is running, stopping, suspended or failed")
             }
@@ -153,9 +153,9 @@ package struct ExecProvider: Provider {
             guard token.isEmpty || (token.utf8.count == 16 && token.allSatisfy(\.isHexDigit)) else {
                 throw bad("print the 16 digits of MACHINE_TOKEN, or no token")
             }
-            let mark = MachineMark(owner: owner, name: String(words[0]), token: String(token))
-            guard seen.insert(mark).inserted else { throw bad("print each machine once") }
-            found.append(FoundMachine(mark, condition))
+            let identity = MachineIdentity(clusterID: clusterID, name: String(words[0]), token: String(token))
+            guard seen.insert(identity).inserted else { throw bad("print each machine once") }
+            found.append(FoundMachine(identity, condition))
         }
         return found
     }

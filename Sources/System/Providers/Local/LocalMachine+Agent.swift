@@ -17,12 +17,12 @@ extension LocalMachine {
 
     /// Starts the machine's agent in its network namespace, which must already exist.
     mutating func startAgent(_ program: String, _ launch: Launch, settings: [String], after delay: Duration) throws {
-        let identity = "\(folder)/node.pem"
+        let identityFile = "\(folder)/node.pem"
         let configuration = "\(folder)/agent.yaml"
         // Keep an existing identity file, because the agent replaces the initial one with its own key.
-        if !FileSystem.exists(identity) { try FileSystem.writeAtomically(launch.identity, to: identity, mode: 0o600) }
+        if !FileSystem.exists(identityFile) { try FileSystem.writeAtomically(launch.identity, to: identityFile, mode: 0o600) }
         let text = """
-            identity: {bundle: \(jsonString(identity))}
+            identity: {bundle: \(jsonString(identityFile))}
             listen: {address: \(record.address)}
             cluster: {voter: never}
             folders: {state: \(jsonString(stateFolder)), runtime: \(jsonString(folder + "/run"))}
@@ -87,7 +87,7 @@ extension LocalMachine {
         let containers = (try? FileSystem.list("\(stateFolder)/containers")) ?? []
         let namespaces = containers.map { prefix + $0 }.filter { FileSystem.exists(NetworkNamespace.path($0)) }
         try await LocalNetwork.remove(namespaces: namespaces)
-        Mounts.removeShiftedStages(where: containers.map { prefix + $0 }.contains)
+        Mounts.removeStagedMounts(where: containers.map { prefix + $0 }.contains)
         for place in [folder, memoryFolder] { try Mounts.unmountAll(within: place) }
         try FileSystem.removeAll(memoryFolder)
         for name in try FileSystem.list(folder) where name != Self.recordName {

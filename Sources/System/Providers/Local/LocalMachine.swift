@@ -11,6 +11,7 @@ struct LocalMachine: Sendable {
     /// The machine's persistent record, which is written first and removed last so that its resources can always be
     /// found.
     struct Record: Codable, Equatable {
+        /// The cluster's ID.
         var owner: String
         var name: String
         var token: String
@@ -27,7 +28,7 @@ struct LocalMachine: Sendable {
     let folder: String
     private(set) var record: Record
 
-    var mark: MachineMark { MachineMark(owner: record.owner, name: record.name, token: record.token) }
+    var identity: MachineIdentity { MachineIdentity(clusterID: record.owner, name: record.name, token: record.token) }
     var agent: ProcessIdentity? { record.phase == .starting ? nil : record.process }
     /// The name of the machine's network namespace, cgroup and tmpfs folder.
     var title: String { "godwit-machine-\(record.id)" }
@@ -89,17 +90,17 @@ extension LocalMachine {
         try FileSystem.list(folder).compactMap { try LocalMachine(at: "\(folder)/\($0)") }
     }
 
-    static func make(_ mark: MachineMark, address: IPv4Address, in parent: String) throws -> LocalMachine {
-        let folder = "\(parent)/\(mark.name)"
+    static func make(_ identity: MachineIdentity, address: IPv4Address, in parent: String) throws -> LocalMachine {
+        let folder = "\(parent)/\(identity.name)"
         try FileSystem.createFolder(folder, mode: 0o700)
         // Refuse a folder with unrelated files, which would be deleted with the machine.
         guard try FileSystem.list(folder).allSatisfy({ $0.hasPrefix(recordName) }) else {
             throw ProviderError(.refused, "\(folder) holds files that are not a machine's; move them away")
         }
         let record = Record(
-            owner: mark.owner,
-            name: mark.name,
-            token: mark.token,
+            owner: identity.clusterID,
+            name: identity.name,
+            token: identity.token,
             id: hexDigits(.random(in: .min ... .max), count: 12),
             address: address,
             phase: .starting,

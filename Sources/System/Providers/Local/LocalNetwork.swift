@@ -97,7 +97,7 @@ struct LocalNetwork {
         )
         if result.isSuccess { return result.outputText }
         let asked = lines.joined(separator: "; ")
-        let answer = printable(result.complaint)
+        let answer = printable(result.errorMessage)
         throw ProviderError(.uncertain, "ip, which needs root, ended with \(result.exit): \(answer) (\(asked))")
     }
 }

@@ -15,8 +15,8 @@ package struct LocalProvider: Provider {
     package static var ownProgram: String {
         let path = FileSystem.linkTarget("/proc/self/exe") ?? "/proc/self/exe"
         // The kernel appends this to the path of a file that an upgrade has replaced.
-        let mark = " (deleted)"
-        return path.hasSuffix(mark) ? String(path.dropLast(mark.count)) : path
+        let suffix = " (deleted)"
+        return path.hasSuffix(suffix) ? String(path.dropLast(suffix.count)) : path
     }
 
     private let folder: String
@@ -45,7 +45,7 @@ package struct LocalProvider: Provider {
         self.settings = settings
     }
 
-    package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
+    package func start(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
         let delay = try Self.bootDelay(of: launch)
         // The agent's own program needs no check: whoever can change it already controls the agent.
         if program != Self.ownProgram, let objection = Programs.objection(toProgram: program) {
@@ -53,7 +53,7 @@ package struct LocalProvider: Provider {
         }
         try await change(machine) { found, folder in
             if let found {
-                guard found.mark == machine, found.record.phase != .removing else {
+                guard found.identity == machine, found.record.phase != .removing else {
                     throw ProviderError(.refused, "another machine \(machine.name) is still there; destroy it first")
                 }
                 if found.record.phase == .running {
@@ -75,26 +75,26 @@ package struct LocalProvider: Provider {
         }
     }
 
-    package func suspend(_ machine: MachineMark) async throws(ProviderError) {
+    package func suspend(_ machine: MachineIdentity) async throws(ProviderError) {
         try await change(machine) { found, _ in
-            guard let found, found.mark == machine, ![.suspended, .removing].contains(found.record.phase) else {
+            guard let found, found.identity == machine, ![.suspended, .removing].contains(found.record.phase) else {
                 return
             }
             try await suspend(found)
         }
     }
 
-    package func destroy(_ machine: MachineMark) async throws(ProviderError) {
+    package func destroy(_ machine: MachineIdentity) async throws(ProviderError) {
         try await change(machine) { found, folder in
-            if let found, found.mark == machine { try await remove(found, from: folder) }
+            if let found, found.identity == machine { try await remove(found, from: folder) }
         }
     }
 
-    package func list(of owner: String) async throws(ProviderError) -> [FoundMachine] {
+    package func list(of clusterID: String) async throws(ProviderError) -> [FoundMachine] {
         guard FileSystem.exists(folder) else { return [] }
         do {
-            return try LocalMachine.all(in: folder).filter { $0.mark.owner == owner }.map {
-                FoundMachine($0.mark, $0.condition)
+            return try LocalMachine.all(in: folder).filter { $0.identity.clusterID == clusterID }.map {
+                FoundMachine($0.identity, $0.condition)
             }
         } catch {
             throw ProviderError(.uncertain, "\(error)")
@@ -104,14 +104,14 @@ package struct LocalProvider: Provider {
     /// Destroys all machines in its folder, whoever owns them.
     package func destroyAll() async throws {
         guard FileSystem.exists(folder) else { return }
-        for machine in try LocalMachine.all(in: folder) { try await destroy(machine.mark) }
+        for machine in try LocalMachine.all(in: folder) { try await destroy(machine.identity) }
     }
 
     // MARK: Steps
 
     /// Runs `body` under the machine's lock, passing the machine (if it exists) and the provider's folder.
     private func change(
-        _ machine: MachineMark,
+        _ machine: MachineIdentity,
         _ body: @escaping @Sendable (LocalMachine?, _ folder: String) async throws -> Void
     ) async throws(ProviderError) {
         try machine.requireName()
@@ -130,7 +130,7 @@ package struct LocalProvider: Provider {
     }
 
     /// Gives a new machine its address and its folder.
-    private func make(_ machine: MachineMark, in folder: String) async throws -> LocalMachine {
+    private func make(_ machine: MachineIdentity, in folder: String) async throws -> LocalMachine {
         try await LocalLock.holding(LocalLock.network, in: folder) {
             let used = try LocalMachine.all(in: folder).map(\.record.address) + network(in: folder).reserved
             guard let address = NodeNetwork(subnet: subnet, range: range).lowestFree(except: Set(used)) else {

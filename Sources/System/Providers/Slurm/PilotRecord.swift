@@ -16,7 +16,7 @@ struct PilotRecord: Codable, Equatable, Sendable {
     }
 
     /// How long an unanswered submission may still reach the batch system.
-    static let settlingTime = Duration.seconds(180)
+    static let visibilityDelay = Duration.seconds(180)
 
     /// The time when `sbatch` returned a job ID or, until then, when it was started.
     var since: Timestamp
@@ -30,7 +30,7 @@ struct PilotRecord: Codable, Equatable, Sendable {
     /// `jobs` are the batch jobs with the pilot's token, from a listing that started at `listed`.
     func verdict(on jobs: [BatchJob], listed: Timestamp) -> Verdict {
         let live = jobs.filter { !$0.state.isFinal }
-        let isListConclusive = !jobs.isEmpty || listed > since + (id == nil ? Self.settlingTime : .zero)
+        let isListConclusive = !jobs.isEmpty || listed > since + (id == nil ? Self.visibilityDelay : .zero)
         if isCancelled {
             guard live.isEmpty else {
                 return Verdict(condition: .stopping, cancellations: live.filter { $0.state != .ending }.map(\.id))
@@ -63,11 +63,11 @@ struct PilotRecord: Codable, Equatable, Sendable {
     }
 }
 
-extension MachineMark {
+extension MachineIdentity {
     private static let batchPrefix = "pilot:"
 
     /// The token that identifies the pilot's batch job and names its folder.
-    var batchToken: String { "\(Self.batchPrefix)\(owner):\(name):\(token)" }
+    var batchToken: String { "\(Self.batchPrefix)\(clusterID):\(name):\(token)" }
 
     /// Parses a batch job's token; returns nil if the job is not a pilot.
     init?(batchToken: String) {
@@ -75,6 +75,6 @@ extension MachineMark {
         guard batchToken.hasPrefix(Self.batchPrefix), parts.count == 3, parts.allSatisfy(Self.isName) else {
             return nil
         }
-        self.init(owner: parts[0], name: parts[1], token: parts[2])
+        self.init(clusterID: parts[0], name: parts[1], token: parts[2])
     }
 }

@@ -33,7 +33,7 @@ package actor SlurmProvider: Provider {
         self.now = now
     }
 
-    package func start(_ machine: MachineMark, _ launch: Launch) async throws(ProviderError) {
+    package func start(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
         let own = try folder(of: machine)
         guard let timeLimit = launch.timeLimit else {
             throw ProviderError(
@@ -57,7 +57,7 @@ package actor SlurmProvider: Provider {
             bestEffort("remove a pilot's folder") { try FileSystem.removeAll(own) }
             throw ProviderError(.refused, "\(error)")
         }
-        withoutPilots.remove(machine.owner)
+        withoutPilots.remove(machine.clusterID)
         do {
             let id = try await queue.commands.submit(request)
             // The pilot may have been cancelled meanwhile. If storing the ID fails, the job is still found by its
@@ -74,11 +74,11 @@ package actor SlurmProvider: Provider {
         }
     }
 
-    package func suspend(_ machine: MachineMark) async throws(ProviderError) {
+    package func suspend(_ machine: MachineIdentity) async throws(ProviderError) {
         throw ProviderError(.refused, "a pilot cannot be suspended; set its class with --no-suspend")
     }
 
-    package func destroy(_ machine: MachineMark) async throws(ProviderError) {
+    package func destroy(_ machine: MachineIdentity) async throws(ProviderError) {
         let own = try folder(of: machine)
         // A pilot without a record may be an orphan, which the next listing finds by its token and cancels.
         var record = record(of: machine) ?? PilotRecord(since: .epoch)
@@ -91,33 +91,33 @@ package actor SlurmProvider: Provider {
             // A full disk must not keep a pilot running.
             guard record.id != nil else { throw ProviderError(.uncertain, "\(error)") }
         }
-        withoutPilots.remove(machine.owner)
+        withoutPilots.remove(machine.clusterID)
         guard let id = record.id else { return }
         do { try await queue.commands.cancel(id) } catch { throw ProviderError(.uncertain, error.description) }
     }
 
-    package func list(of owner: String) async throws(ProviderError) -> [FoundMachine] {
-        guard !withoutPilots.contains(owner) else { return [] }
+    package func list(of clusterID: String) async throws(ProviderError) -> [FoundMachine] {
+        guard !withoutPilots.contains(clusterID) else { return [] }
         let listing: BatchQueue.Listing
         do { listing = try await queue.listing() } catch { throw ProviderError(.uncertain, error.description) }
         let live = listing.jobs.filter { $0.value.contains { !$0.state.isFinal } }.keys
         let tokens = Set(((try? FileSystem.list(folder)) ?? []) + live).sorted()
-        let marks = tokens.compactMap(MachineMark.init(batchToken:)).filter { $0.owner == owner }
-        if marks.isEmpty { withoutPilots.insert(owner) }
+        let identities = tokens.compactMap(MachineIdentity.init(batchToken:)).filter { $0.clusterID == clusterID }
+        if identities.isEmpty { withoutPilots.insert(clusterID) }
         var (found, cancellations): ([FoundMachine], [String]) = ([], [])
-        for mark in marks {
-            let verdict = (record(of: mark) ?? PilotRecord(since: .epoch)).verdict(
-                on: listing.jobs[mark.batchToken] ?? [],
+        for identity in identities {
+            let verdict = (record(of: identity) ?? PilotRecord(since: .epoch)).verdict(
+                on: listing.jobs[identity.batchToken] ?? [],
                 listed: listing.began
             )
             cancellations += verdict.cancellations
             if verdict.isForgotten {
-                bestEffort("remove a pilot's folder") { try FileSystem.removeAll(folder(of: mark)) }
+                bestEffort("remove a pilot's folder") { try FileSystem.removeAll(folder(of: identity)) }
             }
             if case .failed(let why) = verdict.condition {
-                found.append(FoundMachine(mark, .failed(why + lastWords(of: mark))))
+                found.append(FoundMachine(identity, .failed(why + lastWords(of: identity))))
             } else if let condition = verdict.condition {
-                found.append(FoundMachine(mark, condition))
+                found.append(FoundMachine(identity, condition))
             }
         }
         guard !cancellations.isEmpty, handled != listing.began else { return found }
@@ -129,28 +129,28 @@ package actor SlurmProvider: Provider {
 
     // MARK: Files
 
-    private func folder(of machine: MachineMark) throws(ProviderError) -> String {
-        guard MachineMark(batchToken: machine.batchToken) == machine else {
+    private func folder(of machine: MachineIdentity) throws(ProviderError) -> String {
+        guard MachineIdentity(batchToken: machine.batchToken) == machine else {
             throw ProviderError(.refused, "'\(printable(machine.name))' cannot name a pilot; use a DNS label")
         }
         return "\(folder)/\(machine.batchToken)"
     }
 
     /// The path of a pilot's log, which is kept until the next pilot of that name is submitted.
-    private func log(of machine: MachineMark) -> String { "\(folder)/\(machine.name).log" }
+    private func log(of machine: MachineIdentity) -> String { "\(folder)/\(machine.name).log" }
 
-    private func lastWords(of machine: MachineMark) -> String {
+    private func lastWords(of machine: MachineIdentity) -> String {
         let path = log(of: machine)
         guard FileSystem.exists(path) else { return "" }
         let line = Programs.lastLine(of: (try? FileSystem.read(path)) ?? [])
         return "; see \(path)" + (line.isEmpty ? "" : ": \(line)")
     }
 
-    private func record(of machine: MachineMark) -> PilotRecord? {
+    private func record(of machine: MachineIdentity) -> PilotRecord? {
         try? JSONDecoder().decode(PilotRecord.self, from: Data(FileSystem.read("\(folder(of: machine))/record")))
     }
 
-    private func store(_ record: PilotRecord, of machine: MachineMark) throws {
+    private func store(_ record: PilotRecord, of machine: MachineIdentity) throws {
         let text = String(decoding: try JSONEncoder().encode(record), as: UTF8.self)
         try FileSystem.writeAtomically(text, to: "\(folder(of: machine))/record", mode: 0o600)
     }

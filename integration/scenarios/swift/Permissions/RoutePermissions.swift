@@ -149,7 +149,7 @@ struct RoutePermissions {
         }
     }
 
-    private func send(_ route: String, _ body: String?, as client: Client) async throws -> HTTPAnswer {
+    private func send(_ route: String, _ body: String?, as client: Client) async throws -> HTTPResponse {
         let parts = route.split { "{}".contains($0) }.enumerated().map { index, part in
             index.isMultiple(of: 2) ? part : ["generation", "number"].contains(part) ? "1" : "none"
         }
@@ -157,7 +157,7 @@ struct RoutePermissions {
         var request = HTTPRequest(String(words[0]), client.url + words[1], headers: client.headers, body: body)
         request.isDirect = true
         // A stream may never end, so it is read up to its first event.
-        let received = Mutex<HTTPAnswer?>(nil)
+        let received = Mutex<HTTPResponse?>(nil)
         request.sink = { head, bytes in
             received.withLock { answer in
                 answer = answer ?? head

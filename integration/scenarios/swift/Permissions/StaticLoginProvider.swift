@@ -49,7 +49,7 @@ struct StaticLoginProvider {
     private func openssl(_ line: String) async throws -> [UInt8] {
         let command = ProgramCommand("openssl", line.split(separator: " ").map(String.init), workingDirectory: folder)
         let result = try await ProcessRunner.run(command, timeout: .seconds(60))
-        try expect(result.isSuccess, "`openssl \(line)` failed: \(result.complaint)")
+        try expect(result.isSuccess, "`openssl \(line)` failed: \(result.errorMessage)")
         return result.output
     }
 }

@@ -130,7 +130,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     /// Moves the processes that outlive the agent out of its systemd service.
     package func releaseHelpers() {
-        do { try runtime.slice?.takeHelpersOfService() } catch {
+        do { try runtime.slice?.moveHelpersOutOfService() } catch {
             logger.warning("helpers.move.failed", metadata: ["error": "\(error)"])
         }
     }
@@ -212,7 +212,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.cpuAllocation = plan.allocation
         request.cpuLimit = plan.cpuLimit
         request.memoryLimit = plan.memoryLimit ?? plan.memoryShare
-        request.killOrder = MemoryKillOrder(plan.specification, memoryLimit: plan.memoryLimit)
+        request.killOrder = OOMPriority(plan.specification, memoryLimit: plan.memoryLimit)
         request.network = try network(of: plan)
         request.isolation = plan.isolation
         request.isFenced = plan.isFenced
@@ -284,7 +284,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.cpuAllocation = plan.allocation
         request.cpuLimit = plan.cpuLimit
         request.memoryLimit = plan.memoryLimit
-        request.killOrder = MemoryKillOrder(plan.specification, memoryLimit: plan.memoryLimit)
+        request.killOrder = OOMPriority(plan.specification, memoryLimit: plan.memoryLimit)
         request.stopSignal = plan.specification.container.stopSignal
         request.network = try network(of: plan)
         request.isolation = plan.isolation
