@@ -24,7 +24,7 @@ struct RestoreHandler: Sendable {
             let name = record.specification.name
             throw RPCFailure(
                 .unavailable,
-                "no checkpoint was taken of '\(name)': node \(holder), where it is, does not answer"
+                "no checkpoint was taken of '\(name)': its node \(holder) does not answer"
             )
         }
         let previousGeneration = record.lastGeneration
