@@ -29,7 +29,7 @@ package struct PeerRaftLink: RaftLink {
         for receiver in order { peers.send(byReceiver[receiver] ?? [], to: receiver) }
     }
 
-    package func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> LogPosition {
+    package func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> RaftLogPosition {
         guard let node = node(leader) else { throw .notAppended("the node of the leader, member \(leader), is not known") }
         let answer: ProposeAnswer
         do { answer = try await peers.propose(proposals, to: node, timeout: timeout) } catch {
@@ -39,7 +39,7 @@ package struct PeerRaftLink: RaftLink {
             throw .unknown("\(node) has not answered: \(error)")
         }
         switch answer {
-        case .appended(let term, let index): return LogPosition(term: term, lastIndex: index)
+        case .appended(let term, let index): return RaftLogPosition(term: term, lastIndex: index)
         case .notLeader(let other, _):
             throw .notAppended(other.map { "\(node) does not lead, \($0) does" } ?? "\(node) does not lead")
         }
@@ -57,7 +57,7 @@ package final class LateBoundRaftLink: RaftLink {
 
     package func send(_ messages: [Raft.Message]) { link.withLock { $0 }?.send(messages) }
 
-    package func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> LogPosition {
+    package func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> RaftLogPosition {
         guard let link = link.withLock({ $0 }) else { throw .notAppended("this agent is just starting") }
         return try await link.propose(proposals, to: leader)
     }

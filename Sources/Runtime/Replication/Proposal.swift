@@ -79,7 +79,7 @@ final class ProposalWaiter {
     var deadline: ContinuousClock.Instant
     var outcomes: [Outcome] = []
     /// The commands' position in the log, once the leader has reported it.
-    var position: LogPosition?
+    var position: RaftLogPosition?
     private var continuation: CheckedContinuation<[Outcome], any Error>?
 
     init(

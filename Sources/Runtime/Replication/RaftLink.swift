@@ -8,13 +8,13 @@ package protocol RaftLink: Sendable {
     /// Forwards proposals to the leader, which appends them in order and then replies.
     ///
     /// - Throws: ``ForwardingError``.
-    func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> LogPosition
+    func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> RaftLogPosition
 }
 
 /// The position of proposals in the log.
 ///
 /// They are committed if the entry applied at that index has this term, and lost otherwise.
-package struct LogPosition: Sendable, Equatable {
+package struct RaftLogPosition: Sendable, Equatable {
     /// The leader's term when it appended them.
     package var term: UInt64
     /// The index of the last proposal.
@@ -38,7 +38,7 @@ package enum ForwardingError: Error, Sendable, Equatable {
 package struct NoLink: RaftLink {
     package func send(_ messages: [Raft.Message]) {}
 
-    package func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> LogPosition {
+    package func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> RaftLogPosition {
         throw .notAppended("this agent has no link to other agents")
     }
 }

@@ -27,7 +27,7 @@ extension Replica {
         of other: NodeID,
         site: SiteID,
         role: NodeRole
-    ) throws(Refusal) -> LogPosition? {
+    ) throws(Refusal) -> RaftLogPosition? {
         guard node.isLeader else { return nil }
         let isTrusted = !state.mayUse(.attributedCommands) || votes(other)
         let admitted = isTrusted ? proposals : try attributed(proposals, to: other, site, role)

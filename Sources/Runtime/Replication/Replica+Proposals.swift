@@ -143,7 +143,7 @@ extension Replica {
         let receipt = try node.propose(entries(of: encoded), now: clock())
         guard case .appended(let term, let range) = receipt else { throw LostProposal(outcomes: []) }
         return try await applied(numbers, deadline) { waiter in
-            waiter.position = LogPosition(term: term.rawValue, lastIndex: range.upperBound - 1)
+            waiter.position = RaftLogPosition(term: term.rawValue, lastIndex: range.upperBound - 1)
             pumpUnlessWriting()
         }
     }
@@ -192,13 +192,13 @@ extension Replica {
     }
 
     /// Answers a forwarded proposal: appends it when this member leads.
-    package func take(_ proposals: [[UInt8]]) throws(ForwardingError) -> LogPosition {
+    package func take(_ proposals: [[UInt8]]) throws(ForwardingError) -> RaftLogPosition {
         do {
             guard case .appended(let term, let range) = try node.propose(entries(of: proposals), now: clock()) else {
                 throw ForwardingError.notAppended("this agent does not lead")
             }
             pumpUnlessWriting()
-            return LogPosition(term: term.rawValue, lastIndex: range.upperBound - 1)
+            return RaftLogPosition(term: term.rawValue, lastIndex: range.upperBound - 1)
         } catch let error as ForwardingError {
             throw error
         } catch {
