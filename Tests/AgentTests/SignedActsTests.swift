@@ -46,8 +46,8 @@ struct SignedActsTests {
             (ofWorker, "godwit access relax signed-requests"), (try signed(by: bo), "signed by user bo"),
             (try signed(.nodeUndrain), "does not match"), (changed, "does not match"),
             (try signed(by: foreign), "does not match"),
-            (try signed(at: PeersBench.now - .seconds(301)), "Set the clock"),
-            (try signed(at: Timestamp(rawValue: .max)), "Set the clock"),
+            (try signed(at: PeersBench.now - .seconds(301)), "Correct the clock"),
+            (try signed(at: Timestamp(rawValue: .max)), "Correct the clock"),
         ]
         try await RightsBench.with { rights in
             for (payload, words) in rows {
@@ -89,7 +89,7 @@ struct SignedActsTests {
             #expect(await rights.pass(cordon, once, to: next) == nil)
             #expect(await next.replica.state.node(rights.worker.node)?.isCordoned == false)
             #expect(
-                await rights.pass(Method.jobCancel.facts, cancel, to: next)?.message.contains("counts once") == true
+                await rights.pass(Method.jobCancel.facts, cancel, to: next)?.message.contains("only once") == true
             )
         }
     }

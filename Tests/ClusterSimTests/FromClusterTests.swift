@@ -65,7 +65,7 @@ struct FromClusterTests {
         cluster.answers["job show farg6ki7b7qc"] = nil
         let forgotten = try cluster.trace()
         #expect(needs(forgotten).contains("plain#11 0.5 64 0 lab"))
-        #expect(forgotten.notes.last?.hasSuffix("name and user does: 1.") == true)
+        #expect(forgotten.notes.last?.hasSuffix("same name and user: 1.") == true)
         let brief = try cluster.trace(last: 86400, questions: 1)
         let counts = brief.notes.map { String($0.split(separator: " ").last ?? "") }
         #expect(counts == ["8.", "2.", "1.", "1.", "7.", "remembers."], "\(brief.notes)")
@@ -98,7 +98,7 @@ struct FromClusterTests {
     }
 
     @Test(arguments: [
-        ("{}", "give a longer --since"), (#"{"jobs":[{"id":7}]}"#, "`godwit job list --all` prints cannot be read"),
+        ("{}", "give a longer --since"), (#"{"jobs":[{"id":7}]}"#, "`godwit job list --all` cannot be read"),
         (
             #"{"jobs":[{"id":"a","name":"b","submittedUnixSeconds":1e99,"startedUnixSeconds":1,"endedUnixSeconds":2}]}"#,
             "job b has impossible times"

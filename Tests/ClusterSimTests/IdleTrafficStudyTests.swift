@@ -17,7 +17,7 @@ struct IdleTrafficStudyTests {
     }
 
     @Test func `A leader that takes a pause for silence is found out`() {
-        #expect(study(8, bugs: .countsPauseAsSilence).violations.first?.hasPrefix("rest: the leader doubts") == true)
+        #expect(study(8, bugs: .countsPauseAsSilence).violations.first?.hasPrefix("rest: the leader suspects") == true)
     }
 
     @Test func `Every invariant holds when faults hit a quiescent cluster`() {

@@ -21,7 +21,7 @@ struct UserRequestTests {
         bench.apply(command)
         bench.state = try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(bench.state))
         #expect(bench.state.audit.last?.origin?.address == "::1")
-        #expect(bench.refusal(command)?.message.contains("counts once") == true)
+        #expect(bench.refusal(command)?.message.contains("only once") == true)
     }
 
     @Test func aRefusedRequestChangesNothing() {

@@ -279,7 +279,7 @@ struct PeersConnectionTests {
                 let _: WireRaftReceipt = try await client.call(.raft, delivery, timeout: Self.wait)
             }
             #expect(stolen?.code == .forbidden)
-            #expect(stolen?.message.contains("node c speaks for Raft member 1, which is node a") == true)
+            #expect(stolen?.message.contains("node c claims Raft member ID 1, which belongs to node a") == true)
             delivery.fromMember = 0
             let nameless = await failure {
                 let _: WireRaftReceipt = try await client.call(.raft, delivery, timeout: Self.wait)

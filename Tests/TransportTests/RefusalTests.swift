@@ -163,7 +163,7 @@ struct RefusalTests {
             try await raw.send(Array(frames.joined()))
             let failure = try goodbye(await raw.readToEnd())
             #expect(failure?.code == .invalid)
-            #expect(failure?.message.hasPrefix("\(what) has no place here") == true)
+            #expect(failure?.message.hasPrefix("\(what) was not expected") == true)
         }
     }
 

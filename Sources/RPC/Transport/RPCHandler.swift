@@ -14,8 +14,8 @@ package protocol RPCHandler: Sendable {
 
     /// Answers a cheap call on the event loop, without a task; nil hands it to `handle`.
     ///
-    /// - Returns: the reply message's bytes. It must take microseconds and never wait: all connections of the loop wait
-    ///   with it.
+    /// - Returns: the encoded reply. The method must not block, because that would stall every connection on the
+    ///   event loop.
     func answerInline(_ request: RPCRequest) -> ByteBuffer?
 
     /// Whether the reply of `answerInline` may be deferred and batched with others.
@@ -67,7 +67,7 @@ package struct RPCRequest: Sendable {
         } catch {
             throw RPCFailure(
                 .invalid,
-                "the request is not a \(Request.protoMessageName) message: the client's version does not fit, upgrade the older side"
+                "the request is not a \(Request.protoMessageName) message: the client's version is incompatible; upgrade the older side"
             )
         }
     }
@@ -93,7 +93,7 @@ package protocol RPCSink: Sendable {
 
     /// Sends one streamed reply, with backpressure.
     ///
-    /// - Throws: `CancellationError` when nobody reads any more.
+    /// - Throws: `CancellationError` if the caller has stopped reading.
     func send(_ bytes: ByteBuffer) async throws
 }
 
@@ -153,7 +153,7 @@ package final class RPCCall: Sendable {
     ///
     /// Waits for flow-control credit from the caller, so a slow reader slows the handler down.
     ///
-    /// - Throws: `CancellationError` when nobody reads any more.
+    /// - Throws: `CancellationError` if the caller has stopped reading.
     package func send(_ message: some Message) async throws {
         hasReplied.withLock { $0 = true }
         try await sink.send(ByteBuffer(message: message))

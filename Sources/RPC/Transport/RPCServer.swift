@@ -150,7 +150,7 @@ package final class RPCServer: Sendable {
         } catch let error as IOError where error.errnoCode == EADDRINUSE {
             throw RPCFailure(
                 .unavailable,
-                "cannot listen on \(host) port \(port): another program does already; stop it, or configure another port"
+                "cannot listen on \(host) port \(port): the address is in use; stop the program that uses it, or configure another port"
             )
         } catch let error as IOError where error.errnoCode == EADDRNOTAVAIL {
             throw RPCFailure(

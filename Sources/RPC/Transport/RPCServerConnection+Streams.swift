@@ -65,14 +65,14 @@ extension RPCServerConnection {
         if streams.count >= limits.maximumStreamsPerConnection {
             return RPCFailure(
                 .exhausted,
-                "\(streams.count) calls are in progress on this connection, the most that this agent takes: wait for one to end",
+                "\(streams.count) calls are in progress on this connection, which is this agent's limit: wait for one to end",
                 wasNotBegun: true
             )
         }
         if isBidirectional, inboxes.count >= limits.maximumExchangesPerConnection {
             return RPCFailure(
                 .exhausted,
-                "\(inboxes.count) calls stream both ways on this connection, the most that this agent takes:"
+                "\(inboxes.count) bidirectional calls are open on this connection, which is this agent's limit:"
                     + " wait for one to end",
                 wasNotBegun: true
             )
@@ -133,7 +133,7 @@ extension RPCServerConnection {
         }
     }
 
-    // MARK: What tasks tell
+    // MARK: Events from handler tasks
 
     func receive(_ events: [ServerEvent]) {
         for event in events {
@@ -181,7 +181,7 @@ extension RPCServerConnection {
         streams[stream]?.waiting.append((bytes, continuation))
         queuedByteCount += bytes.readableBytes
         sendWaiting(stream)
-        if queuedByteCount > limits.maximumHeldBytes { disconnectSlowReader("\(queuedByteCount) bytes wait for it") }
+        if queuedByteCount > limits.maximumHeldBytes { disconnectSlowReader("\(queuedByteCount) bytes are queued for it") }
     }
 
     /// Sends queued messages while the stream has credit and the connection is writable.
@@ -285,7 +285,7 @@ extension RPCServerConnection {
                 stream,
                 RPCFailure(
                     .deadlineExceeded,
-                    "the agent did not finish in the time that the caller gave: allow more time, or look at the agent's load"
+                    "the agent did not finish within the caller's timeout: allow more time, or look at the agent's load"
                 )
             )
         }

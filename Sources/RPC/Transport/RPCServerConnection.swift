@@ -54,7 +54,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         limits = server.configuration.limits
     }
 
-    // MARK: Life
+    // MARK: Lifecycle
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
@@ -162,7 +162,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
                 RPCFailure(
                     .invalid,
                     "the connection carries something that is not a frame of the Godwit protocol (\(error)):"
-                        + " use a `godwit` command that fits this agent's version"
+                        + " use a `godwit` command that is compatible with this agent's version"
                 )
             )
         }
@@ -197,7 +197,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         } else if slowReaderCheck == nil {
             slowReaderCheck = context.eventLoop.assumeIsolated().scheduleTask(in: limits.slowReaderTimeout) {
                 [weak self] in
-                self?.disconnectSlowReader("it took nothing for \(self?.limits.slowReaderTimeout.seconds ?? 0) s")
+                self?.disconnectSlowReader("it read nothing for \(self?.limits.slowReaderTimeout.seconds ?? 0) s")
             }
         }
         context.fireChannelWritabilityChanged()
@@ -246,7 +246,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
     }
 
     func refuse(unexpected frame: String) {
-        refuse(RPCFailure(.invalid, "\(frame) has no place here: the client does not follow the Godwit protocol"))
+        refuse(RPCFailure(.invalid, "\(frame) was not expected: the client does not follow the Godwit protocol"))
     }
 
     private func receiveHello(_ peer: PeerIdentity, _ payload: ByteBuffer) {
@@ -289,7 +289,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         scheduleIdleCheck()
     }
 
-    // MARK: End
+    // MARK: Closing
 
     /// Closes the connection when nobody has used it for the idle time.
     private func scheduleIdleCheck() {

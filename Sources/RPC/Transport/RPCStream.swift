@@ -29,7 +29,7 @@ package struct RPCStream<Reply: Message>: AsyncSequence, Sendable {
             } catch {
                 throw RPCFailure(
                     .internal,
-                    "the agent sent something that is not a \(Reply.protoMessageName) message: the versions do not fit, upgrade the older side"
+                    "the agent sent something that is not a \(Reply.protoMessageName) message: the versions are incompatible; upgrade the older side"
                 )
             }
         }

@@ -55,7 +55,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         self.respond = respond
     }
 
-    // MARK: Life of the channel
+    // MARK: Channel lifecycle
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context

@@ -67,7 +67,7 @@ package struct Authenticator: Authenticating {
 
     package var auditsOnLeader: Bool { get async { await replica.mayUse(.attributedCommands) } }
 
-    // MARK: Who calls
+    // MARK: Authentication
 
     package func admit(owned request: RPCRequest) async throws {
         let caller = try request.callingNode()
@@ -97,10 +97,10 @@ package struct Authenticator: Authenticating {
         if sender.owner != nil {
             // An owned node's assertions are never trusted, and it must not be able to replay another user's signature.
             guard named.node == nil, named.mayCall(sender) else {
-                throw RPCFailure(.forbidden, "node \(agent) passes on only its owner's requests", wasNotBegun: true)
+                throw RPCFailure(.forbidden, "node \(agent) may forward only its owner's requests", wasNotBegun: true)
             }
             do { return (named, .signature(try stamp(of: request), through: agent)) } catch {
-                let message = "node \(agent) passed this on for \(named) without proof: \(error.text)"
+                let message = "node \(agent) forwarded the request of \(named) without a valid signature: \(error.text)"
                 throw RPCFailure(.forbidden, message, wasNotBegun: true)
             }
         }
@@ -115,14 +115,14 @@ package struct Authenticator: Authenticating {
             // Where an assertion suffices, so does an unverifiable signature: the agent could have omitted it.
             if allowsUnsigned, !error.isFinal { return (named, .assertion(of: agent)) }
             guard method.right == .user(.read), method.scope != .output, !error.isFinal else {
-                throw RPCFailure(.forbidden, "node \(agent) passed this on for \(named) without proof: \(error.text)")
+                throw RPCFailure(.forbidden, "node \(agent) forwarded the request of \(named) without a valid signature: \(error.text)")
             }
             // A non-voter's assertion gives no access to private jobs. The agent that the user contacted answers
             // instead.
             if await replica.state.visibility(for: named.viewer).isRestricted {
                 throw RPCFailure(
                     .forbidden,
-                    "node \(agent) passed this on for \(named) without proof: \(error.text)",
+                    "node \(agent) forwarded the request of \(named) without a valid signature: \(error.text)",
                     wasNotBegun: true
                 )
             }
@@ -169,7 +169,7 @@ package struct Authenticator: Authenticating {
         guard let signed = SignedRequest(request) else {
             throw Unauthenticated(
                 text:
-                    "it is not signed. Upgrade the program that asks, or let it ask the leader, which `godwit status` names; "
+                    "it is not signed. Upgrade the client, or connect it to the leader, which `godwit status` names; "
                     + "an administrator can allow it with `godwit access relax signed-requests`"
             )
         }
@@ -191,13 +191,13 @@ package struct Authenticator: Authenticating {
         guard (moment - RequestStamp.tolerance...moment + RequestStamp.tolerance).contains(signed.time) else {
             throw Unauthenticated(
                 text: "it was not signed within \(RequestStamp.tolerance.text) of \(moment), the time on node \(node). "
-                    + "Set the clock that is wrong, or ask the leader, which `godwit status` names"
+                    + "Correct the clock that is wrong, or ask the leader, which `godwit status` names"
             )
         }
         return RequestStamp(time: signed.time, nonce: signed.nonce)
     }
 
-    // MARK: The record
+    // MARK: Audit log
 
     package func record(
         _ request: RPCRequest,

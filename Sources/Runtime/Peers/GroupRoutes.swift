@@ -87,7 +87,7 @@ package struct GroupRoutes: Sendable {
         if let owner = directory.node(of: member), owner != node {
             throw RPCFailure(
                 .forbidden,
-                "node \(node) speaks for Raft member \(member), which is node \(owner): if its disk was copied from there, remove the state "
+                "node \(node) claims Raft member ID \(member), which belongs to node \(owner): if its disk was copied from there, remove the state "
                     + "folder of node \(node), and it joins as a new member"
             )
         }

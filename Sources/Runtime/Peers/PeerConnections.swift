@@ -252,7 +252,7 @@ package final class PeerConnections: PeerLink {
             if client.peer.node == node {
                 throw RPCFailure(
                     .invalid,
-                    "what answers at \(address.text()) is this agent itself: name another agent of the cluster to join"
+                    "the peer at \(address.text()) is this agent itself: name another agent of the cluster to join"
                 )
             }
             let signed = try SignedRequest.sign(payload, of: method.number, by: context.tls())
@@ -294,11 +294,11 @@ package final class PeerConnections: PeerLink {
         )
     }
 
-    // MARK: End
+    // MARK: Closing
 
     /// Closes the connections to peers whose certificates match, so that the next handshake verifies them again.
     ///
-    /// - Returns: how many there were.
+    /// - Returns: the number of closed connections.
     package func disconnect(where condition: (CertificateSummary) -> Bool) async -> Int {
         let clients = connections.withLock { $0?.values.compactMap(\.openClient) ?? [] }
         let ended = clients.filter { $0.certificate.map(condition) ?? false }

@@ -21,8 +21,8 @@ extension PeerContext {
                 await client.close()
                 throw RPCFailure(
                     .unavailable,
-                    "what answers at \(address?.text() ?? "its link") is \(client.peer), not node \(node): correct "
-                        + "`cluster.advertise` of node \(node), or look who else uses its address"
+                    "the peer at \(address?.text() ?? "its link") is \(client.peer), not node \(node): correct "
+                        + "`cluster.advertise` of node \(node), or check what else uses its address"
                 )
             }
             return client
@@ -42,7 +42,7 @@ extension PeerContext {
             await client.close()
             throw RPCFailure(
                 .forbidden,
-                "\(address.text()) is \(client.peer), whose word does not count: name another agent"
+                "\(address.text()) is \(client.peer), which is a user-owned node and is not trusted: name another agent"
             )
         }
         guard let routes else { return try await attempt(.direct(within: nil)) }

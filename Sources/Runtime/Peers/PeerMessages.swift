@@ -175,7 +175,7 @@ extension ProposeAnswer {
             guard wire.terms.count == commandCount else {
                 throw RPCFailure(
                     .internal,
-                    "the leader sent \(wire.terms.count) terms of \(commandCount) commands: upgrade the older agent"
+                    "the leader sent \(wire.terms.count) terms for \(commandCount) commands: upgrade the older agent"
                 )
             }
             let term = wire.terms.first?.prefix(8).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
@@ -212,7 +212,7 @@ extension JoinRequest {
             throw RPCFailure(
                 .invalid,
                 "the request to join has more than \(limits.count) labels, or one of more than \(limits.byteCount) bytes: the two agents' "
-                    + "versions do not fit, upgrade the older one"
+                    + "versions are incompatible; upgrade the older one"
             )
         }
         self.init(
@@ -224,6 +224,7 @@ extension JoinRequest {
             version: String(wire.version.prefix(64)),
             labels: wire.labels
         )
+        // Agents that do not send this field support state format 6.
         speaks = wire.speaks == 0 ? 6 : Int(wire.speaks)
     }
 }

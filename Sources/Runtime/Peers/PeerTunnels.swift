@@ -43,7 +43,7 @@ extension PeerContext {
             hop = hopUplink
         }
         guard links.isOwned else {
-            guard uplinks[hop] == nil else { throw RPCFailure(.unavailable, "its uplinks lead in a circle") }
+            guard uplinks[hop] == nil else { throw RPCFailure(.unavailable, "its uplinks form a cycle") }
             return hop
         }
         guard let uplink = links.uplink else {
@@ -101,7 +101,7 @@ extension PeerConnections {
             let call = replies.call
             let isForeign = call.peer.owner.map { context.directory.uplinks[target] != nil && target.owner != $0 }
             guard isLabel(request.node), isForeign != true, request.hopCount < PeerContext.hopLimit else {
-                throw RPCFailure(.forbidden, "node \(node) opens no tunnel to \(quoted(request.node))")
+                throw RPCFailure(.forbidden, "node \(node) refuses to open a tunnel to \(quoted(request.node))")
             }
             let client = try await context.connect(to: context.nextHop(to: target))
             let nextRequest = WireTunnelPiece.with { ($0.node, $0.hopCount) = (request.node, request.hopCount + 1) }
@@ -137,7 +137,7 @@ extension PeerConnections {
 extension Route {
     /// The route for an agent without peer connections, which refuses every tunnel.
     package static var withoutTunnels: Route {
-        Route(exchanging: .tunnel) { _, _, _ in throw RPCFailure(.unimplemented, "this agent opens no tunnels") }
+        Route(exchanging: .tunnel) { _, _, _ in throw RPCFailure(.unimplemented, "this agent does not support tunnels") }
     }
 }
 

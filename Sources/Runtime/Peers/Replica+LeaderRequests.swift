@@ -11,7 +11,7 @@ extension Replica {
         guard await !votes(caller) else { return }
         throw RPCFailure(
             .forbidden,
-            "node \(caller) is not a voter, and only a leader orders machines and certificates",
+            "node \(caller) is not a voter, and only a leader may request machines and certificates",
             wasNotBegun: true
         )
     }

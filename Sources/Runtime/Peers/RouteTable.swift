@@ -75,7 +75,7 @@ package struct RouteTable: RPCHandler {
     ) async throws -> Reply {
         precondition(
             method.facts.effect == .read && method.facts.flow == .once,
-            "only a plain view bypasses the router"
+            "only a unary read may bypass the router"
         )
         let buffer = BufferedReply()
         let request = RPCRequest(method: method.facts.number, payload: ByteBuffer(message: request), peer: user)
@@ -100,7 +100,7 @@ package struct RouteTable: RPCHandler {
             guard request.peer.right == nil else {
                 throw RPCFailure(
                     .forbidden,
-                    "\(request.peer) may not use method \(method.number.rawValue): new machines do"
+                    "\(request.peer) may not use method \(method.number.rawValue): it is only for machines that are joining"
                 )
             }
         case .user(let right):

@@ -255,7 +255,7 @@ package struct RoutingHandler: RPCHandler {
                 if await routing.isUpToDate() { return try await answer(call) }
                 refusal = RPCFailure(
                     .unavailable,
-                    "node \(node) cannot be sure that it leads; try again",
+                    "node \(node) cannot confirm that it is the leader; try again",
                     wasNotBegun: true
                 )
                 if arrival != .fromCaller { throw refusal }
@@ -363,23 +363,23 @@ package struct RoutingHandler: RPCHandler {
         guard let method = number == .forward ? Method.forward.facts : try? routes.route(of: number).method else {
             throw RPCFailure(
                 .unimplemented,
-                "node \(node) does not know method \(forward.method), which node \(sender) passed on: upgrade node \(node)",
+                "node \(node) does not know method \(forward.method), which node \(sender) forwarded: upgrade node \(node)",
                 wasNotBegun: true
             )
         }
         guard method.right != .node || method.place != .here else {
-            throw RPCFailure(.invalid, "node \(sender) passed on method \(forward.method), which is never passed on")
+            throw RPCFailure(.invalid, "node \(sender) forwarded method \(forward.method), which cannot be forwarded")
         }
         let identity: PeerIdentity
         do {
             identity = try PeerIdentity(uri: forward.identity, organizationalUnit: forward.organizationalUnit)
         } catch {
-            throw RPCFailure(.invalid, "node \(sender) passed on a call whose caller cannot be identified: \(error)")
+            throw RPCFailure(.invalid, "node \(sender) forwarded a call whose caller cannot be identified: \(error)")
         }
         guard identity.cluster == call.peer.cluster else {
             throw RPCFailure(
                 .forbidden,
-                "node \(sender) passed on a call of \(identity) of cluster \(identity.cluster)"
+                "node \(sender) forwarded a call of \(identity) of cluster \(identity.cluster)"
             )
         }
         let payload = ByteBuffer(bytes: forward.payload)

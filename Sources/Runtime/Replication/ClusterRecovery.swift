@@ -70,7 +70,7 @@ package struct ClusterRecovery: Sendable {
         guard !membership.isEmpty else {
             throw Refusal(
                 description:
-                    "This node was to join a cluster and has not heard from it yet: its log is empty. Recover another node."
+                    "This node has not finished joining a cluster: its log is empty. Recover another node."
             )
         }
         guard membership.voters != [member] || membership.isJoint else {

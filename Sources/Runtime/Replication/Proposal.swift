@@ -211,7 +211,7 @@ struct OpenProposals {
         for waiter in waiters.values { waiter.deadline = min(waiter.deadline, deadline) }
     }
 
-    // MARK: On their way to a leader
+    // MARK: Forwarding to the leader
 
     mutating func enqueue(_ forwarded: ForwardQueue.Forwarded, for leader: RaftMemberID) {
         forwards[leader, default: ForwardQueue()].append(forwarded)

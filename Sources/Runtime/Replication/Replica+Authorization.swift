@@ -21,7 +21,7 @@ extension Replica {
     /// Appends another node's proposals, given the `site` and `role` from its certificate.
     ///
     /// - Returns: nil when this member does not lead.
-    /// - Throws: why that node may not propose one of them; none is taken then.
+    /// - Throws: a `Refusal` if that node may not propose one of them, in which case none is appended.
     package func take(
         _ proposals: [[UInt8]],
         of other: NodeID,
@@ -44,7 +44,7 @@ extension Replica {
             // Every member would halt at an entry that it cannot read.
             let unreadable = Refusal(
                 .invalid,
-                "node \(other) proposes what the leader cannot read; upgrade the older one"
+                "node \(other) proposed a command that the leader cannot read; upgrade the older one"
             )
             guard var logged = try? LoggedCommand(decoding: bytes) else { throw unreadable }
             if let refusal = state.versionRefusal(to: logged.command) { throw refusal }

@@ -17,21 +17,20 @@ extension Replica {
     /// Proposes commands that are carried out together, in order; each is accepted or refused on its own.
     ///
     /// - Parameters:
-    ///   - commands: what is to be done.
-    ///   - samples: this node's own; they go to its store only.
-    ///   - term: of the leader that decided on the commands, from what it knew in its term; nil when they hold whoever
-    ///     leads. They are put into the log by this member in that term or never: a later leader is not asked, and
-    ///     decides by itself.
-    /// - Returns: what became of each, once that is durable and applied here.
-    /// - Throws: `StorageError` when nothing was changed because of this node's disk; ``ReplicationError`` when a
-    ///   quorum could not be asked, or when it is not known whether the change will be made.
+    ///   - commands: the commands to apply.
+    ///   - samples: this node's resource samples, which are stored locally and not replicated.
+    ///   - term: if set, the commands are appended only while this member leads that term, and are never forwarded to
+    ///     a later leader.
+    /// - Returns: the outcome of each command, once it is committed and applied here.
+    /// - Throws: `StorageError` if this node's disk failed and nothing was changed; ``ReplicationError`` if no quorum
+    ///   was reachable, or the outcome is unknown.
     @discardableResult
     package func propose(
         _ commands: [Command],
         samples: [JobSample] = [],
         in term: Term? = nil
     ) async throws -> [Outcome] {
-        assert(term != nil || !commands.contains(where: \.isBoundToTerm), "the next leader may know better")
+        assert(term != nil || !commands.contains(where: \.isBoundToTerm), "this command must name the term that decided it")
         history.add(samples)
         guard !commands.isEmpty else {
             try await history.write()
@@ -47,7 +46,7 @@ extension Replica {
 
     private func log(_ commands: [Command], in term: Term?) async throws -> [Outcome] {
         guard proposalCount < queueLimit else {
-            throw StorageError(.failed, "\(queueLimit) changes wait for the disk; try again when it keeps up.")
+            throw StorageError(.failed, "\(queueLimit) changes are waiting for the disk; try again later.")
         }
         proposalCount += 1
         defer { proposalCount -= 1 }

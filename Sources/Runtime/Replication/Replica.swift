@@ -145,7 +145,7 @@ package actor Replica {
     /// Sets the listener for changed and deleted jobs; it is called after the commit, and before the proposer resumes.
     package func listen(_ listener: @escaping @Sendable ([JobID]) -> Void) { self.listener = listener }
 
-    // MARK: Doing what the member wants done
+    // MARK: Processing Raft's output
 
     /// Drains the Raft node's `Ready` values, and starts processing them.
     func pump() {
@@ -398,7 +398,7 @@ package actor Replica {
         isClosed = true
         let unknown = ReplicationError(
             isUnknown: true,
-            description: "It is not known whether the change was made: this agent stops. Ask another one."
+            description: "It is not known whether the change was made: this agent is stopping. Ask another one."
         )
         proposals.failAll(with: unknown)
         failReads()

@@ -31,6 +31,7 @@ struct SnapshotSchedule {
     ///
     /// Members are staggered, because a quorum that writes snapshots at the same time cannot answer the leader.
     func isDue(at applied: LogIndex, packedJobs: Int = 0, member: UInt64 = 0) -> Bool {
+        // Each job counts as 256 to 506 bytes of log, depending on the member ID.
         let packedThreshold = packedJobs * (256 + Int(member % 251))
         // Entries with many commands or tasks take long to replay, so fewer of them suffice.
         let entries = byteCount.since >= Self.largeLogBytes ? max(interval / 32, min(interval, 32)) : interval

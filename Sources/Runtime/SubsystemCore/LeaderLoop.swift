@@ -63,7 +63,7 @@ package actor LeaderLoop: Service {
         await runDueControllers()
     }
 
-    // MARK: What is due
+    // MARK: Scheduling passes
 
     private func tick() async {
         let concern = await concern()
@@ -106,7 +106,7 @@ package actor LeaderLoop: Service {
         }
     }
 
-    // MARK: Doing it
+    // MARK: Running passes
 
     private func runDueControllers() async {
         guard !isPassRunning else { return }

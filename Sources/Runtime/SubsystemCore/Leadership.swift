@@ -49,7 +49,7 @@ package actor Leadership {
         self.monotonicNow = replica.clock
     }
 
-    // MARK: Asked by the nodes
+    // MARK: Lease renewal
 
     /// Renews a node's lease; nil if this member does not lead, or the node is being declared lost.
     ///
@@ -107,7 +107,7 @@ package actor Leadership {
     /// Runs the controllers at once, instead of at their next tick.
     package nonisolated func requestPass() { passRequests.continuation.yield() }
 
-    // MARK: Asked by the loop
+    // MARK: Called by the leader loop
 
     /// Synchronises with the replica's leadership; returns the term that this member leads, or nil.
     func follow() async -> Term? {
@@ -167,7 +167,7 @@ package actor Leadership {
         }
     }
 
-    // MARK: Who votes
+    // MARK: Demoting voters
 
     /// Demotes a voter before its certificate is revoked, while its vote still counts for the membership change.
     ///

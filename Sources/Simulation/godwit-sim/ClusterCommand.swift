@@ -110,14 +110,14 @@ extension ClusterProfile.Name: ExpressibleByArgument {}
 extension ClusterStatistics {
     fileprivate var summary: String {
         "\(jobs) jobs, \(acknowledged) acknowledged, \(reads) reads, \(containers) containers, \(fenced) fenced, \(thawed) thawed, \(lost) lost, "
-            + "\(terms) reigns, \(voterChanges) voter changes, \(crashes) crashes, \(snapshots) snapshots, \(committed) entries, \(milliseconds / 1000) s"
+            + "\(terms) terms, \(voterChanges) voter changes, \(crashes) crashes, \(snapshots) snapshots, \(committed) entries, \(milliseconds / 1000) s"
     }
 
     /// The injected faults, counted by kind.
     fileprivate var faultSummary: String {
         let faultCounts = faults.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" }.joined(separator: ", ")
         return "faults: \(faultCounts)\n"
-            + "network: \(messages) messages, \(lostMessages) lost, \(cut) cut off, \(repeated) doubled, \(late) late by up to 3 s\n"
+            + "network: \(messages) messages, \(lostMessages) lost, \(cut) cut off, \(repeated) duplicated, \(late) late by up to 3 s\n"
             + "disks: \(stalls) stalls of 0.2 to 1.5 s, \(tornWrites) writes lost or torn by crashes\n"
             + "checks: \(leaseReads) times a lease was relied on, \(pauses) pauses announced, \(undecided) histories undecided"
     }

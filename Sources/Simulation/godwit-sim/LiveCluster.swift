@@ -22,7 +22,7 @@ struct LiveCluster: ParsableArguments, ClusterSource {
 
     func validate() throws {
         guard fromCluster || since == nil && agent.isEmpty && identity == nil else {
-            throw ValidationError("--since, --agent and --identity are about a cluster; add --from-cluster.")
+            throw ValidationError("--since, --agent and --identity apply only to a real cluster; add --from-cluster.")
         }
         _ = try seconds()
     }
@@ -51,7 +51,7 @@ struct LiveCluster: ParsableArguments, ClusterSource {
             : result.isTruncated
                 ? "It prints more than 1 GiB; ask an agent with a lower limits.archivedJobs."
                 : result.errorOutput.isEmpty ? "Run it to see why." : String(result.errorText.prefix(2000))
-        let remedy = arguments.first == "scale" ? " (with --classes it is not asked)" : ""
+        let remedy = arguments.first == "scale" ? " (--classes avoids this query)" : ""
         throw InputError(
             description: escapingControls("`\(program) \(arguments.joined(separator: " "))` failed\(remedy). \(why)")
         )

@@ -32,7 +32,7 @@ struct PassCommand: ParsableCommand {
 
     func run() throws {
         guard var load = LeaderLoad(nodes: nodes, jobs: jobs) else {
-            throw ValidationError("the state refuses so many nodes and jobs.")
+            throw ValidationError("That many nodes and jobs exceed the limits of the cluster state.")
         }
         var placed = 0
         let first = ContinuousClock().measure { while case let count = load.place(), count > 0 { placed += count } }

@@ -124,7 +124,7 @@ private struct ReplayTrace: ParsableCommand {
         guard let stuck = runs.first(where: { $0.report.stuck > 0 }) else { return }
         throw InputError(
             description:
-                "In '\(stuck.name)', \(stuck.report.stuck) jobs never end: no machine comes or lasts for them. "
+                "In '\(stuck.name)', \(stuck.report.stuck) jobs never end: no machine starts or stays up for them. "
                 + "Raise quota, budget, boot_limit or lifetime; --explain tells which."
         )
     }
@@ -139,7 +139,7 @@ private struct ReplayTrace: ParsableCommand {
         if let path, !FileManager.default.fileExists(atPath: path) {
             let policies = ScalingPolicy.allCases.map(\.rawValue).joined(separator: ", ")
             throw ValidationError(
-                "--compare: '\(escapingControls(path))' is no file, no policy (\(policies)) and no change like large.maximum=4."
+                "--compare: '\(escapingControls(path))' is not a file, a policy (\(policies)) or an override like large.maximum=4."
             )
         }
         func changed(_ table: ClassTable) throws -> [SimulatedClass] {

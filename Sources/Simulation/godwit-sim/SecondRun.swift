@@ -26,7 +26,7 @@ final class SecondRun {
                 let fields = String(decoding: unreadBytes[..<end], as: UTF8.self).split(separator: " ").map { UInt64($0) }
                 unreadBytes.removeFirst(end + 1)
                 guard fields.count == 2, fields[0] == seed, let digest = fields[1] else {
-                    throw ValidationError("The second process reported another seed than \(seed).")
+                    throw ValidationError("The second process reported a seed other than \(seed).")
                 }
                 return digest
             }

@@ -13,7 +13,7 @@ package enum SecuritySetting: String, Sendable, Codable, CaseIterable {
     /// The state format that all nodes must support before this setting can be changed.
     package var since: Int { self == .privacy ? StateFeature.privacy.version : StateFeature.attributedCommands.version }
 
-    /// The setting's name in the CLI.
+    /// The setting's name on the wire and in the audit log; the CLI calls `unsigned-acts` `signed-requests`.
     package var name: String {
         switch self {
         case .unsignedActs: "unsigned-acts"
@@ -212,7 +212,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
         else {
             throw Refusal(
                 .invalid,
-                "Write the path from the root, without '.', '..' and control characters, in \(Self.pathLimit) bytes."
+                "Give an absolute path of at most \(Self.pathLimit) bytes, without '.', '..' or control characters."
             )
         }
         let others = paths.filter { $0.user != entry.user || NodePath($0.path) != path }

@@ -49,7 +49,7 @@ package struct SecurityContext: Sendable, Hashable {
         for path in job.pathsOnNode { try check(path, isWritten: false) }
         if job.seesHostFiles, let wanted = job.container.nonDefaultCapabilities.first {
             throw AccessDenial(
-                "A job of \(user) with a mount or root file system of the node has no capabilities, so not \(wanted).",
+                "A job of \(user) with a mount or root file system of the node may not add the capability \(wanted).",
                 remedy: "Leave `capabilities.add` out, or ask an administrator for the admin role."
             )
         }

@@ -42,7 +42,7 @@ extension ClusterState {
         var affectedNodes = nodes
         if case .reportNetwork(let report) = command, !nodes.isEmpty {
             guard let record = node(report.node), record.state != .left, record.site == report.site else {
-                throw Refusal(.stale, "Node \(report.node) is not of site \(report.site).")
+                throw Refusal(.stale, "Node \(report.node) does not belong to site \(report.site).")
             }
             affectedNodes = [record]
         }

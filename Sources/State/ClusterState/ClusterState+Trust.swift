@@ -26,14 +26,14 @@ extension ClusterState {
     /// The revocation of a subject; nil when it is not revoked.
     package func revocation(of subject: Revocation.Subject) -> Revocation? { trustRecords.revocations[subject] }
 
-    /// Why a certificate is not to be trusted; nil when it is not revoked.
+    /// Looks up the revocation of a certificate; nil if it is not revoked.
     ///
     /// - Parameters:
     ///   - serial: its serial number in lower-case hexadecimal digits.
     ///   - issuer: the SHA-256 fingerprint of its issuer in lower-case hexadecimal digits.
     ///   - identity: its URI SAN.
-    ///   - issued: when its validity began; one that was issued after its identity was revoked is good.
-    /// - Returns: the first revocation that the certificate falls under.
+    ///   - issued: the start of its validity. Revoking an identity does not affect certificates issued later.
+    /// - Returns: the first revocation that applies to the certificate.
     package func revocation(ofSerial serial: String, issuer: String, identity: String, issued: Timestamp) -> Revocation?
     {
         trustRecords.revocations.all.first { revocation in

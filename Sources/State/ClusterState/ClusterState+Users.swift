@@ -134,7 +134,7 @@ extension ClusterState {
         auditLog.add(message, reason: Reason(.userChanged), by: user.rawValue, at: time)
     }
 
-    // MARK: What administrators set
+    // MARK: Providers and disabled users
 
     private mutating func set(_ provider: LoginProvider, by user: UserID, at time: Timestamp) throws(Refusal) {
         let before = users.providers.first { $0.name == provider.name }?.mappings ?? []
@@ -159,7 +159,7 @@ extension ClusterState {
 
     /// Disables or enables a user, and returns whether that changed anything.
     private mutating func set(_ name: UserID, isDisabled: Bool, by user: UserID) throws(Refusal) -> Bool {
-        guard isLabel(name.rawValue) else { throw Refusal(.invalid, "A user's name has 1 to 63 of a-z, 0-9 and -.") }
+        guard isLabel(name.rawValue) else { throw Refusal(.invalid, "A user's name must be 1 to 63 characters of a-z, 0-9 and -.") }
         guard name != user || !isDisabled else {
             throw Refusal(.conflict, "You cannot disable yourself. Ask another administrator.")
         }
@@ -274,7 +274,7 @@ extension ClusterState {
         return uid
     }
 
-    // MARK: Consequences
+    // MARK: Reconciling accounts, keys and schedules
 
     private mutating func reconcileAll(
         by actor: UserID,

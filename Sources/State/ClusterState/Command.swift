@@ -8,11 +8,16 @@ package indirect enum Command: Sendable, Equatable {
     /// Another command, with the user or node that it comes from.
     case attributed(AttributedCommand)
     case job(JobCommand)
+    /// Arrays, schedules and workflows.
     case flow(FlowCommand)
     case checkpoint(CheckpointCommand)
+    /// Replication of checkpoints to other nodes.
     case copy(CopyCommand)
+    /// Job control, such as hold and release.
     case steer(JobControlCommand)
+    /// Accounts, queues, reservations and node labels.
     case share(ShareCommand)
+    /// Autoscaling.
     case machine(MachineCommand)
     case migration(MigrationCommand)
     case node(NodeCommand)
@@ -21,6 +26,7 @@ package indirect enum Command: Sendable, Equatable {
     case networkPolicy(NetworkPolicyCommand)
     case trust(TrustCommand)
     case access(AccessCommand)
+    /// Encryption of secrets for the voters.
     case sealing(SealingCommand)
     case secret(SecretCommand)
     case user(UserCommand)

@@ -45,7 +45,7 @@ package struct DatasetTable: Sendable, Codable, Equatable {
         guard isLabel(new.name.rawValue), sites.count <= 64, sites.allSatisfy({ isLabel($0.rawValue) }) else {
             throw Refusal(
                 .invalid,
-                "The names of a data set and of its at most 64 sites have 1 to 63 of a-z, 0-9 and -."
+                "A data set can have at most 64 sites, and each name must be 1 to 63 characters of a-z, 0-9 and -."
             )
         }
         guard Dataset.replicaRange.contains(new.replicas) else {
@@ -164,7 +164,7 @@ package struct DatasetTable: Sendable, Codable, Equatable {
     /// See ``DatasetCommand/holdDataset(_:node:isHeld:)``; a node cannot make itself a holder.
     package mutating func hold(_ id: DatasetVersionID, on node: NodeID, isHeld: Bool) throws(Refusal) {
         guard let version = self[id], (version.holders + version.wantedHolders).contains(node) else {
-            throw Refusal(.stale, "Node \(node) is not to keep \(id).")
+            throw Refusal(.stale, "Node \(node) was not chosen to store \(id).")
         }
         update(id) {
             $0.wantedHolders.removeAll { $0 == node }

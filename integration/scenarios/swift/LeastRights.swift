@@ -83,7 +83,7 @@ struct LeastRights: Scenario {
             (forward.identity, forward.organizationalUnit) = ("spiffe://scenario/user/tester", "admin")
             let refusal = try await refusal(worker, .forward, ByteBuffer(message: forward))
             try expect(
-                refusal?.contains("without proof") == true,
+                refusal?.contains("without a valid signature") == true,
                 "\(method) on a worker's word: \(refusal ?? "let in")"
             )
         }

@@ -115,10 +115,10 @@ struct ClusterCheckers {
         let position = Int(entry.index) - 1
         if position < committed.count {
             if committed[position] != entry {
-                return report("state machine safety: agent \(agent) applies another entry at \(entry.index)")
+                return report("state machine safety: agent \(agent) applies a different entry at \(entry.index)")
             }
             if outcomes[position] != outcome {
-                return report("equal states: entry \(entry.index) has another outcome at agent \(agent)")
+                return report("equal states: entry \(entry.index) has a different outcome at agent \(agent)")
             }
             // Comparing whole states costs as much as a hundred outcomes, so it is sampled.
             if entry.index % 32 == 0 { compare(state, at: entry.index, of: agent) }
@@ -153,7 +153,7 @@ struct ClusterCheckers {
     mutating func compare(_ state: ClusterState, at index: LogIndex, of agent: Int) {
         let position = Int(index) - 1
         guard states.indices.contains(position) else { return }
-        if states[position] != state { report("equal states: agent \(agent) has another state after \(index)") }
+        if states[position] != state { report("equal states: agent \(agent) has a different state after \(index)") }
     }
 
     /// An agent's history has each decision once, in order and as on other agents, except those that a snapshot
@@ -164,7 +164,7 @@ struct ClusterCheckers {
         }
         let position = Int(decision.sequence) - 1
         if decisions.indices.contains(position), decisions[position] != decision {
-            report("decisions: agent \(agent) stores another decision \(decision.sequence)")
+            report("decisions: agent \(agent) stores a different decision \(decision.sequence)")
         }
     }
 

@@ -60,7 +60,7 @@ package struct ClusterProfile: Sendable {
     /// The extra one-way latency between sites, in nanoseconds.
     var interSiteDelay: Int64 = 0
 
-    /// A fault to inject.
+    /// A fault to inject; `cut` means a network partition, and `mend` heals all partitions.
     enum Fault: String, CaseIterable {
         case killAgent, crashMachine, powerFailure, cutHalves, cutOne, cutLinks, mend, pauseAgent, pauseLong, transfer
         case changeVoters, cutBusyNode, pauseBusyNode, pauseLeader, isolateLeader

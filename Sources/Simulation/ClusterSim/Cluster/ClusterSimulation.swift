@@ -199,6 +199,7 @@ package final class ClusterSimulation {
 
     func draw(_ range: Range<Int>) -> Int { Int.random(in: range, using: &generator) }
 
+    /// Folds a value into the run's FNV-1a digest.
     func addToDigest(_ value: UInt64) { trace = (trace ^ value) &* 0x100_0000_01b3 }
 
     /// Runs the simulation to its end and returns the report.
@@ -216,7 +217,7 @@ package final class ClusterSimulation {
             perform(event)
             if now > faultsEnd, eventCount % 64 == 0 { hasEnded = hasConverged }
             if eventCount > 400_000 * (1 + agents.count / 10) {
-                checkers.report("events: no end of them at \(now / 1_000_000) ms: \(stateSummary)")
+                checkers.report("events: limit exceeded at \(now / 1_000_000) ms: \(stateSummary)")
             }
         }
         if checkers.violations.isEmpty, !hasEnded { checkers.report("progress: \(stateSummary)") }

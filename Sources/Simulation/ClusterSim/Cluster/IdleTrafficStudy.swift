@@ -36,7 +36,7 @@ package struct IdleTrafficStudy: Sendable, Encodable {
         if let leaderAgent = world.agents.first(where: { $0.raft?.isLeader == true }) {
             watch(world, under: leaderAgent, for: seconds)
         } else {
-            world.checkers.report("rest: nobody leads")
+            world.checkers.report("rest: there is no leader")
         }
         violations = world.checkers.violations
     }
@@ -63,9 +63,9 @@ package struct IdleTrafficStudy: Sendable, Encodable {
 
     /// Describes any harm that the reduced traffic has caused, or returns nil.
     private static func violation(in world: ClusterSimulation, under leaderAgent: SimulatedAgent) -> String? {
-        guard leaderAgent.raft?.isQuiescent == true, let liveness = leaderAgent.liveness else { return "the leader is awake" }
-        if let node = leaderAgent.suspects(by: liveness).min() { return "the leader doubts \(node)" }
+        guard leaderAgent.raft?.isQuiescent == true, let liveness = leaderAgent.liveness else { return "the leader is not quiescent" }
+        if let node = leaderAgent.suspects(by: liveness).min() { return "the leader suspects \(node)" }
         return world.agents.first { !$0.mayRun || $0.raft?.leader != leaderAgent.member }
-            .map { "\($0.node) has lost its leader or its right to run" }
+            .map { "\($0.node) has lost its leader or its lease" }
     }
 }

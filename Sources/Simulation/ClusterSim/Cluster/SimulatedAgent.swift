@@ -320,7 +320,7 @@ final class SimulatedAgent {
         let other = world.agents[sender].identity
         if machine.state.isRevoked(other) {
             guard bugs.contains(.listensToRevoked) else { return }
-            world.checkers.report("revoked: agent \(number) listens to agent \(sender), which it knows to be shut out")
+            world.checkers.report("revoked: agent \(number) listens to agent \(sender), which it knows is revoked")
         }
         switch packet {
         case .raft(let message):

@@ -103,7 +103,7 @@ struct FlowChecker {
         }
         if job.state.isFinal { ended.insert(work) }
         if job.state == .completed, job.role.isRunnable, exits[job.id]?.contains(where: \.isSuccess) != true {
-            return "lost: \(work) counts as done, and no container did it"
+            return "lost: \(work) counts as done, but no container completed it"
         }
         guard job.state.mayHaveContainer, let parent = job.parent.flatMap(state.job) else { return nil }
         if let open = job.specification.after?.first(where: { !ended.contains($0.job) }) {

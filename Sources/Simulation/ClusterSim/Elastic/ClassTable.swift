@@ -27,28 +27,28 @@ package struct ClassTable: Sendable {
     package static let columns: [(name: String, meaning: String)] = [
         ("class", "a name of letters, digits, - and _"),
         ("cpus", "vCPUs of a machine"),
-        ("maximum", "the most machines"),
-        ("boot", "until a new machine takes jobs, such as 90s or 10m"),
+        ("maximum", "the maximum number of machines"),
+        ("boot", "time until a machine takes jobs, such as 90s or 10m"),
         ("memory", "such as 64GiB; default: no limit"),
         ("gpus", "default: 0"),
         ("gpu_memory", "of each GPU, such as 80GiB; needed for shares"),
-        ("price", "of a machine for an hour"),
+        ("price", "per machine and hour"),
         ("minimum", "machines that are always on"),
         ("spare", "machines kept on beyond what the jobs need"),
         ("spare_cpus", "the same in vCPUs"),
-        ("idle", "until an unused machine goes; default: boot or wake, or 1m"),
-        ("wake", "machines are suspended, not destroyed, and wake in so long"),
-        ("boot_limit", "until a start has failed; default: 3 times boot, or 10m"),
-        ("shutdown_limit", "until an order to stop is given again; default: 5m"),
-        ("pause", "after a failure; doubles up to 15m; default: 30s"),
+        ("idle", "idle timeout; default: boot or wake, or 1m"),
+        ("wake", "resume time; if set, machines are suspended, not destroyed"),
+        ("boot_limit", "boot timeout; default: 3 times boot, or 10m"),
+        ("shutdown_limit", "time until a stop request is retried; default: 5m"),
+        ("pause", "backoff after a failure; doubles up to 15m; default: 30s"),
         ("budget_day", "for all machines of the class"),
         ("budget_month", "the same for 30 days"),
         ("on", "machines that are on at the beginning"),
-        ("spread", "a start takes up to so much more or less"),
+        ("spread", "maximum random deviation from the boot time"),
         ("shutdown", "how long stopping takes"),
-        ("quota", "the provider refuses more machines"),
-        ("failures", "the share of orders that fail without a word, 0 to 0.99"),
-        ("lifetime", "machines vanish after so long on average, with their jobs"),
+        ("quota", "the provider's limit on the number of machines"),
+        ("failures", "the fraction of requests that fail silently, 0 to 0.99"),
+        ("lifetime", "mean time until a machine fails and loses its jobs"),
     ]
     /// The most machines in all classes together.
     package static let machineLimit = 100_000
@@ -74,7 +74,7 @@ package struct ClassTable: Sendable {
         let sides = change.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         let keyParts = sides[0].split(separator: ".").map(String.init)
         guard sides.count == 2, keyParts.count == 2 else {
-            throw TableProblem("'\(change)' is no change; write it like large.maximum=4.")
+            throw TableProblem("'\(change)' is not a valid override; write it like large.maximum=4.")
         }
         try Self.require(keyParts[1])
         let matchingRows = rows.indices.filter { keyParts[0] == "*" || rows[$0]["class"] == keyParts[0] }
@@ -99,7 +99,7 @@ package struct ClassTable: Sendable {
         for row in rows {
             let new = try Self.simulated(Self.settings(row), row)
             guard !classes.contains(where: { $0.settings.name == new.settings.name }) else {
-                throw row.problem("class", "\(new.settings.name) is there already; give it another name")
+                throw row.problem("class", "\(new.settings.name) is defined twice; give it another name")
             }
             classes.append(new)
             guard classes.reduce(0, { $0 + $1.settings.maximum }) <= Self.machineLimit else {
@@ -128,6 +128,7 @@ package struct ClassTable: Sendable {
         guard let cpus = try row.number("cpus", in: 0.001...1e6) else { throw row.missing("cpus") }
         guard let maximum = try row.count("maximum", limit: machineLimit) else { throw row.missing("maximum") }
         guard let boot = try row.seconds("boot") else { throw row.missing("boot") }
+        // 0x1p20 bytes are 1 MiB. 0x1p44 bytes are 16 TiB, which stands for unlimited memory.
         if let memoryText = row["memory"], Double(memoryText).map({ $0 < 0x1p20 }) == true {
             throw row.problem("memory", "'\(memoryText)' has no unit; write \(memoryText)GiB or \(memoryText)MiB")
         }

@@ -21,7 +21,7 @@ extension JobTrace {
                 let replay = try LeaderReplay(prepared, of: self, classes: classes, seed: seed)
                 return { (log) throws(TableProblem) in try replay.run(log: log) }
             } catch {
-                trace.notes.append("Jobs with deadlines hold their vCPUs here, and are not moved: \(error)")
+                trace.notes.append("Jobs with deadlines are neither resized nor migrated in this replay: \(error)")
             }
         }
         let replay = try ElasticReplay(trace, classes: classes, policy: policy, knowsRunTimes: knowsRunTimes, seed: seed)

@@ -52,10 +52,10 @@ package struct LeaderReplay {
     /// Prepares a replay, and throws if the state refuses the cluster's settings.
     init(_ prepared: ReplayJobs, of trace: JobTrace, classes: [SimulatedClass], seed: UInt64) throws(Refusal) {
         guard prepared.jobs.count <= Self.jobLimit, prepared.jobs.allSatisfy({ $0.submitted != nil }) else {
-            throw Refusal(.exhausted, "That is replayed for up to \(Self.jobLimit) jobs with times of submission.")
+            throw Refusal(.exhausted, "Deadline replay supports at most \(Self.jobLimit) jobs, all with submission times.")
         }
         guard prepared.jobs.allSatisfy({ $0.entry.gang == nil }) else {
-            throw Refusal(.invalid, "That is replayed only for traces without jobs on several nodes.")
+            throw Refusal(.invalid, "Deadline replay does not support jobs on several nodes.")
         }
         jobs = prepared.jobs
         let span = jobs.reduce(jobs.last?.submitted ?? 0) { $0 + $1.length } + (jobs.compactMap(\.deadline).max() ?? 0)
@@ -63,7 +63,7 @@ package struct LeaderReplay {
         machines = ReplayedMachines(classes, pools: prepared.pools, seed: seed)
         statistics = ReplayStatistics(prepared, of: trace, classes: classes, machineCount: machines.names.count)
         if jobs.contains(where: \.isScheduled) {
-            statistics.report.notes.append("In a trace with deadlines, scheduled jobs come unannounced.")
+            statistics.report.notes.append("In a trace with deadlines, scheduled jobs are not known in advance.")
         }
         var limits = state.limits
         limits.liveJobs = Self.jobLimit

@@ -100,7 +100,7 @@ extension MigrationSimulation {
                 sendToSource(machine, .destinationRuns)
             }
             if source.phase != .handingOver, record.state == .stopping || verdict == .isOurs || verdict == .released {
-                sendToSource(machine, .cancelled(reason: "The move is over"))
+                sendToSource(machine, .cancelled(reason: "The migration has ended"))
             }
         }
         if machines[machine].agent?.destination != nil, let number = machines[machine].agent?.destinationMigration {
@@ -113,7 +113,7 @@ extension MigrationSimulation {
                     sendToDestination(machine, .sourceLost)
                 }
             } else if !isDestination {
-                sendToDestination(machine, .withdrawn(reason: "The move is over"))
+                sendToDestination(machine, .withdrawn(reason: "The migration has ended"))
             }
         }
     }
@@ -121,7 +121,7 @@ extension MigrationSimulation {
     private mutating func applyVerdict(_ machine: Int, _ verdict: MigrationVerdict) {
         switch verdict {
         case .handedOver: sendToSource(machine, .handedOver)
-        case .isOurs: sendToSource(machine, .isOurs(reason: "The state says so"))
+        case .isOurs: sendToSource(machine, .isOurs(reason: "The state assigns the job here"))
         case .released: sendToSource(machine, .released)
         case .undecided: break
         }

@@ -68,7 +68,7 @@ extension MigrationSimulation {
         guard let source = machines[machine].agent?.source else { return }
         let incarnation = source.request.incarnation
         var event: MigrationSourceEvent? =
-            fails ? .failed(during: source.phase, reason: "It broke") : nil
+            fails ? .failed(during: source.phase, reason: "Injected failure") : nil
         switch effect {
         case .prepare: event = event ?? .prepared
         case .freeze:
@@ -117,7 +117,7 @@ extension MigrationSimulation {
         let record = machines[machine].agent?.state.job(Self.job)
         let failed = MigrationDestinationEvent.failed(
             during: destination.phase,
-            reason: "It broke",
+            reason: "Injected failure",
             isFinal: chance(30)
         )
         var event: MigrationDestinationEvent = failed
@@ -224,7 +224,7 @@ extension MigrationSimulation {
             guard let request = machines[machine].agent?.source?.request else { break }
             switch record.verdict(on: request.incarnation, at: machines[machine].node, migration: request.number) {
             case .handedOver: sendToSource(machine, .handedOver)
-            case .isOurs: sendToSource(machine, .isOurs(reason: "The state says so"))
+            case .isOurs: sendToSource(machine, .isOurs(reason: "The state assigns the job here"))
             case .released: sendToSource(machine, .released)
             case .undecided:
                 // The migration is still open despite the refusal. Abort it, so that no late proposal can be accepted.
@@ -249,7 +249,7 @@ extension MigrationSimulation {
             if let migration = record.migration, migration.number == number, migration.phase == .handedOver {
                 // The job was handed over between the failure and its report.
                 let failed = Command.migration(
-                    .migrationFailed(job: Self.job, number: number, reason: "It broke", time: now)
+                    .migrationFailed(job: Self.job, number: number, reason: "Injected failure", time: now)
                 )
                 propose(machine, failed, .reportFailure)
             } else {

@@ -42,7 +42,7 @@ package struct MigrationSimulation {
             case .concludesEarly: "lacks its memory"
             case .saysThatItNeverRan: "although"
             case .opensWhatItFinds: "after its dump"
-            case .thawsLocked: "it never settled"
+            case .thawsLocked: "it never converged"
             }
         }
     }
@@ -260,7 +260,7 @@ package struct MigrationSimulation {
             if commit(.migration(.beginMigration(order))).acceptance != nil { reportFailure("moves to \(order.to)") }
         }
         if let migration = record.migration, !migration.isHandedOver, chance(haveFaultsEnded || !hasFaults ? 0 : 8) {
-            reportFailure("the leader gives the move up")
+            reportFailure("the leader aborts the migration")
             commit(
                 .migration(
                     .abortMigration(
@@ -298,7 +298,7 @@ package struct MigrationSimulation {
                 startAgent(machine)
             }
         case 8:
-            reportFailure("line of \(machine) is cut")
+            reportFailure("link of \(machine) is cut")
             machines[machine].isLinked = false
         case 9...10, 16...17: for machine in machines.indices { machines[machine].isLinked = true }
         default:
@@ -367,7 +367,7 @@ package struct MigrationSimulation {
             let isMissing = machines.contains { machine in
                 machine.containers.contains { $0.incarnation == next && $0.pendingPostCopy != nil }
             }
-            if isMissing { report.violation = "\(migration.source) is let go while \(next) lacks its memory" }
+            if isMissing { report.violation = "\(migration.source) is released while \(next) lacks its memory" }
         default: break
         }
     }
@@ -396,7 +396,7 @@ package struct MigrationSimulation {
         }
         guard report.violation == nil else { return }
         report.violation =
-            "it never settled: \(record?.state.rawValue ?? "no job"), incarnation \(record?.incarnation.rawValue ?? 0) on "
+            "it never converged: \(record?.state.rawValue ?? "no job"), incarnation \(record?.incarnation.rawValue ?? 0) on "
             + "\(record?.node?.rawValue ?? "none"), move \(record?.migration.map { "\($0.number) \($0.phase)" } ?? "none"), containers "
             + machines.map { machine in
                 "\(machine.node): \(machine.containers.map { "\($0.incarnation)\($0.isFrozen ? " frozen" : "")" }) \(machine.agent?.phaseSummary ?? "down")"

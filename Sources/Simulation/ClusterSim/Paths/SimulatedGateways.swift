@@ -166,6 +166,7 @@ package struct SimulatedGateways {
     private mutating func performHandshake(_ id: TunnelID, at gateway: Int, answering other: ArraySlice<UInt8>) {
         let index = UInt32(truncatingIfNeeded: generator.next())
         sessions[id] = (index, !other.isEmpty, milliseconds)
+        // A WireGuard initiation (type 1, 148 bytes) or response (type 2, 92 bytes).
         var bytes: [UInt8] = [other.isEmpty ? 1 : 2, 0, 0, 0]
         bytes.appendInteger(index)
         bytes += other + repeatElement(0, count: other.isEmpty ? 140 : 80)

@@ -160,6 +160,7 @@ extension GPUSimulation {
         var random = SeededGenerator(seed: seed)
         var time = 0.0
         func randomBelow(_ bound: UInt64) -> Int64 { Int64(random.next() % bound) }
+        // The mean run time of this mix is 420 s.
         let meanGap = 420 / (0.9 * Double(gpus))
         return (0..<count).map { _ in
             time += meanGap * Double(randomBelow(2001)) / 1000

@@ -23,7 +23,7 @@ extension ClusterSource {
     func read<Reply: Decodable>(_ json: [UInt8], of arguments: [String]) throws(TableProblem) -> Reply {
         do { return try decode(Reply.self, from: json) } catch {
             throw TableProblem(
-                "What `godwit \(arguments.joined(separator: " "))` prints cannot be read; use godwit and godwit-sim of "
+                "The output of `godwit \(arguments.joined(separator: " "))` cannot be read; use godwit and godwit-sim of "
                     + "one release. (\("\(error)".prefix(300)))"
             )
         }
@@ -109,7 +109,7 @@ enum Listed {
                     share = devices.memory?.value
                 }
             }
-            guard (0...0x1p63).contains(value) else { throw TableProblem("\(value) is no amount") }
+            guard (0...0x1p63).contains(value) else { throw TableProblem("\(value) is not a valid amount") }
         }
     }
 }

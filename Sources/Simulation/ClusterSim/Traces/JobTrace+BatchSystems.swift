@@ -1,6 +1,6 @@
 import JobModel
 
-// The logs of other batch systems.
+// Imports the logs of other batch systems. Run times are limited to 3.2e8 s, about ten years.
 extension JobTrace {
     // MARK: Slurm
 
@@ -54,7 +54,7 @@ extension JobTrace {
         let multiplier = rest.last == "c" ? cpus : rest.last == "n" ? nodes : 1
         if let last = rest.last, "cn?".contains(last) { rest.removeLast() }
         guard let bytes = binaryBytes(String(rest), unit: 0x1p20) else {
-            throw QuantityTextError("'\(text)' is no amount of memory; write it like 4G or 500Mc")
+            throw QuantityTextError("'\(text)' is not a valid amount of memory; write it like 4G or 500Mc")
         }
         return bytes / 0x1p20 * multiplier
     }
@@ -68,6 +68,9 @@ extension JobTrace {
     }
 
     /// Reads the Standard Workload Format: 18 numbers for each job, -1 for what is not known.
+    ///
+    /// The fields used are 1 job ID, 2 submit time, 4 run time, 5 allocated CPUs, 7 used memory, 8 requested CPUs,
+    /// 9 time limit, 10 requested memory, 11 status and 12 user.
     mutating func readStandardWorkload(_ text: String) throws(TableProblem) {
         var line = WorkloadLine(text)
         var neverRanCount = 0

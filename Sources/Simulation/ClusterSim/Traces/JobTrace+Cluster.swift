@@ -54,8 +54,8 @@ extension JobTrace {
             )
         }
         note("Jobs that never ran are left out", listed.count { $0.endedUnixSeconds != nil && $0.length == nil })
-        note("Jobs that are taken to need what another of their name and user does", copiedCount)
-        note("Jobs that are taken to need the vCPUs that they used, and no memory or GPU", estimatedCount)
+        note("Jobs whose resources were copied from a job with the same name and user", copiedCount)
+        note("Jobs whose vCPUs were estimated from their usage, with no memory or GPU", estimatedCount)
         if now - first < 0.9 * seconds {
             notes.append(
                 "The oldest job came \(Duration.seconds(max(1, now - first).rounded()).text) ago; "

@@ -49,7 +49,7 @@ struct TextTable {
                 else {
                     let whole = text.filter(\.isNumber)
                     let part = text.replacing(",", with: ".") + "0"
-                    throw problem(name, "'\(written)' can mean two things; write \(whole) or \(part)")
+                    throw problem(name, "'\(written)' is ambiguous; write \(whole) or \(part)")
                 }
                 text = text.replacing(",", with: ".")
             }

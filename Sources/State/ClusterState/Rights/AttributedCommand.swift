@@ -43,7 +43,7 @@ extension ClusterState {
         guard replayCache.contains(userRequest) else { return }
         throw Refusal(
             .conflict,
-            "This request of \(userRequest.user) was carried out before, and a signature counts once. `godwit cluster events "
+            "This request of \(userRequest.user) was carried out before, and a signature can be used only once. `godwit cluster events "
                 + "--user \(userRequest.user)` shows when; send a new request to repeat it."
         )
     }

@@ -6,7 +6,7 @@ extension ClusterState {
     /// A warning about a lost node that may not learn of a revocation; empty if no node is lost.
     package var revocationWarnings: [String] {
         members.filter { $0.state == .lost }.prefix(1).map {
-            "Node \($0.node) is lost. If its agent still runs, it answers this credential's reading requests."
+            "Node \($0.node) is lost. If its agent still runs, it answers read requests with this credential."
         }
     }
 

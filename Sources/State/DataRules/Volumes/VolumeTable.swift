@@ -98,7 +98,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     }
 
     private static func validate(_ storage: VolumeStorage) throws(Refusal) {
-        guard isLabel(storage.name) else { throw Refusal(.invalid, "A storage's name has 1 to 63 of a-z, 0-9 and -.") }
+        guard isLabel(storage.name) else { throw Refusal(.invalid, "A storage's name must be 1 to 63 characters of a-z, 0-9 and -.") }
         let path = storage.path
         let nodes = storage.nodes
         guard path == absolute(path, from: "/"), path.utf8.count <= 1024, path.utf8.allSatisfy({ $0 >= 32 }) else {
@@ -141,7 +141,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     package mutating func create(_ change: VolumeChange, on name: String?) throws(Refusal) -> Volume {
         let id = change.id
         guard isLabel(id.name), isLabel(id.owner.rawValue) else {
-            throw Refusal(.invalid, "The names of a volume and of its user have 1 to 63 of a-z, 0-9 and -.")
+            throw Refusal(.invalid, "The names of a volume and of its user must be 1 to 63 characters of a-z, 0-9 and -.")
         }
         if let volume = self[id] {
             try requireNotRemoving(volume)

@@ -79,10 +79,10 @@ extension JobChange {
         }
         let entries = merge(copies)
         guard let newest = entries.last else {
-            throw refuse("no node that may keep its checkpoints has one with a free number", discard)
+            throw refuse("no eligible node has a generation that the catalog lacks", discard)
         }
         if let own = record.goodCheckpoints.last, own.consumed > newest.consumed, own.taken > newest.taken {
-            throw refuse("its checkpoint \(own.generation) is further than the unknown ones", discard)
+            throw refuse("its checkpoint \(own.generation) has more progress than the unknown ones", discard)
         }
         // Retire the checkpoints taken since the cluster was restored, so that the job's next recovery does not prefer
         // them.

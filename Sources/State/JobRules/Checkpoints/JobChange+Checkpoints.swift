@@ -127,10 +127,10 @@ extension JobChange {
             throw Refusal(.stale, "Checkpoint \(generation) of job \(record.id) is not in the catalog.")
         }
         guard record.catalog[index].state == .retiring else {
-            throw refuse("checkpoint \(generation) is still wanted", "Delete only what is retiring.")
+            throw refuse("checkpoint \(generation) is still wanted", "Delete only retiring checkpoints.")
         }
         guard record.catalog[index].copies == nil else {
-            throw refuse("checkpoint \(generation) has copies", "Say for each node that it has deleted its own.")
+            throw refuse("checkpoint \(generation) has copies", "Report the deletion of each copy separately.")
         }
         record.catalog.remove(at: index)
     }
@@ -311,7 +311,7 @@ extension JobChange {
             record.catalog[index].state == .complete, record.catalog[index].holders.contains(node)
         else { throw Refusal(.stale, "Node \(node) does not hold checkpoint \(generation) of job \(record.id).") }
         guard !record.isNeeded(record.catalog[index]) else {
-            throw refuse("checkpoint \(generation) is needed", "Let another one go.")
+            throw refuse("checkpoint \(generation) is needed", "Delete a different checkpoint.")
         }
         retire(index)
         emit(.checkpointEvicted(generation, from: node, because: why))
