@@ -167,7 +167,11 @@ struct SystemAgent: Sendable {
             httpsPort: configuration.ingress.httpsPort
         )
         assembly = try await Assembly(base, dependencies)
-        var serverSettings = AgentProgram.serverConfiguration(configuration, handler: assembly.handler, logger: base.logger)
+        var serverSettings = AgentProgram.serverConfiguration(
+            configuration,
+            handler: assembly.handler,
+            logger: base.logger
+        )
         serverSettings.isStarting = { [gate = assembly.gate] in gate.isStarting }
         serverSettings.prelude = { [relay] in relay.greetingReader() }
         server = RPCServer(configuration: serverSettings, tls: tls.server, group: group, handler: assembly.handler)

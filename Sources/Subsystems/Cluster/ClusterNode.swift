@@ -147,7 +147,10 @@ package final class ClusterNode: CallRouting, Service {
             await updateDirectory()
             await cacheStatus(replica.status)
             if isNewcomer, replica.clock() >= deadline {
-                logger.warning("cluster.catchup.waiting", metadata: ["reason": "\(obstacle ?? Self.notCaughtUpMessage)"])
+                logger.warning(
+                    "cluster.catchup.waiting",
+                    metadata: ["reason": "\(obstacle ?? Self.notCaughtUpMessage)"]
+                )
                 deadline += .seconds(60)
             }
             try await Task.sleep(for: .milliseconds(20))
@@ -335,7 +338,9 @@ package final class ClusterNode: CallRouting, Service {
         let nodeRecords = await replica.state.nodes
         // This runs after every change, but comparing an unchanged list is cheap.
         cache.withLock { cache in
-            guard cache.directoryInputs.map({ $0.nodes != nodeRecords || $0.membership != voters }) ?? true else { return }
+            guard cache.directoryInputs.map({ $0.nodes != nodeRecords || $0.membership != voters }) ?? true else {
+                return
+            }
             cache.directoryInputs = (nodeRecords, voters)
             // This must happen under the lock, or a caller with older data could write last and go unnoticed.
             fillDirectory(with: nodeRecords, voters)
@@ -398,10 +403,12 @@ package final class ClusterNode: CallRouting, Service {
         if let record = state.node(facts.node), record.state == .active, record.member == desired.member,
             record.address == desired.address, record.site == desired.site, record.role == desired.role,
             record.vcpus == desired.vcpus, record.memory == desired.memory,
-            record.deviceCount == desired.deviceCount, record.version == desired.version, record.speaks == desired.speaks,
+            record.deviceCount == desired.deviceCount, record.version == desired.version,
+            record.speaks == desired.speaks,
             record.takesJobs == desired.takesJobs, record.labels == desired.labels, record.gpus == desired.gpus,
             record.gpuDevices == desired.gpuDevices,
-            record.network == desired.network ?? state.network.offer(of: facts.node), record.platform == desired.platform
+            record.network == desired.network ?? state.network.offer(of: facts.node),
+            record.platform == desired.platform
         {
             return nil
         }

@@ -36,7 +36,9 @@ struct NodeHandler: Sendable {
         let records = state.nodes.filter { record in
             record.state != .left && record.owner.map { viewer.includes(owner: $0.user, account: $0.account) } != false
         }
-        let queriedNodes = records.filter { $0.state == .active && $0.node != node.node }.map(\.node).prefix(OtherNodes.limit)
+        let queriedNodes = records.filter { $0.state == .active && $0.node != node.node }.map(\.node).prefix(
+            OtherNodes.limit
+        )
         let reports = await others?.fanOut(for: call)?.reports(of: Array(queriedNodes))
         // A user-owned node that the leader refuses still answers requests but gets no lease, so show it as suspect.
         var refusedNodes: Set<NodeID> = []

@@ -119,7 +119,8 @@ extension StatusHandler {
         // this node's site.
         let suspectRecords = group.leader == nil ? [] : nodes.filter { suspects.contains($0.node.rawValue) }
         let timeout =
-            suspectRecords.map(state.partitionTimeout(assumedFor:)).max() ?? state.sites[node.site].partitionTimeout.shorter
+            suspectRecords.map(state.partitionTimeout(assumedFor:)).max()
+            ?? state.sites[node.site].partitionTimeout.shorter
         health.partitionTimeoutSeconds = liveness.fencing.raised(to: timeout).partitionTimeout.inSeconds
         return health
     }

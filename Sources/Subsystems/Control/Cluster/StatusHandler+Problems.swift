@@ -53,7 +53,8 @@ extension StatusHandler {
         let unavailableVoters = namedVoters.filter {
             state.node($0)?.state != .active || reply.health.suspectNodes.contains($0.rawValue)
         }
-        guard !reply.voters.isEmpty, reply.voters.count + reply.health.futureVoters.count < wantedCount, !unavailableVoters.isEmpty
+        guard !reply.voters.isEmpty, reply.voters.count + reply.health.futureVoters.count < wantedCount,
+            !unavailableVoters.isEmpty
         else { return nil }
         return Problem(
             Reason(

@@ -91,8 +91,10 @@ struct StatusHandler: Sendable {
         }
         if !risks.isEmpty {
             let when =
-                state.versionRefusal(toVersion: unenforcedSettings.map(\.since).max() ?? 0) == nil ? "" : " once all nodes are upgraded"
-            let command = unenforcedSettings == [.privacy] ? "`godwit access enforce privacy`" : "`godwit access enforce`"
+                state.versionRefusal(toVersion: unenforcedSettings.map(\.since).max() ?? 0) == nil
+                ? "" : " once all nodes are upgraded"
+            let command =
+                unenforcedSettings == [.privacy] ? "`godwit access enforce privacy`" : "`godwit access enforce`"
             lines.append(
                 risks.joined(separator: " ") + " To prevent this, run \(command)\(when)."
             )

@@ -64,7 +64,11 @@ struct UnknownDataHandler: Sendable {
 
     private func list(_ id: String, on record: NodeRecord) async -> WireUnknownReply {
         guard record.state == .active, var reply = try? await order(.list, id, on: record.node) else {
-            return .with { $0.warnings = ["Node \(record.node) does not answer or runs an older release, so its data is not listed."] }
+            return .with {
+                $0.warnings = [
+                    "Node \(record.node) does not answer or runs an older release, so its data is not listed."
+                ]
+            }
         }
         // A user-owned node stores no data sets or volumes, and must not be able to forge them for other users.
         if record.owner != nil { reply.items.removeAll { $0.kind == .dataset || $0.kind == .volume } }

@@ -83,7 +83,9 @@ struct CallHandler: Sendable {
         let fileLimit = settings.input == .none ? 0 : settings.batchFiles
         guard count > 0 || settings.input != .required else { throw failure("needs a file") }
         guard count <= fileLimit else {
-            throw failure("takes \(fileLimit == 0 ? "no file" : fileLimit == 1 ? "one file" : "at most \(fileLimit) files") in a call")
+            throw failure(
+                "takes \(fileLimit == 0 ? "no file" : fileLimit == 1 ? "one file" : "at most \(fileLimit) files") in a call"
+            )
         }
         let names = settings.parameters.map(\.name)
         if let unknown = request.parameters.keys.filter({ !names.contains($0) }).min() {
@@ -192,7 +194,8 @@ struct CallHandler: Sendable {
     ///
     /// Returns nil if the user may not see them or the call is archived.
     private func open(_ record: JobRecord, for call: RPCCall) async throws -> JobSpecification? {
-        guard record.caller == call.user || JobSecrets.showsSecrets(of: record, to: call.peer), !record.hasRedactedFields
+        guard record.caller == call.user || JobSecrets.showsSecrets(of: record, to: call.peer),
+            !record.hasRedactedFields
         else { return nil }
         return try await jobs.secrets.unsealed(record)
     }

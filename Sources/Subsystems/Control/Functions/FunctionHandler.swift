@@ -74,7 +74,12 @@ struct FunctionHandler: Sendable {
         submission = try await jobs.secrets.sealed(submission)
         var skipped: HandledObjects?
         if let trigger = specification.files.trigger, trigger.source != existing?.specification.files.trigger?.source {
-            skipped = try await listExistingFiles(trigger, of: submission, isForced: request.allowInfeasible, into: &reply)
+            skipped = try await listExistingFiles(
+                trigger,
+                of: submission,
+                isForced: request.allowInfeasible,
+                into: &reply
+            )
         }
         let version = existing?.function?.version ?? 0
         _ = try await replica.commit(.function(.applyFunction(submission, skipped: skipped, replacing: version)))

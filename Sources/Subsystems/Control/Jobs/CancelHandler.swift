@@ -66,7 +66,9 @@ struct CancelHandler: Sendable {
         let state = await replica.state
         let stoppingJobs = lookup.children(in: range, state)
         // Reply at once if a job has a long grace period, because the client does not know it and would time out.
-        if !waits || grace == nil && stoppingJobs.contains(where: { state.stopGracePeriod(of: $0) ?? .zero > .seconds(30) }) {
+        if !waits
+            || grace == nil && stoppingJobs.contains(where: { state.stopGracePeriod(of: $0) ?? .zero > .seconds(30) })
+        {
             return .with { $0.state = JobState.stopping.rawValue }
         }
         for job in stoppingJobs { _ = try await lookup.wait(for: job.id) { $0.state.isFinal } }

@@ -26,7 +26,9 @@ struct GraphHandler: Sendable {
         var seen = Set([first.id])
         var records = [JobRecord]()
         while records.count < Self.graphLimit, !pendingIDs.isEmpty {
-            guard let record = try await replica.job(pendingIDs.removeFirst()), viewer.includes(record) else { continue }
+            guard let record = try await replica.job(pendingIDs.removeFirst()), viewer.includes(record) else {
+                continue
+            }
             records.append(record)
             var relatedIDs = (record.flow?.steps ?? []).map(\.job) + (record.flow?.awaited ?? []).map(\.job)
             relatedIDs += record.flow?.templates ?? []
@@ -41,7 +43,9 @@ struct GraphHandler: Sendable {
         var unlistedIDs = Set(records.map(\.id))
         records.sort { $0.sortKey < $1.sortKey }
         // List dependencies first. Submission order is not enough, as a restarted job is newer than its dependents.
-        while let next = records.firstIndex(where: { $0.flow?.awaited?.contains { unlistedIDs.contains($0.job) } != true })
+        while let next = records.firstIndex(where: {
+            $0.flow?.awaited?.contains { unlistedIDs.contains($0.job) } != true
+        })
             ?? records.indices.first
         {
             let record = records.remove(at: next)

@@ -148,7 +148,9 @@ struct JobDetailHandler: Sendable {
         // Reading the history also flushes the replica's buffered writes.
         let nodeHistory = try await replica.nodeHistory(of: record, forOutput: false)
         // The limit is ample: a chart shows a few thousand points, and a long job's history is downsampled.
-        var samples = (try await store.samples(of: record.id, from: .epoch, limit: 20_000) + bufferedSamples).map(\.wire)
+        var samples = (try await store.samples(of: record.id, from: .epoch, limit: 20_000) + bufferedSamples).map(
+            \.wire
+        )
         var unreachableNodes: [NodeID] = []
         if let others = others?.fanOut(for: call) {
             let queriedNodes = nodeHistory.nodes.filter { $0 != node.node }
@@ -160,7 +162,8 @@ struct JobDetailHandler: Sendable {
                 try await others.ask(.jobExplain, nodeRequest, of: node).samples
             }
             samples += reported.values.joined()
-            unreachableNodes = queriedNodes.filter { reported[$0] == nil && nodeHistory.nodesWithData.contains($0) }.sorted()
+            unreachableNodes = queriedNodes.filter { reported[$0] == nil && nodeHistory.nodesWithData.contains($0) }
+                .sorted()
         }
         samples.sort { $0.timeUnixSeconds < $1.timeUnixSeconds }
         var last = -Double.infinity

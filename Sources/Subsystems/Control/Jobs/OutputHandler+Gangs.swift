@@ -24,7 +24,8 @@ extension OutputHandler {
         pastLinesRequest.follow = false
         var positions: [JobID: MemberSink.Position] = [:]
         var firstFailure: RPCFailure?
-        try await withThrowingTaskGroup(of: (JobID, MemberSink.Position, RPCFailure?).self) { [pastLinesRequest] group in
+        try await withThrowingTaskGroup(of: (JobID, MemberSink.Position, RPCFailure?).self) {
+            [pastLinesRequest] group in
             for (source, member) in members.enumerated() {
                 group.addTask(name: "logs.member") {
                     let sink = MemberSink(of: member) { try await merger.add($0, from: source) }
@@ -64,11 +65,14 @@ extension OutputHandler {
             var followedNodes: [JobID: Set<NodeID>] = [:]
             while let gang = try await replica.job(id) {
                 for member in try await replica.members(of: gang) {
-                    guard let memberNode = member.node, followedNodes[member.id, default: []].insert(memberNode).inserted else {
+                    guard let memberNode = member.node,
+                        followedNodes[member.id, default: []].insert(memberNode).inserted
+                    else {
                         continue
                     }
                     group.addTask(name: "logs.follow") {
-                        try await follow(member, on: memberNode, after: positions[member.id] ?? .init(), request, call) {
+                        try await follow(member, on: memberNode, after: positions[member.id] ?? .init(), request, call)
+                        {
                             lines in
                             try await sendLock.run {
                                 try await call.send(.with { $0.lines = lines } as WireJobLogsReply)

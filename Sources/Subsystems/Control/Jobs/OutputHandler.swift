@@ -49,7 +49,8 @@ struct OutputHandler: Sendable {
     ///
     /// All available lines are sent first. It then throws if a node that is known to have lines did not answer.
     func sendOutput(of record: JobRecord, _ request: WireJobLogsRequest, _ call: RPCCall) async throws {
-        if let callingNode = call.peer.node, !record.isHeld(by: callingNode), await replica.state.mayUse(.attributedCommands),
+        if let callingNode = call.peer.node, !record.isHeld(by: callingNode),
+            await replica.state.mayUse(.attributedCommands),
             await !replica.votes(callingNode)
         {
             throw RPCFailure(
@@ -62,7 +63,9 @@ struct OutputHandler: Sendable {
         if record.role.isGang { return try await sendOutput(ofGang: record, request, call) }
         let nodeHistory = try await replica.nodeHistory(of: record, forOutput: true)
         if !request.noStderr, others?.fanOut(for: call) != nil { try await warn(ofUnfetched: nodeHistory, call) }
-        guard let others = others?.fanOut(for: call), let last = nodeHistory.stays.last, nodeHistory.nodes != [node.node] else {
+        guard let others = others?.fanOut(for: call), let last = nodeHistory.stays.last,
+            nodeHistory.nodes != [node.node]
+        else {
             return try await sendOwnOutput(of: record, request, call)
         }
         var missing: [(node: NodeID, why: RPCFailure)] = []

@@ -55,7 +55,8 @@ struct ResizeHandler: Sendable {
             )
         }
         var reply = WireJobResizeReply()
-        reply.allocationVcpus = (await controller.runtimeStatus(of: record.id)?.allocation ?? updatedRecord.allocation).rawValue
+        reply.allocationVcpus =
+            (await controller.runtimeStatus(of: record.id)?.allocation ?? updatedRecord.allocation).rawValue
         reply.seconds = duration.inSeconds
         reply.message = acceptance.decisions.map(\.decision.sentence).joined(separator: " ")
         reply.change = acceptance.decisions.compactMap { $0.decision.reason?.names["change"] }.joined(separator: " ")

@@ -20,7 +20,9 @@ extension JobRecord {
 
     /// Estimates the job's progress and end time from `objective.runTime`.
     func addRunTime(to summary: inout WireJobSummary, now: Timestamp) {
-        guard let totalTime = specification.declaredRunTime, let remainingTime = declaredRunTimeLeft(at: now), let deadline else {
+        guard let totalTime = specification.declaredRunTime, let remainingTime = declaredRunTimeLeft(at: now),
+            let deadline
+        else {
             return
         }
         if state != .completed { summary.progress = 1 - remainingTime / totalTime }

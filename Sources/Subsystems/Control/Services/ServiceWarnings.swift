@@ -9,7 +9,9 @@ extension ClusterState {
         guard !routes.isEmpty else { return nil }
         let ingressNodes = nodes.filter { $0.isIngress && $0.state != .left && $0.isInAllowedSites(sites) }
         if ingressNodes.contains(where: { $0.state != .lost }) { return nil }
-        if let lost = ingressNodes.first { return "its ingress node \(lost.node) is lost, so its routes may not answer" }
+        if let lost = ingressNodes.first {
+            return "its ingress node \(lost.node) is lost, so its routes may not answer"
+        }
         let place = sites == nil ? "" : " at a site that may have its data"
         return "no node\(place) serves its routes; an administrator sets `ingress.http` on one"
     }

@@ -120,7 +120,8 @@ extension ServiceView {
             return "The canaries are ready; run `godwit service promote \(record.specification.name)` to go on."
         }
         let unreadyInstances = instances.filter { !$0.isServing && !$0.isAsleep && $0.instance?.retirement == nil }
-        guard let job = unreadyInstances.last(where: { $0.instance?.lastFailure != nil }) ?? unreadyInstances.last else { return "" }
+        guard let job = unreadyInstances.last(where: { $0.instance?.lastFailure != nil }) ?? unreadyInstances.last
+        else { return "" }
         let stage = job.state == .running ? "Its readiness check has not passed yet." : job.message
         return "\(job.specification.name) is not ready: \(job.instance?.lastFailure ?? stage)"
     }

@@ -145,7 +145,10 @@ struct WorkspaceHandler: Sendable {
     }
 
     /// Waits until the work space is running, asleep or removed, or until the timeout, and then describes it.
-    private func waitForSteadyState(_ workspace: ServiceView, withinSeconds seconds: UInt32) async throws -> WireWorkspace {
+    private func waitForSteadyState(
+        _ workspace: ServiceView,
+        withinSeconds seconds: UInt32
+    ) async throws -> WireWorkspace {
         let began = ContinuousClock.now
         while let current = await replica.state.service(workspace.record.id) {
             let waited = began.duration(to: .now)

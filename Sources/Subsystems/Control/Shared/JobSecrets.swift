@@ -52,7 +52,11 @@ package struct JobSecrets: Sendable {
     func requireSameValues(_ specification: JobSpecification, as job: JobID) async throws {
         guard let record = await replica.state.job(job) else { return }
         let storedSpecification = try await unsealed(record)
-        if storedSpecification.environment == specification.environment, storedSpecification.privateParts == specification.privateParts { return }
+        if storedSpecification.environment == specification.environment,
+            storedSpecification.privateParts == specification.privateParts
+        {
+            return
+        }
         throw Refusal(
             .conflict,
             "The idempotency key '\(record.idempotencyKey ?? "")' was used for job '\(specification.name)' with another "

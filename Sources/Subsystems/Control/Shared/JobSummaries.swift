@@ -76,8 +76,10 @@ package struct JobSummaries: Sendable {
         var blockedMessages = await liveness.blockedMessages(placedJobs)
         for member in members {
             guard let gang = member.parent else { continue }
-            unknownMessages[gang] = unknownMessages[gang] ?? unknownMessages[member.id].map { "\(member.specification.name): \($0)" }
-            blockedMessages[gang] = blockedMessages[gang] ?? blockedMessages[member.id].map { "\(member.specification.name): \($0)" }
+            unknownMessages[gang] =
+                unknownMessages[gang] ?? unknownMessages[member.id].map { "\(member.specification.name): \($0)" }
+            blockedMessages[gang] =
+                blockedMessages[gang] ?? blockedMessages[member.id].map { "\(member.specification.name): \($0)" }
         }
         let suspects = await liveness.suspects(holding: placedJobs)
         var rows = records.map { JobRow($0, status: statuses[$0.id], now: moment) }

@@ -121,7 +121,10 @@ package struct Liveness: Sendable {
         var reasons: [JobID: String] = [:]
         for record in records where record.state.mayHaveContainer {
             guard let holder = record.node else { continue }
-            let limit = max(fencing.partitionTimeout, state.node(holder).map(state.partitionTimeout(assumedFor:)) ?? .zero)
+            let limit = max(
+                fencing.partitionTimeout,
+                state.node(holder).map(state.partitionTimeout(assumedFor:)) ?? .zero
+            )
             if holder == node.node {
                 reasons[record.id] = localStatuses[record.id].map { localStatus in
                     switch localStatus {
