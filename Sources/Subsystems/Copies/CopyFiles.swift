@@ -101,6 +101,8 @@ func translated<Result: Sendable>(_ body: () async throws -> Result) async throw
 package struct NoCopies: CopySource {
     package init() {}
     package func obtain(_ job: JobID, _ generation: CheckpointGeneration) async throws {}
-    package func reportDamagedCopy(_ job: JobID, _ generation: CheckpointGeneration, reason: String) async -> Bool { false }
+    package func reportDamagedCopy(_ job: JobID, _ generation: CheckpointGeneration, reason: String) async -> Bool {
+        false
+    }
     package func offer(_ job: JobID, _ generation: CheckpointGeneration) async {}
 }

@@ -22,7 +22,8 @@ extension CopyKeeper {
             let state = await replica.state
             let job = state.job(request.job)
             if isOwned {
-                guard let job, let record = state.node(caller), record.owner != nil, record.mayHoldCheckpoints(of: job) else {
+                guard let job, let record = state.node(caller), record.owner != nil, record.mayHoldCheckpoints(of: job)
+                else {
                     break
                 }
                 if request.isGrowing { return }

@@ -31,7 +31,9 @@ extension CopyKeeper {
     }
 
     func noteTitles(of changed: [JobID], in state: ClusterState) async {
-        let jobsWithCopies = changed.compactMap { state.job($0) }.filter { $0.catalog.contains { $0.holders.contains(node) } }
+        let jobsWithCopies = changed.compactMap { state.job($0) }.filter {
+            $0.catalog.contains { $0.holders.contains(node) }
+        }
         guard !jobsWithCopies.isEmpty else { return }
         do { try await unknownJobs.noteTitles(of: jobsWithCopies) } catch { logSaveFailure(error) }
     }
@@ -44,7 +46,9 @@ extension CopyKeeper {
     func conflict(with key: Key) async -> String? {
         guard let entry = await replica.state.job(key.job)?.checkpoint(key.generation), !entry.holders.contains(node),
             await images.contains(job: key.job, generation: key.generation),
-            let localRecord = try? await images.catalog().first(where: { $0.job == key.job && $0.generation == key.generation }
+            let localRecord = try? await images.catalog().first(where: {
+                $0.job == key.job && $0.generation == key.generation
+            }
             ),
             localRecord.seal != nil, localRecord.seal != entry.seal
         else { return nil }

@@ -187,7 +187,8 @@ package actor CopyKeeper: CopySource, Service {
     }
 
     private func start(_ key: Key, _ entry: CatalogEntry, _ state: ClusterState) {
-        guard fetches[key] == nil, !pendingDeletion.contains(key), let fetch = makeFetch(key, entry, state, isUrgent: false)
+        guard fetches[key] == nil, !pendingDeletion.contains(key),
+            let fetch = makeFetch(key, entry, state, isUrgent: false)
         else { return }
         fetches[key] = (fetch, false)
         Task(name: "copy.keep") {

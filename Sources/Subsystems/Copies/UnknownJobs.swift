@@ -84,7 +84,9 @@ package actor UnknownJobs {
         var newNotes = notes
         newNotes.state = name
         newNotes.unknown = (unknownIDs ?? notes.unknown).filter { state.job($0) == nil }
-        newNotes.titles = notes.titles.filter { checkpointed.contains($0.key) || state.job($0.key)?.state.isFinal == false }
+        newNotes.titles = notes.titles.filter {
+            checkpointed.contains($0.key) || state.job($0.key)?.state.isFinal == false
+        }
         try save(newNotes)
         hasCompared = true
         try noteTitles(of: checkpointed.compactMap { state.job($0) })

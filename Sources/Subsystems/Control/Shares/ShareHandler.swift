@@ -54,7 +54,11 @@ struct ShareHandler: Sendable {
                 return .setHalfLife(try Duration(limit: request.halfLifeSeconds) ?? .zero, by: by, time: now())
             }
             if request.remove { return .removeAccountShare(name, by: by, time: now()) }
-            return .setAccountShare(try state.shares.effectiveSettings(of: name).changed(by: request), by: by, time: now())
+            return .setAccountShare(
+                try state.shares.effectiveSettings(of: name).changed(by: request),
+                by: by,
+                time: now()
+            )
         }
         var reply = await shares()
         if changesMembers { reply.warnings = Self.warnings(after: request, was: before, in: await replica.state) }

@@ -215,7 +215,9 @@ package struct AdmissionChain: Sendable {
             }
         }
         let command: Command =
-            sealedSubmissions[0].flow == nil ? .job(.submit(sealedSubmissions[0])) : .flow(.submitTogether(first: sealedSubmissions[0], others: Array(sealedSubmissions[1...])))
+            sealedSubmissions[0].flow == nil
+            ? .job(.submit(sealedSubmissions[0]))
+            : .flow(.submitTogether(first: sealedSubmissions[0], others: Array(sealedSubmissions[1...])))
         try await replica.requireFitsInEntry(for: command)
         var state = await replica.state
         if let objection = state.versionRefusal(to: command) { throw objection }

@@ -55,7 +55,12 @@ struct PathCheck: Sendable {
         // Any node can supply an image. Ask this node and the job's node first, since one of them usually has it.
         let likelyHolders = [[node], activeNodes.filter { $0 == targetNode }]
         let image = Array(job.pathsOnNode.dropLast(mounts.count))
-        if let missingImage = await missingPath(of: image, among: likelyHolders + [activeNodes.filter { $0 != targetNode }]) { return missingImage }
+        if let missingImage = await missingPath(
+            of: image,
+            among: likelyHolders + [activeNodes.filter { $0 != targetNode }]
+        ) {
+            return missingImage
+        }
         if let targetNode { return await missingPath(of: mounts, among: [[targetNode]]) }
         return await missingPath(of: mounts, among: [[node], activeNodes])
     }

@@ -110,7 +110,9 @@ struct RestartHandler: Sendable {
         let call: RPCCall
 
         /// The options for a dependent job, which is restarted as a whole.
-        var forDependent: RestartOptions { RestartOptions(onlyFailed: false, indices: nil, fromFile: fromFile, call: call) }
+        var forDependent: RestartOptions {
+            RestartOptions(onlyFailed: false, indices: nil, fromFile: fromFile, call: call)
+        }
     }
 
     /// The jobs that are being restarted, used to find their dependents.
@@ -183,18 +185,27 @@ struct RestartHandler: Sendable {
             let isKept = restart.onlyFailed && job.state == .completed && !dependsOnRestarted
             if !isKept {
                 // A failed array repeats only its failed tasks, unless a step that it depends on runs again.
-                let new = try await resubmission(job, after: submissions, dependsOnRestarted ? restart.forDependent : restart)
+                let new = try await resubmission(
+                    job,
+                    after: submissions,
+                    dependsOnRestarted ? restart.forDependent : restart
+                )
                 // Leave out a step that would be skipped again, so that its dependents do not run twice.
                 let isBroken = new.flow?.awaited?.contains(where: \.isBroken) == true
                 if restart.onlyFailed, step.isSkipped, !dependsOnRestarted, isBroken { continue }
                 submissions.append(new)
                 restarted.add(job.specification, tasks: new.flow?.tasks)
             }
-            steps[position] = WorkflowStep(job: isKept ? job.id : submissions[submissions.count - 1].id, name: step.name)
+            steps[position] = WorkflowStep(
+                job: isKept ? job.id : submissions[submissions.count - 1].id,
+                name: step.name
+            )
             if isKept { steps[position].end = .completed }
         }
         let name = record.specification.name
-        guard !submissions.isEmpty, hasFailed || record.state != .completed || !restart.onlyFailed, record.request == nil else {
+        guard !submissions.isEmpty, hasFailed || record.state != .completed || !restart.onlyFailed,
+            record.request == nil
+        else {
             let what = restart.onlyFailed ? "failed" : "ended"
             throw RPCFailure(
                 .conflict,
@@ -206,7 +217,10 @@ struct RestartHandler: Sendable {
         return submissions
     }
 
-    private func resubmission(scheduledWorkflow record: JobRecord, _ restart: RestartOptions) async throws -> [Submission] {
+    private func resubmission(
+        scheduledWorkflow record: JobRecord,
+        _ restart: RestartOptions
+    ) async throws -> [Submission] {
         guard let schedule = record.specification.schedule else { return [] }
         var submissions: [Submission] = []
         for id in record.flow?.templates ?? [] {
@@ -223,7 +237,8 @@ struct RestartHandler: Sendable {
         var job = record.specification
         let name = job.name.prefix { $0 != "[" }
         if let fromFile = restart.fromFile.first(where: { $0.name == name }) {
-            let known = record.hasRedactedFields ? nil : record.hasSealedParts ? try? await secrets.unsealed(record) : job
+            let known =
+                record.hasRedactedFields ? nil : record.hasSealedParts ? try? await secrets.unsealed(record) : job
             guard job.takePrivateParts(of: known ?? fromFile) else {
                 throw RPCFailure(
                     .conflict,

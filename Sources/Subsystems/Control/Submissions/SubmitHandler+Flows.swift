@@ -13,7 +13,11 @@ import Waiting
 
 // Arrays, schedules, workflows and jobs with dependencies.
 extension SubmitHandler {
-    func submit(_ work: JobFileContents, _ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
+    func submit(
+        _ work: JobFileContents,
+        _ request: WireJobSubmitRequest,
+        _ call: RPCCall
+    ) async throws -> WireJobSubmitReply {
         let key = request.idempotencyKey
         var dryRun: DryRun?
         // A retried request is not checked again: its runs may be over, and its names may now mean other jobs.
@@ -62,7 +66,8 @@ extension SubmitHandler {
         _ call: RPCCall
     ) async throws -> (JobRecord?, DryRun?) {
         var newJobs = try await submissions(of: work, .submission, call)
-        if !request.allowInfeasible, let (cause, message) = await infeasibility(to: newJobs, checksPaths: request.refuseMissing)
+        if !request.allowInfeasible,
+            let (cause, message) = await infeasibility(to: newJobs, checksPaths: request.refuseMissing)
         {
             throw RPCFailure.infeasible(nil, cause: Reason(cause, node: node.node), message)
         }
@@ -102,8 +107,11 @@ extension SubmitHandler {
         return work.jobs.compactMap { controller.sizeWarning($0, state) }.first ?? ""
     }
 
-    private func submissions(of work: JobFileContents, _ entry: AdmissionChain.Entry, _ call: RPCCall) async throws -> [Submission]
-    {
+    private func submissions(
+        of work: JobFileContents,
+        _ entry: AdmissionChain.Entry,
+        _ call: RPCCall
+    ) async throws -> [Submission] {
         var newJobs: [Submission] = []
         for job in work.jobs {
             let admitted = try await checks.admit(job, entry, call)
@@ -121,7 +129,8 @@ extension SubmitHandler {
     }
 
     /// The reason that one of the submissions can never start, if that is already known.
-    func infeasibility(to submissions: [Submission], checksPaths: Bool) async -> (cause: Reason.Code, message: String)? {
+    func infeasibility(to submissions: [Submission], checksPaths: Bool) async -> (cause: Reason.Code, message: String)?
+    {
         // Limit the total time, because a workflow has many jobs and each path check may wait for other nodes.
         let checkDeadline = ContinuousClock.now + PathCheck.timeout
         var checkedPaths: Set<[String]> = []

@@ -75,7 +75,8 @@ struct SubmitHandler: Sendable {
             let isInfeasible = admission.verdict == .infeasible
             // The path check runs as root, and would reveal folders that the job's Unix user cannot enter.
             let checksPaths = request.refuseMissing && account == nil
-            let pathProblem = isInfeasible || !checksPaths ? nil : await missingPathMessage(specification, on: forecast.node)
+            let pathProblem =
+                isInfeasible || !checksPaths ? nil : await missingPathMessage(specification, on: forecast.node)
             if let reason = isInfeasible ? forecast.refusal : pathProblem {
                 let cause = forecast.isLate ? Reason(.deadlineTooEarly) : forecast.obstacle?.reason
                 let missing = Reason(.missingPath, node: forecast.node)

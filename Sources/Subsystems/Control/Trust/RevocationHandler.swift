@@ -41,7 +41,8 @@ struct RevocationHandler: Sendable {
             time: now(),
             reason: request.reason.isEmpty ? nil : request.reason
         )
-        if request.identity.contains("/user/"), let formatUpgrade = await replica.state.versionRaise(for: .accessLocks) {
+        if request.identity.contains("/user/"), let formatUpgrade = await replica.state.versionRaise(for: .accessLocks)
+        {
             _ = try await replica.commit(formatUpgrade)
         }
         _ = try await replica.commit(.trust(.revoke(revocation)))

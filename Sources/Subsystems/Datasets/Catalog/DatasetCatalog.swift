@@ -50,7 +50,9 @@ struct DatasetCatalog: Sendable {
     private func grant(_ request: WireDatasetGrantRequest, _ call: RPCCall) async throws -> WireDatasetReply {
         let seconds = request.untilUnixSeconds
         // A timestamp counts nanoseconds in 64 bits, which overflow in the year 2262.
-        guard (0..<9e9).contains(seconds) else { throw RPCFailure(.invalid, "a grant must end between now and the year 2255") }
+        guard (0..<9e9).contains(seconds) else {
+            throw RPCFailure(.invalid, "a grant must end between now and the year 2255")
+        }
         let grant = DatasetGrant(
             request.write ? .write : .read,
             to: try Self.grantee(user: request.user, account: request.account),
@@ -156,7 +158,8 @@ struct DatasetCatalog: Sendable {
     ) -> [DatasetVersion] {
         switch change {
         case .release(let number): table[DatasetVersionID(name, number)].map { [$0] } ?? []
-        case .withdraw: table.descendants(of: table[name]?.versions.map(\.id) ?? []).filter { $0.withdrawal?.time == time }
+        case .withdraw:
+            table.descendants(of: table[name]?.versions.map(\.id) ?? []).filter { $0.withdrawal?.time == time }
         case .grant, .revoke, .remove: []
         }
     }

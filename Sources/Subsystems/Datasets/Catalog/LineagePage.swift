@@ -63,11 +63,16 @@ struct LineagePage {
     /// Fills the page with ancestors, descendants and the jobs that read the descendants.
     ///
     /// For a version that is not in `auditable`, only the caller's own jobs are listed.
-    mutating func fill(ancestors: [DatasetVersion], descendants: [DatasetVersion], auditable: Set<DatasetVersionID>) async throws {
+    mutating func fill(
+        ancestors: [DatasetVersion],
+        descendants: [DatasetVersion],
+        auditable: Set<DatasetVersionID>
+    ) async throws {
         let descendantIDs = Set(descendants.map(\.id))
         let caller = view.viewer.user
         func user(for id: DatasetVersionID) -> UserID? { auditable.contains(id) ? nil : caller }
-        let liveReadersByVersion = liveReaders { id, job in descendantIDs.contains(id) && (auditable.contains(id) || job.submitter == caller)
+        let liveReadersByVersion = liveReaders { id, job in
+            descendantIDs.contains(id) && (auditable.contains(id) || job.submitter == caller)
         }
         var seen: Set<DatasetVersionID> = []
         for version in (ancestors + descendants).filter({ seen.insert($0.id).inserted }).dropFirst(position.versions) {
@@ -75,7 +80,9 @@ struct LineagePage {
             try await add(version)
             guard descendantIDs.contains(version.id) else { continue }
             let count = try await store.readerCount(of: version.id, user: user(for: version.id))
-            reply.readerCounts[version.id.description] = UInt64(count + liveReadersByVersion[version.id, default: []].count)
+            reply.readerCounts[version.id.description] = UInt64(
+                count + liveReadersByVersion[version.id, default: []].count
+            )
         }
         for id in Set(liveReadersByVersion.values.joined()).sorted() where id.rawValue > position.liveReader {
             guard hasSpace() else { return }
