@@ -29,7 +29,8 @@ struct ContainerSetupTests {
     @Test func mistakesAreTold() {
         let cases: [(String, Sketch, String)] = [
             ("hostname", "a b", "cannot be a host name"), ("resources", ["sharedMemory": 64], "write 64MiB"),
-            ("capabilities", ["add": "ALL"], "is not a Linux capability"), ("capabilities", ["drop": "NETRAW"], "'NET_RAW'?"),
+            ("capabilities", ["add": "ALL"], "is not a Linux capability"),
+            ("capabilities", ["drop": "NETRAW"], "'NET_RAW'?"),
             ("stop", ["signal": 65], "such as INT"), ("stop", ["grace": "2h"], "not between"),
             ("ulimits", ["nofiles": 1], "'nofile'?"), ("ulimits", ["nofile": "2:1"], "write \"1:2\""),
             ("ulimits", ["nofile": "1:2:3"], "SOFT:HARD"), ("ulimits", ["core": -2], "SOFT:HARD"),

@@ -33,7 +33,10 @@ indirect enum Sketch: Sendable, ExpressibleByStringLiteral, ExpressibleByArrayLi
             return DocumentNode(content: .sequence(elements.map { $0.node(&line) }), place: place)
         case .mapping(let pairs):
             let pairs = pairs.map { key, value in
-                (key: DocumentKey(text: key, place: SourcePosition(line: line + 1, column: 1)), value: value.node(&line))
+                (
+                    key: DocumentKey(text: key, place: SourcePosition(line: line + 1, column: 1)),
+                    value: value.node(&line)
+                )
             }
             return DocumentNode(content: .mapping(pairs), place: place)
         }

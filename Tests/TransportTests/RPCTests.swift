@@ -147,7 +147,11 @@ struct RPCTests {
             .invalid,
             "the document has 1 problem",
             problems: [
-                DocumentProblem(place: SourcePosition(line: 3, column: 5), path: "resources.cpu", message: "use 1 to 64")
+                DocumentProblem(
+                    place: SourcePosition(line: 3, column: 5),
+                    path: "resources.cpu",
+                    message: "use 1 to 64"
+                )
             ]
         )
         try await withServer(cluster) { call in

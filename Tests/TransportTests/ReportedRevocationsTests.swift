@@ -27,7 +27,9 @@ struct ReportedRevocationsTests {
         )
     }
 
-    @Test mutating func `Neither silence nor a flood takes anything back, or keeps others from being knownRevocations`() throws {
+    @Test mutating func `Neither silence nor a flood takes anything back, or keeps others from being knownRevocations`()
+        throws
+    {
         tell([.serial("aa")], from: liar)
         tell([], from: liar, digest: 2)
         tell((0...ReportedRevocations.lineLimit).map { .serial("\($0)") }, from: liar)

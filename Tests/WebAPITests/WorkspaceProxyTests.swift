@@ -36,7 +36,10 @@ struct WorkspaceProxyTests {
         ("Set-Cookie: godwit-login=x; Domain=example.org", true), ("X-Accel-Redirect: /internal", true),
         ("Content-Disposition: attachment", false), ("Content-Encoding: gzip", false),
     ])
-    func `Only pages get the script, and no header reaches beyond the origin`(header: String, injectsScript: Bool) throws {
+    func `Only pages get the script, and no header reaches beyond the origin`(
+        header: String,
+        injectsScript: Bool
+    ) throws {
         let reply = try ProxyRules.reply(
             "HTTP/1.0 200 OK\r\nContent-Type: text/html\r\nContent-Length: 5\r\n" + header,
             to: navigation

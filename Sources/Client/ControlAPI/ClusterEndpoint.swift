@@ -80,7 +80,11 @@ package struct ClusterEndpoint: Sendable {
     /// Adds the token's text to a reply, once the first agent that answers accepts the new key.
     ///
     /// It waits up to five seconds for an agent that lags behind the leader.
-    package func waitUntilAccepted(_ reply: WireTokenReply, key: TokenKey, software: String) async throws -> WireTokenReply {
+    package func waitUntilAccepted(
+        _ reply: WireTokenReply,
+        key: TokenKey,
+        software: String
+    ) async throws -> WireTokenReply {
         let token = AccessToken(key, registered: reply.token)
         let credentials = try credentials(for: token)
         var backoff = Backoff(first: .milliseconds(10), maximum: .seconds(3))

@@ -37,7 +37,9 @@ package struct Credentials: Sendable {
             identityPath ?? environment("GODWIT_IDENTITY") == nil
             || agents.isEmpty && environment("GODWIT_AGENT") == nil
         // A mistyped name must not send a request to another cluster.
-        if needsContext, let contexts, contexts.current != Contexts.defaultName { try contexts.require(contexts.current) }
+        if needsContext, let contexts, contexts.current != Contexts.defaultName {
+            try contexts.require(contexts.current)
+        }
         guard let path = identityPath ?? defaultIdentityPath(environment) else {
             throw RPCFailure(
                 .invalid,

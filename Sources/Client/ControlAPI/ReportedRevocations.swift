@@ -90,7 +90,9 @@ struct ReportedRevocations {
             }
             nodeEntries += newest.map { Self.line(.identity($0, issuedUntil: $1), from: node) }
             lines +=
-                nodeEntries.sorted() + [report.isTrusted ? "\(node) digest \(report.digest)" : Self.line(distrusting: node)]
+                nodeEntries.sorted() + [
+                    report.isTrusted ? "\(node) digest \(report.digest)" : Self.line(distrusting: node)
+                ]
         }
         return reports.values.reduce(0) { $0 + $1.lineCount } > lines.count + 200 ? lines : nil
     }

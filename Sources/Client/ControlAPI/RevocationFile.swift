@@ -90,7 +90,9 @@ package struct RevocationFile: Sendable {
     private func compact() {
         let folder = unsafe open(Self.folder(of: path), O_RDONLY | O_CLOEXEC)
         defer { if folder >= 0 { close(folder) } }
-        guard flock(folder, LOCK_EX | LOCK_NB) == 0, let lines = ReportedRevocations(read()).compactedLines else { return }
+        guard flock(folder, LOCK_EX | LOCK_NB) == 0, let lines = ReportedRevocations(read()).compactedLines else {
+            return
+        }
         let temporaryPath = path + ".new"
         unsafe unlink(temporaryPath)
         guard (try? Self.append(lines, to: temporaryPath)) != nil else { return }

@@ -33,7 +33,8 @@ extension BatchScript {
             guard draft.isMounted(parent), let link = draft.submitter.files.link(currentPath) else { continue }
             let target = absolute(link.text, from: parent)
             if !draft.isMounted(target) {
-                guard reported.insert(currentPath).inserted, mount(link.destination, at: target, for: currentPath, line, isNamed)
+                guard reported.insert(currentPath).inserted,
+                    mount(link.destination, at: target, for: currentPath, line, isNamed)
                 else { return }
             }
             currentPath = "/"
@@ -47,7 +48,8 @@ extension BatchScript {
         let subject = link.lies(in: folder) ? String(link.dropFirst(folder.count + 1)) : link
         let systemFolders = Draft.programFolders + ["/dev", "/proc", "/sys"]
         // A mount there would replace the container's own files.
-        guard !systemFolders.contains(where: { target.lies(in: $0) }), !["/", "/tmp", "/var", "/run"].contains(target) else {
+        guard !systemFolders.contains(where: { target.lies(in: $0) }), !["/", "/tmp", "/var", "/run"].contains(target)
+        else {
             return false
         }
         draft.needsAllowedFolders = true

@@ -38,7 +38,8 @@ struct ChronosWorkflow {
             if parents.isEmpty == (job["schedule"] == nil) {
                 draft.refuse(node.place, "schedule", "a Chronos job has either a schedule or parents; give it one")
             } else if let first = schedule, let other = job["schedule"], !Self.isSame(first, other) {
-                let message = "'\(draft.name)' has a different schedule, but a workflow has only one; submit them separately"
+                let message =
+                    "'\(draft.name)' has a different schedule, but a workflow has only one; submit them separately"
                 draft.refuse(node.place, "schedule", message)
             } else if schedule == nil, parents.isEmpty {
                 schedule = job["schedule"]

@@ -6,7 +6,8 @@ extension ComposeService {
         for (key, folder) in [("secrets", "/run/secrets"), ("configs", "/")] {
             for use in service[key]?.elements ?? [] {
                 let isShortSyntax = use.node.scalar != nil
-                guard let name = (isShortSyntax ? use : use["source"]).flatMap(text) ?? use.reportInvalid("a source") else {
+                guard let name = (isShortSyntax ? use : use["source"]).flatMap(text) ?? use.reportInvalid("a source")
+                else {
                     continue
                 }
                 root[key]?.markHandled()

@@ -248,12 +248,14 @@ struct ComposeService {
         var segments = [TextSegment]()
         var result = ""
         while let character = rest.popFirst() {
-            guard character == "$", let next = rest.first, next == "{" || next.isIdentifierCharacter && !next.isNumber else {
+            guard character == "$", let next = rest.first, next == "{" || next.isIdentifierCharacter && !next.isNumber
+            else {
                 if character == "$", rest.first == "$" { rest.removeFirst() }
                 result.append(character)
                 continue
             }
-            let inner = next == "{" ? rest.dropFirst().prefix { $0 != "}" } : rest.prefix(while: \.isIdentifierCharacter)
+            let inner =
+                next == "{" ? rest.dropFirst().prefix { $0 != "}" } : rest.prefix(while: \.isIdentifierCharacter)
             let name = String(inner.prefix(while: \.isIdentifierCharacter))
             let modifier = inner.dropFirst(name.count)
             let operatorSign = modifier.trimmingPrefix(":").first
@@ -265,10 +267,12 @@ struct ComposeService {
             var value = variable(name, of: field, isNeeded: operatorSign == nil)
             if modifier.first == ":", value == "" { value = nil }
             if operatorSign == "?", value == nil { draft.refuse(field.place, field.path, "\(name) is not set; set it") }
-            let expansion = operatorSign == "+" ? value.map { _ in other } : value ?? (operatorSign == "-" ? other : nil)
+            let expansion =
+                operatorSign == "+" ? value.map { _ in other } : value ?? (operatorSign == "-" ? other : nil)
             guard draft.count(expansion ?? "") else { break }
             segments += [
-                .text(result), operatorSign == "+" || value == nil ? .text(expansion ?? "") : .value(expansion ?? "", of: name),
+                .text(result),
+                operatorSign == "+" || value == nil ? .text(expansion ?? "") : .value(expansion ?? "", of: name),
             ]
             result = ""
         }

@@ -47,9 +47,13 @@ enum CronDialect {
         }
         if fields.count == 5 { fields = translated(fields, of: field) }
         let line = fields.joined(separator: " ")
-        let reason = line == written.lowercased() || line == written ? nil : "what '\(written.prefix(80))' means in the original system"
+        let reason =
+            line == written.lowercased() || line == written
+            ? nil : "what '\(written.prefix(80))' means in the original system"
         draft.set("schedule.when", .text(reason == nil ? written : line, at: field.place), because: reason)
-        if let zone = draft.text(of: "schedule.zone"), !zone.hasSuffix("UTC"), fields.count == 5, isInClockChangeHours(fields) {
+        if let zone = draft.text(of: "schedule.zone"), !zone.hasSuffix("UTC"), fields.count == 5,
+            isInClockChangeHours(fields)
+        {
             field.remark(
                 nil,
                 "a time that daylight saving skips or repeats runs once; in the original system never or twice"

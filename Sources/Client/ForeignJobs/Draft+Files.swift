@@ -198,7 +198,8 @@ extension Draft {
             if file.source == .folder, file.origin.line == 0, mountPoint == file.target { continue }
             if let mountPoint {
                 let difference: Difference = file.source == .folder ? .volumes : file.secret == nil ? .files : .secrets
-                let reason = mountPoint == "/" ? "it cannot replace the container's root" : "\(mountPoint) is mounted over it"
+                let reason =
+                    mountPoint == "/" ? "it cannot replace the container's root" : "\(mountPoint) is mounted over it"
                 remark(file.origin.line, file.origin.subject, difference, "\(file.target) is left out: \(reason)")
             } else if file.secret == nil {
                 files.append(file.node)

@@ -49,7 +49,8 @@ extension Draft {
         var reportedExposures: Set<[String]> = []
         for (segment, line, path) in exposedValues where values.contains(segment.content) {
             guard let name = segment.variable, reportedExposures.insert([name, path]).inserted else { continue }
-            let reason = "other users would see the value of \(name.prefix(60)) in it; write the literal value if it is not secret"
+            let reason =
+                "other users would see the value of \(name.prefix(60)) in it; write the literal value if it is not secret"
             // Nomad's `meta` holds names and versions rather than secrets.
             remark(line, path, name.hasPrefix("NOMAD_META_") ? nil : .secrets, reason)
         }

@@ -74,7 +74,9 @@ extension Draft {
                 + "administrators can set a default with 'godwit access scripts'"
             return refuse(.nowhere, "image", "the file names no image, and every job runs in one; \(remedy)")
         }
-        if submitter.image == nil { remark(0, "", nil, "the file names no image; the cluster's default is \(imageDescription)") }
+        if submitter.image == nil {
+            remark(0, "", nil, "the file names no image; the cluster's default is \(imageDescription)")
+        }
         guard isOnNode, let user = remove("user") else { return }
         remark(user.place.line, "user", .privileges, "with the node's software, a job runs as your Unix user")
     }

@@ -4,7 +4,9 @@ package import JobModel
 extension Draft {
     /// The batch system that a script is written for; nil if the file is not a script.
     static func scriptKind(of lines: [String]) -> ForeignJob.Kind? {
-        func hasLineStarting(_ starts: String...) -> Bool { lines.contains { line in starts.contains { line.hasPrefix($0) } } }
+        func hasLineStarting(_ starts: String...) -> Bool {
+            lines.contains { line in starts.contains { line.hasPrefix($0) } }
+        }
         let namesInterpreter = lines[0].hasPrefix("#!") && !lines[0].contains("godwit")
         let looksLikeGodwitFile = hasLineStarting("image:", "workflow:", "function:")
         if !namesInterpreter, looksLikeGodwitFile { return nil }
@@ -15,7 +17,9 @@ extension Draft {
     /// Reads the file into the draft; nil if it is not in another system's format.
     func translate(_ text: String, reader: ForeignJob.Reader) throws(DocumentProblems) -> ForeignJob.Kind? {
         let lines = text.parts(between: "\n")
-        func hasLineStarting(_ starts: String...) -> Bool { lines.contains { line in starts.contains { line.hasPrefix($0) } } }
+        func hasLineStarting(_ starts: String...) -> Bool {
+            lines.contains { line in starts.contains { line.hasPrefix($0) } }
+        }
         if let found = submitter.sbatch == nil ? Self.scriptKind(of: lines) : .slurm {
             // A script without directives belongs to the system whose options were given.
             let kind = submitter.qsubOptions.isEmpty || hasLineStarting("#SBATCH") ? found : .pbs

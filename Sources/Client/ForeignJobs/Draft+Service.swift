@@ -42,7 +42,11 @@ extension Draft {
         let host = host.lowercased()
         let path = path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
         guard ServiceRoute.isHost(host), ServiceRoute.isPath(path) else {
-            return reportDifference(field, .ports, "there is no route: it needs a plain host name and path, without patterns")
+            return reportDifference(
+                field,
+                .ports,
+                "there is no route: it needs a plain host name and path, without patterns"
+            )
         }
         var pairs: [(String, DocumentNode)] = [("host", .text(host))]
         if path != "/" { pairs.append(("path", .text(path))) }
@@ -57,7 +61,9 @@ extension Draft {
 
     private func addRoute(_ claim: String, _ node: DocumentNode, for field: Field) {
         guard !routes.contains(where: { $0.claim == claim }) else { return }
-        guard has("port") else { return reportDifference(field, .ports, "there is no route, because the file names no port") }
+        guard has("port") else {
+            return reportDifference(field, .ports, "there is no route, because the file names no port")
+        }
         guard routes.count < ServiceRoute.countLimit else {
             return reportDifference(
                 field,

@@ -213,7 +213,9 @@ final class Draft {
     /// Substitutes the task index through a shell wrapper, because a container learns it only when it starts.
     private func substituteTaskIndex(isOnNode: Bool) {
         let indexedVariables = variables.filter { $0.value.contains(Self.index) && secretVariables[$0.name] == nil }
-        guard !indexedVariables.isEmpty || (command + arguments).contains(where: { $0.contains(Self.index) }) else { return }
+        guard !indexedVariables.isEmpty || (command + arguments).contains(where: { $0.contains(Self.index) }) else {
+            return
+        }
         defer { variables.removeAll { $0.value.contains(Self.index) } }
         guard !command.isEmpty, (variables.map(\.name) + secretVariables.keys).allSatisfy(isVariableName)
         else {

@@ -39,7 +39,8 @@ extension ForeignJob {
         var ordered: [ForeignJob] = []
         while !unsortedServices.isEmpty {
             let names = unsortedServices.map(\.service.name)
-            guard let next = unsortedServices.firstIndex(where: { !$0.dependencies.contains(where: names.contains) }) else {
+            guard let next = unsortedServices.firstIndex(where: { !$0.dependencies.contains(where: names.contains) })
+            else {
                 throw problem(
                     "services wait for each other in a cycle (\(names.joined(separator: ", "))); remove a dependency"
                 )

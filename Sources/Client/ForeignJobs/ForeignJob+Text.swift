@@ -5,8 +5,8 @@ import JobModel
 extension ForeignJob {
     /// The job as YAML, with the remarks above it and a reason beside each line that has one.
     ///
-    /// The text has no control characters except tabs and newlines. `keys` lists the key paths to omit. With `usesCompatibleKeys`,
-    /// keys get the names that agents of earlier releases know.
+    /// The text has no control characters except tabs and newlines. `keys` lists the key paths to omit. With
+    /// `usesCompatibleKeys`, keys get the names that agents of earlier releases know.
     package func text(named name: String, without keys: Set<String> = [], usesCompatibleKeys: Bool = false) -> String {
         var lines = ["# Converted from a \(kind.rawValue)."]
         lines += remarks.map { "# " + ($0.line > 0 ? "line \($0.line): " : "") + Self.escaped($0.text) }

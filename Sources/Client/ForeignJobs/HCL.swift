@@ -98,7 +98,9 @@ struct HCL {
             }
             let escapes: [Unicode.Scalar: String] = ["n": "\n", "t": "\t", "r": "\r", "\"": "\"", "\\": "\\"]
             guard let unescaped = rest.first.flatMap({ escapes[$0] }) else {
-                throw problem("this escape sequence is not supported; write the character itself, or \\\\ for a backslash")
+                throw problem(
+                    "this escape sequence is not supported; write the character itself, or \\\\ for a backslash"
+                )
             }
             advance()
             text += unescaped
@@ -111,7 +113,9 @@ struct HCL {
         let end = take { $0 != "\n" }.fields
         var lines: [String] = []
         while true {
-            guard take("\n") else { throw problem("the heredoc does not end; add a line with \(end.joined().prefix(40))") }
+            guard take("\n") else {
+                throw problem("the heredoc does not end; add a line with \(end.joined().prefix(40))")
+            }
             let line = take { $0 != "\n" }
             if line.fields == end { break }
             lines.append(line)

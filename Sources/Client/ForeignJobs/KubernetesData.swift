@@ -80,7 +80,9 @@ final class KubernetesData {
     func setVariables(from entry: Field) {
         guard let reference = entry["secretRef", "configMapRef"] else { return }
         let store = store(reference, isSecret: reference.key == "secretRef")
-        guard let keys = keys(of: store) else { return entry.remark(.secrets, "nothing is set: " + store.unknownKeysMessage) }
+        guard let keys = keys(of: store) else {
+            return entry.remark(.secrets, "nothing is set: " + store.unknownKeysMessage)
+        }
         let prefix = entry["prefix"]?.text ?? ""
         for key in keys { setVariable(prefix + key, to: value(key, in: store, for: entry)) }
     }

@@ -182,7 +182,9 @@ struct KubernetesJob {
         }
         // The jobs of a CronJob and of generateName get names of their own.
         if root.node["kind"]?.scalar == "Job", let name = root.node["metadata"]?["name"]?.scalar {
-            for key in ["job-name", "batch.kubernetes.io/job-name"] { fieldRefValues["metadata.labels['\(key)']"] = name }
+            for key in ["job-name", "batch.kubernetes.io/job-name"] {
+                fieldRefValues["metadata.labels['\(key)']"] = name
+            }
         }
         return fieldRefValues
     }
@@ -306,7 +308,12 @@ struct KubernetesJob {
             let name = character == "$" && rest.first == "(" ? rest.dropFirst().prefix(256).prefix { $0 != ")" } : ""
             if !name.isEmpty, rest.dropFirst(name.count + 1).first == ")" {
                 if draft.secretVariables[String(name)] != nil {
-                    draft.remark(0, "$(\(name))", .secrets, "secrets are not substituted; let a shell expand the variable")
+                    draft.remark(
+                        0,
+                        "$(\(name))",
+                        .secrets,
+                        "secrets are not substituted; let a shell expand the variable"
+                    )
                 }
                 if let value = draft.variable(String(name)) {
                     guard draft.count(value) else { break }

@@ -197,7 +197,8 @@ struct KubernetesService {
     ///
     /// The whole Ingress is read, so that all services of the file produce the same remarks on it.
     private func read(ingress: Field, ownService: Field?, among matchedServices: [Field]) {
-        let appliesToService = ownService != nil && backends(of: ingress).contains { $0.node["name"]?.scalar == draft.name }
+        let appliesToService =
+            ownService != nil && backends(of: ingress).contains { $0.node["name"]?.scalar == draft.name }
         readAnnotations(of: ingress, appliesToService: appliesToService)
         if let kind = ingress["spec"]?["ingressClassName"], Draft.namesPrivateNetwork(kind.node.scalar) {
             draft.omit(accessRule: kind, appliesToService: appliesToService)

@@ -66,7 +66,8 @@ extension MesosJob {
         func number(_ key: String) -> Int? {
             ports.first?.node[key]?.scalar.flatMap(nonNegativeInteger).flatMap { $0 > 0 ? $0 : nil }
         }
-        let listedPort = number("port") ?? ports.first?.node.scalar.flatMap(nonNegativeInteger).flatMap { $0 > 0 ? $0 : nil }
+        let listedPort =
+            number("port") ?? ports.first?.node.scalar.flatMap(nonNegativeInteger).flatMap { $0 > 0 ? $0 : nil }
         let requiredPort = root["requirePorts"]?.flag == true ? listedPort : nil
         let port = number("containerPort") ?? requiredPort ?? Draft.defaultDynamicPort
         for name in ["PORT", "PORT0"] where draft.variable(name) == nil { draft.setVariable(name, "\(port)") }
@@ -74,7 +75,9 @@ extension MesosJob {
             return first.remark(.ports, "only TCP ports have routes and checks")
         }
         draft.claimPort(port)
-        if let first = ports.first, let hostPort = number("hostPort") ?? requiredPort { draft.route(tcp: hostPort, for: first) }
+        if let first = ports.first, let hostPort = number("hostPort") ?? requiredPort {
+            draft.route(tcp: hostPort, for: first)
+        }
         readBalancerLabels(root["labels"]?.entries ?? [], servicePort: number("servicePort") ?? listedPort)
     }
 

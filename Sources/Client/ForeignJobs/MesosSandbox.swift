@@ -25,8 +25,14 @@ struct MesosSandbox {
             let name = entry["destPath", "outputFile", "output_file"]?.text.flatMap { $0.isEmpty ? nil : $0 }
             let extracts = entry["extract"]?.flag ?? true
             let isExecutable = entry["executable"]?.flag
-            if isChronos, entry["extract"] == nil, Draft.archiveExtensions.contains(where: { uri.hasSuffix("." + $0) }) {
-                draft.remark(entry.line, entry.path, .files, "it is unpacked, but Chronos versions differ; set extract explicitly")
+            if isChronos, entry["extract"] == nil, Draft.archiveExtensions.contains(where: { uri.hasSuffix("." + $0) })
+            {
+                draft.remark(
+                    entry.line,
+                    entry.path,
+                    .files,
+                    "it is unpacked, but Chronos versions differ; set extract explicitly"
+                )
             }
             fetch(uri, name: name, extracts: extracts, isExecutable: isExecutable == true, for: entry)
         }
@@ -50,7 +56,8 @@ struct MesosSandbox {
         let (scheme, rest) = uri.cut(at: ":")
         let url = ["s3a", "s3n"].contains(scheme) ? "s3:" + (rest ?? "") : uri
         let mayExtract = extracts && !isExecutable
-        let unpacks = mayExtract && Draft.archiveExtensions.contains { name.hasSuffix("." + $0) && !$0.hasSuffix("zst") }
+        let unpacks =
+            mayExtract && Draft.archiveExtensions.contains { name.hasSuffix("." + $0) && !$0.hasSuffix("zst") }
         guard !name.isEmpty else { return field.remark(.files, "it is not fetched: it names no file") }
         guard var placement = draft.download(url, to: Self.folder + "/" + name, for: field) else { return }
         placement.isExecutable = isExecutable

@@ -76,21 +76,26 @@ struct NomadFiles {
     func program(_ name: String, for field: Field) -> String {
         let paths = [absolute(name, from: absolute("local", from: root)), absolute(name, from: root)]
         for path in paths {
-            guard var file = draft.placedFiles.first(where: { $0.target == path && !$0.unpacks && $0.source != .folder })
+            guard
+                var file = draft.placedFiles.first(where: { $0.target == path && !$0.unpacks && $0.source != .folder })
             else { continue }
             file.isExecutable = true
             draft.place(file)
             return path
         }
         if draft.placedFiles.contains(where: \.unpacks), !["/", "local/"].contains(where: name.hasPrefix) {
-            field.remark(name.contains("/") ? .paths : nil, "archives are not searched for it; if it is in one, write local/NAME")
+            field.remark(
+                name.contains("/") ? .paths : nil,
+                "archives are not searched for it; if it is in one, write local/NAME"
+            )
         }
         return name
     }
 
     private func copy(_ all: [PlacedFile], below source: String, at target: String, for volume: Field) {
         let matchingFiles = all.filter { $0.target.lies(in: source) }
-        guard !matchingFiles.isEmpty, !all.contains(where: { $0.unpacks && source.lies(in: $0.target) && source != $0.target })
+        guard !matchingFiles.isEmpty,
+            !all.contains(where: { $0.unpacks && source.lies(in: $0.target) && source != $0.target })
         else { return volume.remark(.volumes, "only whole artifacts and templates can be mounted at another path") }
         if matchingFiles.contains(where: { $0.unpacks || $0.target != source }) {
             volume.remark(nil, "the folder gets a copy of the files, and the image's files there stay visible")
@@ -124,7 +129,11 @@ struct NomadFiles {
         var queryParameters: [String] = []
         for pair in query?.parts(between: "&") ?? [] {
             let (key, value) = pair.cut(at: "=")
-            if ["checksum", "archive", "filename"].contains(key) { options[key] = value } else { queryParameters.append(pair) }
+            if ["checksum", "archive", "filename"].contains(key) {
+                options[key] = value
+            } else {
+                queryParameters.append(pair)
+            }
         }
         for entry in field["options", "getter_options"]?.elements.flatMap(\.entries) ?? [] {
             options[entry.key] = entry.key == "filename" ? job.text(entry) : job.segments(entry).text
@@ -136,7 +145,9 @@ struct NomadFiles {
         query = queryParameters.isEmpty ? nil : queryParameters.joined(separator: "&")
         if let object = Self.object(address) {
             // The secret takes the place of keys and region.
-            unsupportedOptions = (unsupportedOptions + queryParameters).filter { !$0.hasPrefix("aws_") && !$0.hasPrefix("region") }
+            unsupportedOptions = (unsupportedOptions + queryParameters).filter {
+                !$0.hasPrefix("aws_") && !$0.hasPrefix("region")
+            }
             let host = address.parts(between: "/").first { $0.contains(".") } ?? ""
             draft.remark(
                 field.line,
@@ -150,7 +161,9 @@ struct NomadFiles {
             address = ""
         }
         let fileExtensions = Draft.archiveExtensions + ["gz", "bz2", "xz", "zst"]
-        let archiveExtension = archive.map { fileExtensions.contains($0) ? $0 : nil } ?? fileExtensions.first { address.hasSuffix("." + $0) }
+        let archiveExtension =
+            archive.map { fileExtensions.contains($0) ? $0 : nil }
+            ?? fileExtensions.first { address.hasSuffix("." + $0) }
         let mode = field["mode", "getter_mode"]?.text ?? "any"
         let isSupported =
             archiveExtension.map { Draft.archiveExtensions.contains($0) && mode != "file" }
@@ -162,7 +175,8 @@ struct NomadFiles {
             )
             return nil
         }
-        let target = path(field["destination", "relative_dest"]) + (archiveExtension != nil || mode == "file" ? "" : "/" + name)
+        let target =
+            path(field["destination", "relative_dest"]) + (archiveExtension != nil || mode == "file" ? "" : "/" + name)
         guard var placement = draft.download(address + (query.map { "?" + $0 } ?? ""), to: target, for: field) else {
             return nil
         }

@@ -36,14 +36,18 @@ extension NomadJob {
         }
         var found: [(label: String, port: Int, staticPort: Int?, field: Field)] = []
         for (index, field) in fields.enumerated() {
-            func number(_ field: Field?) -> Int? { field?.text.flatMap(nonNegativeInteger).flatMap { $0 > 0 ? $0 : nil } }
+            func number(_ field: Field?) -> Int? {
+                field?.text.flatMap(nonNegativeInteger).flatMap { $0 > 0 ? $0 : nil }
+            }
             let label = field["name", "label"]?.text ?? ""
             let staticPort = number(field["static", "value"])
             let port = number(field["to"]) ?? staticPort ?? Draft.defaultDynamicPort + index
             draft.setVariable("NOMAD_PORT_" + String(label.map { $0.isIdentifierCharacter ? $0 : "_" }), "\(port)")
             found.append((label, port, staticPort, field))
         }
-        if let port = found.first(where: { $0.label == main })?.port ?? main.flatMap(nonNegativeInteger) ?? found.first?.port {
+        if let port = found.first(where: { $0.label == main })?.port ?? main.flatMap(nonNegativeInteger)
+            ?? found.first?.port
+        {
             draft.claimPort(port)
         }
         for case let (_, port, staticPort?, field) in found {

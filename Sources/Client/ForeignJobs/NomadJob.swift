@@ -126,7 +126,11 @@ struct NomadJob {
         let modes = restarts.compactMap { $0["mode"]?.text }
         let isUnlimited = reschedules.compactMap { $0["unlimited"]?.flag }.last == true || modes.last == "delay"
         let count = isUnlimited ? Int.max : (restartCount + 1) * (rescheduleCount + 1) - 1
-        draft.retry(count, at: (restarts + reschedules).last?.place.line ?? 0, because: "restart and reschedule together")
+        draft.retry(
+            count,
+            at: (restarts + reschedules).last?.place.line ?? 0,
+            because: "restart and reschedule together"
+        )
         var delay = DocumentNode.bare("15s")
         for case let field? in restarts.map({ $0["delay"] }) {
             // JSON has nanoseconds.
@@ -159,7 +163,9 @@ struct NomadJob {
     }
 
     private func read(task: Field, files: NomadFiles) {
-        for entry in task["env"]?.elements.flatMap(\.entries) ?? [] { draft.setVariable(entry.key, segments(entry).text) }
+        for entry in task["env"]?.elements.flatMap(\.entries) ?? [] {
+            draft.setVariable(entry.key, segments(entry).text)
+        }
         files.read(task: task)
         task["user"]?.copy(to: "user")
         let config = task["config"]

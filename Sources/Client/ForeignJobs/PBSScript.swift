@@ -35,7 +35,8 @@ struct PBSScript {
         Omission("host vnode feature arch model", .placement, Reason.placement),
     ]
     private static let disks = "scratch_local jobfs".fields
-    private static let supportedNames = "walltime mem pmem ncpus ppn procs gpus ngpus mpiprocs ompthreads place".fields + disks
+    private static let supportedNames =
+        "walltime mem pmem ncpus ppn procs gpus ngpus mpiprocs ompthreads place".fields + disks
 
     init(_ script: BatchScript) {
         self.script = script

@@ -50,7 +50,9 @@ struct ScriptKeys {
             return false
         }
         guard let value, !value.isEmpty, (1...8).contains(names.count), !names.contains("") else {
-            return refuse("write KEY=VALUE, as in \(Self.marker) \(Self.example), with quotes around a value with spaces")
+            return refuse(
+                "write KEY=VALUE, as in \(Self.marker) \(Self.example), with quotes around a value with spaces"
+            )
         }
         guard !word.unicodeScalars.contains("\u{FFFD}") else {
             return refuse("it is not UTF-8; save this line as UTF-8")
@@ -83,7 +85,8 @@ struct ScriptKeys {
             let isPlain = text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "._-+".contains($0)) }
             return isPlain && !isQuoted && text != "-" ? .bare(text, at: place) : .text(text, at: place)
         case .sequence(let elements): return .list(elements.map { positioned($0, at: place) }, at: place)
-        case .mapping(let pairs): return .mapping(pairs.map { ($0.key.text, positioned($0.value, at: place)) }, at: place)
+        case .mapping(let pairs):
+            return .mapping(pairs.map { ($0.key.text, positioned($0.value, at: place)) }, at: place)
         }
     }
 

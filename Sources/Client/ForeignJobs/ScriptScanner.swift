@@ -77,7 +77,12 @@ struct ScriptScanner {
                 } else if Self.schedulerCommands.contains(words[0]), !JobSteps.showsHostnames(words) {
                     remarkOnce(line, words[0], .scheduler, "this command of the other system does not exist here")
                 } else if Self.containerCommands.contains(words[0]) {
-                    remarkOnce(line, words[0], .containers, "a container cannot start another; give its image with --image")
+                    remarkOnce(
+                        line,
+                        words[0],
+                        .containers,
+                        "a container cannot start another; give its image with --image"
+                    )
                 }
             }
         }

@@ -406,6 +406,10 @@ struct SlurmScript {
             }
         }
         if word.isEmpty { script.mountFolder(containing: text) }
-        return .init(word: word + shellQuoted(text), displayPath: absolute(displayPath + text, from: script.folder), isSharedByTasks: isSharedByTasks)
+        return .init(
+            word: word + shellQuoted(text),
+            displayPath: absolute(displayPath + text, from: script.folder),
+            isSharedByTasks: isSharedByTasks
+        )
     }
 }

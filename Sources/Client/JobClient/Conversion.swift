@@ -48,7 +48,8 @@ package struct Conversion: Sendable {
 
     /// Whether the file is a script of Slurm or PBS, which takes arguments.
     package func isScript(_ source: WireDocument, by submitter: SubmitterContext) throws -> Bool {
-        try job(source, by: submitter, defaults: ClusterDefaults(image: .rootFolder("/")), reportsParseErrors: false)?.isScript
+        try job(source, by: submitter, defaults: ClusterDefaults(image: .rootFolder("/")), reportsParseErrors: false)?
+            .isScript
             == true
     }
 
@@ -62,7 +63,13 @@ package struct Conversion: Sendable {
         reportsParseErrors: Bool,
         isPrinted: Bool = false
     ) throws -> ForeignJob? {
-        try translate(source, by: context, defaults: defaults, reportsParseErrors: reportsParseErrors, isPrinted: isPrinted) {
+        try translate(
+            source,
+            by: context,
+            defaults: defaults,
+            reportsParseErrors: reportsParseErrors,
+            isPrinted: isPrinted
+        ) {
             text,
             submitter throws(DocumentProblems) in
             try ForeignJob(text: text, by: submitter, reader: Self.readYAML).map { [$0] }
@@ -77,7 +84,13 @@ package struct Conversion: Sendable {
         reportsParseErrors: Bool,
         isPrinted: Bool = false
     ) throws -> [ForeignJob] {
-        try translate(source, by: context, defaults: defaults, reportsParseErrors: reportsParseErrors, isPrinted: isPrinted) {
+        try translate(
+            source,
+            by: context,
+            defaults: defaults,
+            reportsParseErrors: reportsParseErrors,
+            isPrinted: isPrinted
+        ) {
             text,
             submitter throws(DocumentProblems) in
             try ForeignJob.services(text: text, by: submitter, reader: Self.readYAML)
@@ -94,7 +107,9 @@ package struct Conversion: Sendable {
     ) throws -> [ForeignJob] {
         let bytes = Array(source.content)
         do throws(DocumentProblems) {
-            if let text = ForeignJob.text(ofScript: bytes, assumingScript: sbatch != nil) ?? (try? TextDecoder.read(bytes)) {
+            if let text = ForeignJob.text(ofScript: bytes, assumingScript: sbatch != nil)
+                ?? (try? TextDecoder.read(bytes))
+            {
                 var submitter = submitter(of: source, context)
                 submitter.defaultImage = defaults.image
                 submitter.automaticMounts = defaults.automaticMounts

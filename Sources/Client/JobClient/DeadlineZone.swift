@@ -31,7 +31,8 @@ func withTimeZone(
 }
 
 /// The UTC offset in minutes for a local time, and a warning if a change of daylight saving time affects it.
-func offset(of dateTime: ParsedDateTime, _ reading: LocalCalendar.LocalTimeOccurrence) -> (minutes: Int, remark: String) {
+func offset(of dateTime: ParsedDateTime, _ reading: LocalCalendar.LocalTimeOccurrence) -> (minutes: Int, remark: String)
+{
     let text = dateTime.text.replacing("T", with: " ")
     switch reading {
     case .once(let minutes): return (minutes, "")

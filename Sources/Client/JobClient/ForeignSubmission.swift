@@ -13,7 +13,12 @@ extension Submission {
     /// Converts the file, or returns nil if it is not in another system's format.
     func foreignJob() async throws -> ForeignJob? {
         try await convert { defaults in
-            try conversion.job(source, by: submitter, defaults: defaults, reportsParseErrors: conversion.firstGivenOption != nil).map {
+            try conversion.job(
+                source,
+                by: submitter,
+                defaults: defaults,
+                reportsParseErrors: conversion.firstGivenOption != nil
+            ).map {
                 [$0]
             } ?? []
         }.first
@@ -24,7 +29,10 @@ extension Submission {
         var defaults = ClusterDefaults()
         var jobs = [ForeignJob]()
         var needsAccess = conversion.image == "/"
-        do { if !needsAccess { jobs = try translate(defaults) } } catch SubmissionFailure.invalidDocument(_, let failure)
+        do { if !needsAccess { jobs = try translate(defaults) } } catch SubmissionFailure.invalidDocument(
+            _,
+            let failure
+        )
             where conversion.image == nil
             && failure.problems.map({ $0.path == "image" && $0.place.line == 0 }) == [true]
         {
@@ -43,7 +51,8 @@ extension Submission {
 
     /// Reports the remarks and, if all differences are accepted, passes the job to `sendRequest` under the first free
     /// name.
-    func perform<Reply>(with job: ForeignJob, _ sendRequest: (WireDocument) async throws -> Reply) async throws -> Reply {
+    func perform<Reply>(with job: ForeignJob, _ sendRequest: (WireDocument) async throws -> Reply) async throws -> Reply
+    {
         report(.remarks(job.remarks))
         let differences = job.differences(beyond: conversion.accepted)
         guard differences.isEmpty else {
@@ -74,7 +83,8 @@ extension Submission {
                         "until all nodes are upgraded, the time limit kills a job without a grace period, a "
                         + "cancellation signals only its first process, and it may get fewer CPUs than it asks for"
                     report(.remarks([Remark(note: note)]))
-                } else if failure.code == .forbidden, job.isScript, job.has("user"), omittedKeys.insert("user").inserted {
+                } else if failure.code == .forbidden, job.isScript, job.has("user"), omittedKeys.insert("user").inserted
+                {
                     // If the user is mapped to a Unix user, the script runs as that one, whatever its UID.
                     continue
                 } else {

@@ -45,7 +45,9 @@ package struct LocalFiles: SubmitterFiles {
             }
             // The same folder must give the same bytes.
             let tarOptions = ["--create", "--format=gnu", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"]
-            let tar = try AttachedProgram(ProgramCommand("tar", tarOptions + ["--file", "-", "--directory", path, "."]))
+            let tar = try AttachedProgram(
+                ProgramCommand("tar", tarOptions + ["--file", "-", "--directory", path, "."])
+            )
             defer { tar.kill() }
             let errorOutput = Task(name: "upload.errors") { await tar.errors?.errorTail() ?? "" }
             var bytesToSkip = Int(clamping: offset)

@@ -20,7 +20,12 @@ extension Submission {
     /// parts are validated before any is applied.
     func serviceDocuments() async throws -> [ServiceDocument] {
         let services = try await convert { defaults in
-            try conversion.services(source, by: submitter, defaults: defaults, reportsParseErrors: conversion.firstGivenOption != nil)
+            try conversion.services(
+                source,
+                by: submitter,
+                defaults: defaults,
+                reportsParseErrors: conversion.firstGivenOption != nil
+            )
         }
         guard let first = services.first else {
             try requireNoConversionOption()
@@ -36,8 +41,13 @@ extension Submission {
             document.name += services.count == 1 ? " (converted)" : " (\(service.name), converted)"
             document.content = Data(service.text(named: service.name).utf8)
             var compatibleDocument = document
-            compatibleDocument.content = Data(service.text(named: service.name, without: ForeignJob.newerServiceKeys).utf8)
-            return ServiceDocument(document: document, forOlderAgents: compatibleDocument == document ? nil : compatibleDocument)
+            compatibleDocument.content = Data(
+                service.text(named: service.name, without: ForeignJob.newerServiceKeys).utf8
+            )
+            return ServiceDocument(
+                document: document,
+                forOlderAgents: compatibleDocument == document ? nil : compatibleDocument
+            )
         }
     }
 

@@ -56,8 +56,11 @@ extension Submission {
         for service in services {
             do {
                 do { try receive(await perform(with: service.document, attaching: extent, send)) } catch {
-                    guard let compatibleDocument = service.forOlderAgents, Self.refusesNewerKeys(error) else { throw error }
-                    let note = "until all nodes are upgraded, secret files have mode 0400 and health checks send no headers"
+                    guard let compatibleDocument = service.forOlderAgents, Self.refusesNewerKeys(error) else {
+                        throw error
+                    }
+                    let note =
+                        "until all nodes are upgraded, secret files have mode 0400 and health checks send no headers"
                     report(.remarks([Remark(note: note)]))
                     try receive(await perform(with: compatibleDocument, attaching: extent, send))
                 }

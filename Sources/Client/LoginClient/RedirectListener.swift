@@ -42,7 +42,8 @@ package struct RedirectListener: Sendable {
             let query = Dictionary(items.map { ($0.name, $0.value ?? "") }) { first, _ in first }
             let matchesState = query["state"] == state
             let text =
-                matchesState ? "You can close this tab and return to the terminal.\n" : "This is not the current login.\n"
+                matchesState
+                ? "You can close this tab and return to the terminal.\n" : "This is not the current login.\n"
             let head =
                 "HTTP/1.1 \(matchesState ? "200 OK" : "404 Not Found")\r\nContent-Type: text/plain\r\nConnection: close"
             let answer = ByteBuffer(string: "\(head)\r\nContent-Length: \(text.utf8.count)\r\n\r\n\(text)")

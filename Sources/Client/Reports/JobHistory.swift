@@ -72,7 +72,9 @@ package struct HistoryStep: Equatable {
         var omittedIndices: Set<Int> = []
         for (index, refusal) in decisions.enumerated() {
             guard let limit = refusal.numbers["refusedMemoryBytes"] else { continue }
-            let requestIndex = decisions[..<index].lastIndex { $0.isOnlyMemoryLimit && $0.numbers["memoryBytes"] == limit }
+            let requestIndex = decisions[..<index].lastIndex {
+                $0.isOnlyMemoryLimit && $0.numbers["memoryBytes"] == limit
+            }
             if let requestIndex { omittedIndices.insert(requestIndex) }
             let next = index + 1
             if next < decisions.count, decisions[next].isOnlyMemoryLimit,
@@ -213,7 +215,8 @@ extension Presentation {
             var text = "It \(job.state == "cancelled" ? "was cancelled" : job.state) at \(moment(end))"
             if job.hasDeadline, job.state == "completed" {
                 let margin = job.deadlineUnixSeconds - end
-                text += margin >= 0 ? ", \(length(margin)) before its deadline" : ", \(length(-margin)) after its deadline"
+                text +=
+                    margin >= 0 ? ", \(length(margin)) before its deadline" : ", \(length(-margin)) after its deadline"
             }
             let reason = oneLine(job.state == "completed" ? job.warningText : job.message)
             return text + "." + (reason.isEmpty ? "" : " \(reason)")

@@ -15,7 +15,9 @@ package struct LocalCalendar: Sendable {
         var offsetMinutes: Int
 
         /// The standard display format: `2026-11-21 09:05:00`.
-        package var text: String { "\(year)-\(twoDigits(month))-\(twoDigits(day)) \(twoDigits(hour)):\(twoDigits(minute)):\(twoDigits(second))" }
+        package var text: String {
+            "\(year)-\(twoDigits(month))-\(twoDigits(day)) \(twoDigits(hour)):\(twoDigits(minute)):\(twoDigits(second))"
+        }
         /// For example `+01:00`, or `UTC`.
         package var zone: String {
             offsetMinutes == 0 ? "UTC" : LocalCalendar.offsetText(offsetMinutes)

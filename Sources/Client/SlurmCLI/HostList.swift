@@ -43,7 +43,8 @@ package enum HostList {
             let digits = String(name.suffix(name.reversed().prefix(9).prefix(while: \.isNumber).count))
             let namePrefix = String(name.dropLast(digits.count))
             let end = groups.count - 1
-            guard !digits.isEmpty, let group = groups.last, group.namePrefix == namePrefix, let range = group.ranges.last,
+            guard !digits.isEmpty, let group = groups.last, group.namePrefix == namePrefix,
+                let range = group.ranges.last,
                 let last = Int(range.last)
             else {
                 groups.append((namePrefix, [(digits, digits)]))

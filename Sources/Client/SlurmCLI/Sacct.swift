@@ -131,7 +131,8 @@ package struct Sacct {
         step.name = "batch"
         step.nodeCount = 1
         step.nodes = Array(job.nodes.prefix(1))
-        let hasStep = !job.nodes.isEmpty && !arguments.has("allocations") && (includesAllocation || steps.contains("batch"))
+        let hasStep =
+            !job.nodes.isEmpty && !arguments.has("allocations") && (includesAllocation || steps.contains("batch"))
         return (includesAllocation ? [(allocation, false)] : []) + (hasStep ? [(step, true)] : [])
     }
 

@@ -24,11 +24,15 @@ package struct Scancel {
         selection = try SlurmSelection(arguments, jobs: arguments.operands, caller: caller)
         let givenFilters = Self.filters.filter(arguments.has)
         // An unset shell variable must not select everything.
-        if let empty = givenFilters.first(where: { $0 != "me" && arguments.list($0).joined().allSatisfy(\.isWhitespace) }) {
+        if let empty = givenFilters.first(where: {
+            $0 != "me" && arguments.list($0).joined().allSatisfy(\.isWhitespace)
+        }) {
             throw SlurmError("--\(empty) is empty")
         }
         if selection.specifiers.isEmpty {
-            guard !givenFilters.isEmpty, arguments.operands.isEmpty else { throw SlurmError("No job identification provided") }
+            guard !givenFilters.isEmpty, arguments.operands.isEmpty else {
+                throw SlurmError("No job identification provided")
+            }
             if selection.users.isEmpty { selection.users = [caller.user] }
         }
         guard selection.specifiers.values.joined().allSatisfy({ $0.step == nil }) else {

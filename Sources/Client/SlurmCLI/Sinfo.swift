@@ -70,7 +70,8 @@ package struct Sinfo {
         var groups = [Group]()
         var groupIndices = [[String]: Int]()
         var seen = Set<[String]>()
-        for partition in cluster.partitions where requestedPartitions.isEmpty || requestedPartitions.contains(partition.name) {
+        for partition in cluster.partitions
+        where requestedPartitions.isEmpty || requestedPartitions.contains(partition.name) {
             let nodes = partition.nodes.filter(selects)
             if nodes.isEmpty, showsEmpty { groups.append(Group(partition: partition, nodes: [])) }
             for node in nodes {

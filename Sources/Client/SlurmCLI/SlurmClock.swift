@@ -76,7 +76,9 @@ package struct SlurmClock: Sendable {
         let today = String(currentDate.dropFirst(4))
         let year = Int(currentDate.prefix(4)) ?? 0
         let nearestYear = isPast ? (monthAndDay > today ? year - 1 : year) : monthAndDay < today ? year + 1 : year
-        return start(of: (digits.count == 6 ? "20\(digits.suffix(2))" : "\(nearestYear)") + monthAndDay).map { $0 + time }
+        return start(of: (digits.count == 6 ? "20\(digits.suffix(2))" : "\(nearestYear)") + monthAndDay).map {
+            $0 + time
+        }
     }
 
     private static func timeOfDay(_ text: String) -> Int? {

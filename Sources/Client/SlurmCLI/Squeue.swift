@@ -30,7 +30,11 @@ package struct Squeue {
         var defaultFormat = caller.environment("SQUEUE_FORMAT") ?? "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R"
         if arguments.has("long") { defaultFormat = "%.18i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R" }
         if arguments.has("start") { defaultFormat = "%.18i %.9P %.8j %.8u %.2t %.19S %.6D %20Y %R" }
-        format = try ColumnFormat(short: arguments["format"] ?? defaultFormat, long: arguments["Format"], among: columns)
+        format = try ColumnFormat(
+            short: arguments["format"] ?? defaultFormat,
+            long: arguments["Format"],
+            among: columns
+        )
         selection = try SlurmSelection(arguments, jobs: arguments.list("jobs"), caller: caller)
         let defaultStates = SlurmJob.State.allCases.filter { arguments.has("start") ? $0 == .pending : !$0.isFinal }
         let states = selection.states ?? Set(defaultStates)

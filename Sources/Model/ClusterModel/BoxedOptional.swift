@@ -1,6 +1,6 @@
 /// Boxes a large optional that is usually nil, so that it takes one word.
 ///
-/// It compares and encodes like a plain optional, so adding `@BoxedOptional` to a property does not change the stored format.
+/// It compares and encodes like a plain optional, so adding it to a property does not change the stored format.
 @propertyWrapper @usableFromInline
 package struct BoxedOptional<Value: Sendable>: Sendable {
     @usableFromInline var boxed: Boxed<Value>?

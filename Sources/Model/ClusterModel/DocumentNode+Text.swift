@@ -69,7 +69,8 @@ package func yamlScalar(_ text: String, isQuoted: Bool) -> String {
     // YAML 1.1 or 1.2 reads these words as Booleans or null.
     let reservedWords = ["true", "false", "yes", "no", "on", "off", "y", "n", "null"]
     let isNumberLike = decimalNumber(text) != nil || text.hasPrefix(".")
-    return isWord && !isNumberLike && !reservedWords.contains(text.lowercased()) || isPath(text) ? text : jsonString(text)
+    return isWord && !isNumberLike && !reservedWords.contains(text.lowercased()) || isPath(text)
+        ? text : jsonString(text)
 }
 
 private func isPath(_ text: String) -> Bool {

@@ -79,7 +79,9 @@ package struct DocumentReader {
     ) -> String {
         let caseInsensitiveMatch = known.first { $0.lowercased() == key.lowercased() }
         // Another system's word, such as `time`, wins over a key of that name at another level.
-        if caseInsensitiveMatch == nil, synonyms[key] == nil, let correctPath = keys.first(where: { Self.name(of: $0) == key }) {
+        if caseInsensitiveMatch == nil, synonyms[key] == nil,
+            let correctPath = keys.first(where: { Self.name(of: $0) == key })
+        {
             guard let dot = correctPath.lastIndex(of: ".") else {
                 return "'\(key)' belongs at the top level, not under '\(path)'; move it there"
             }
@@ -98,7 +100,9 @@ package struct DocumentReader {
         }
         let parentPath = Self.schemaPath(path)
         // A suggested key of this mapping is shown without its path.
-        let word = synonyms[key.lowercased()].map { $0 == "\(parentPath).\(Self.name(of: $0))" ? Self.name(of: $0) : $0 }
+        let word = synonyms[key.lowercased()].map {
+            $0 == "\(parentPath).\(Self.name(of: $0))" ? Self.name(of: $0) : $0
+        }
         let suggestion = caseInsensitiveMatch ?? word ?? closestText(to: key, among: known) ?? closestKeyInSchema(key)
         let remedy = suggestion.map { "did you mean '\($0)'?" } ?? "known keys here: \(known.joined(separator: ", "))"
         return "unknown key '\(key)'; \(remedy)"

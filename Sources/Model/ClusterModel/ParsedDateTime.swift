@@ -28,7 +28,8 @@ package struct ParsedDateTime: Sendable, Equatable {
             rest = rest.dropFirst()
             return first
         }
-        guard let year = digits(4), consumeOneOf("-") != nil, let month = digits(2), consumeOneOf("-") != nil, let day = digits(2),
+        guard let year = digits(4), consumeOneOf("-") != nil, let month = digits(2), consumeOneOf("-") != nil,
+            let day = digits(2),
             consumeOneOf("Tt ") != nil, let hour = digits(2), consumeOneOf(":") != nil, let minute = digits(2),
             (1970...2200).contains(year), (1...12).contains(month), hour < 24, minute < 60
         else { return nil }
@@ -51,7 +52,8 @@ package struct ParsedDateTime: Sendable, Equatable {
         switch zone {
         case nil: offset = nil
         case "+", "-":
-            guard let hours = digits(2), consumeOneOf(":") != nil, let minutes = digits(2), hours < 24, minutes < 60 else {
+            guard let hours = digits(2), consumeOneOf(":") != nil, let minutes = digits(2), hours < 24, minutes < 60
+            else {
                 return nil
             }
             offset = (hours * 3600 + minutes * 60) * (zone == "-" ? -1 : 1)

@@ -44,7 +44,8 @@ extension Problem {
                 + "revoked; \(inflected("its", "their")) jobs restart elsewhere. Remove the \(inflected("node", "nodes")) with "
                 + "'godwit node remove', or issue new certificates with 'godwit ca issue'."
         case .nodesLost:
-            return "\(nodeList) \(inflected("is", "are")) lost; \(inflected("its", "their")) jobs restart on other nodes where "
+            return
+                "\(nodeList) \(inflected("is", "are")) lost; \(inflected("its", "their")) jobs restart on other nodes where "
                 + "possible. Start the \(inflected("agent", "agents")) again when the \(inflected("machine is", "machines are")) back."
         case .nodesSuspect:
             let consequence =
@@ -52,7 +53,8 @@ extension Problem {
                 ? ""
                 : " After \(durationText("partitionTimeoutSeconds")) of silence the jobs there are stopped, and then restart "
                     + "on other nodes where possible."
-            return "\(nodeList) \(inflected("does not answer and gets", "do not answer and get")) no new jobs. If this lasts, "
+            return
+                "\(nodeList) \(inflected("does not answer and gets", "do not answer and get")) no new jobs. If this lasts, "
                 + "check the \(inflected("machine", "machines")) and the network.\(consequence)"
         case .nodeCertificateExpired, .ownCertificateExpiring:
             let when = reason.numbers["notAfterUnixSeconds"].map { " " + moment($0) } ?? ""
@@ -62,7 +64,8 @@ extension Problem {
         case .tooFewVoters:
             let risk =
                 count("voters") == 1 ? "only 1 votes, and its loss stops the cluster" : "only \(count("voters")) vote"
-            return "\(count("namedVoters")) nodes are named as voters, but \(risk): \(nodeList) \(inflected("is", "are")) not "
+            return
+                "\(count("namedVoters")) nodes are named as voters, but \(risk): \(nodeList) \(inflected("is", "are")) not "
                 + "available. Bring \(inflected("it", "them")) back, or name other nodes with `godwit access voters`."
         case .drainBlocked:
             return "Node \(node) is being drained, but '\(job)' cannot leave it. \(detail) Cancel the job with "

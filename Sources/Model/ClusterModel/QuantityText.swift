@@ -80,8 +80,10 @@ extension Duration {
         guard start.count <= 2, let hours = start.last,
             ([days, hours] + parts[1...1]).allSatisfy({ $0.allSatisfy(\.isDecimalDigit) }),
             parts[1].count == 2, parts[2].prefix(while: \.isDecimalDigit).count == 2,
-            let dayLength = scaledDecimal(days, times: 86400 * second), let hourLength = scaledDecimal(hours, times: 3600 * second),
-            let minuteLength = scaledDecimal(parts[1], times: 60 * second), let rest = scaledDecimal(parts[2], times: second),
+            let dayLength = scaledDecimal(days, times: 86400 * second),
+            let hourLength = scaledDecimal(hours, times: 3600 * second),
+            let minuteLength = scaledDecimal(parts[1], times: 60 * second),
+            let rest = scaledDecimal(parts[2], times: second),
             minuteLength < 3600 * second, rest < 60 * second
         else { throw syntaxError }
         return dayLength + hourLength + minuteLength + rest
@@ -174,7 +176,8 @@ extension Duration {
             default: throw syntaxError
             }
             guard unitRank > lastUnitRank else { throw syntaxError }
-            guard let length = scaledDecimal(Substring(digits.map { $0 == "," ? "." : $0 }), times: factor * second) else {
+            guard let length = scaledDecimal(Substring(digits.map { $0 == "," ? "." : $0 }), times: factor * second)
+            else {
                 throw syntaxError
             }
             lastUnitRank = unitRank

@@ -8,7 +8,9 @@ extension JobSpecification {
         .mapping(
             JobKey.writeOrder.map { section in
                 if isWarm, JobSpecificationParser.containerKeys.contains(section.name) { return (section.name, nil) }
-                if isMirrored, JobSpecificationParser.keysRefusedWhenMirrored.contains(where: { $0.key == section.name }) {
+                if isMirrored,
+                    JobSpecificationParser.keysRefusedWhenMirrored.contains(where: { $0.key == section.name })
+                {
                     return (section.name, nil)
                 }
                 let pairs = section.bindings.map { ($0.name, $0.binding.write(self)) }

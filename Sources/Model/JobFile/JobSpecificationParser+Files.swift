@@ -154,7 +154,9 @@ extension JobSpecificationParser {
                     "an environment variable's name must not be empty or contain ="
                 )
             }
-            if name == nil { reader.report(node.place, "\(path).name", "name the secret, as in {name: db, env: PGPASSWORD}") }
+            if name == nil {
+                reader.report(node.place, "\(path).name", "name the secret, as in {name: db, env: PGPASSWORD}")
+            }
         }
         guard let text = name.flatMap({ secretName($0, path) }) else { return nil }
         let defaultTarget = DocumentNode(
@@ -245,7 +247,8 @@ extension JobSpecificationParser {
             job.mounts.map(\.target) + job.volumes.map(\.target) + [
                 "/proc", "/sys", "/dev", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf",
             ]
-        if job.execution.hasRootFolder, let mount = mountPoints.first(where: { text == $0 || text.hasPrefix($0 + "/") }) {
+        if job.execution.hasRootFolder, let mount = mountPoints.first(where: { text == $0 || text.hasPrefix($0 + "/") })
+        {
             reader.report(
                 node.place,
                 path,

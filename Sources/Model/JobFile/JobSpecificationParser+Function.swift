@@ -53,7 +53,11 @@ extension JobSpecificationParser {
         switch source {
         case .folder: refuse(mapping, keys: ["login"], "is not needed for a folder")
         case .storage:
-            refuse(mapping, keys: ["settle", "marker"], "belongs to a folder; an object appears only when it is complete")
+            refuse(
+                mapping,
+                keys: ["settle", "marker"],
+                "belongs to a folder; an object appears only when it is complete"
+            )
             if mapping["login"] == nil { reader.report(node.place, "trigger.login", Self.storageNeedsLogin) }
         case .dicom: refuse(mapping, keys: ["settle", "marker", "suffix"], "does not apply to studies")
         }

@@ -72,7 +72,11 @@ extension JobSpecificationParser {
     /// Refuses the keys that conflict with a multi-node job, and requests an IP address for each member.
     mutating func checkGang(_ root: DocumentMapping) {
         guard !job.isMirrored else {
-            return refuse(root, keys: ["nodes", "exclusive", "hostNetwork", "devices"], "must be set with #SBATCH lines")
+            return refuse(
+                root,
+                keys: ["nodes", "exclusive", "hostNetwork", "devices"],
+                "must be set with #SBATCH lines"
+            )
         }
         if job.needsHostAccess, let obstacle = job.checkpointObstacle {
             if job.checkpoint.interval != nil || job.isPortable {

@@ -25,7 +25,11 @@ extension JobSpecificationParser {
         guard address.isUnicastHost, prefix.map({ $0.isAssignable(address) && $0.length >= 8 }) ?? true else {
             let what =
                 address.isUnicastHost ? "the address of a whole network, or of its broadcast" : "not for containers"
-            reader.report(node.place, "network.address", "'\(text)' is \(what); choose a host address in a node's network.subnet")
+            reader.report(
+                node.place,
+                "network.address",
+                "'\(text)' is \(what); choose a host address in a node's network.subnet"
+            )
             return result
         }
         result.address = address

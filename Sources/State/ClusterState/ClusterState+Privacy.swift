@@ -107,7 +107,9 @@ extension ClusterState {
                     || network.attachment(of: $0.node)?.report.underlay == address
                     || network.attachment(of: $0.node)?.report.publicAddresses?.contains(address) == true
             }
-        guard isNodeAddress || (Self.localNetworks + clusterNetworks).contains(where: { $0.contains(address) }) else { return nil }
+        guard isNodeAddress || (Self.localNetworks + clusterNetworks).contains(where: { $0.contains(address) }) else {
+            return nil
+        }
         guard let ipv4 = address.ipv4 else { return refusal("; use an IPv4 address") }
         if access.openAddresses.contains(where: { $0.covers(ipv4, port: port, from: node) }) { return nil }
         if jobs(in: .addressed).contains(where: { $0.address?.address == ipv4 && $0.shareAccount == account }) {

@@ -23,7 +23,8 @@ extension JobChange {
         try requireAllowedSite(target)
         guard target.admits(record) else { throw refuse("node \(node) is another user's", "Choose another node.") }
         guard target.acceptsAssignments else {
-            let nodeStatus = target.state == .active ? (target.isDraining ? "draining" : "cordoned") : target.state.rawValue
+            let nodeStatus =
+                target.state == .active ? (target.isDraining ? "draining" : "cordoned") : target.state.rawValue
             throw refuse("node \(node) is \(nodeStatus) and takes no new jobs", "Choose another node.")
         }
         if let resumption = record.resumption, let entry = record.checkpoint(resumption.generation),
@@ -88,7 +89,8 @@ extension JobChange {
             enter(.queued, cause)
             emit(.assignedNodeGone(because: cause))
         }
-        guard record.role.hasOwnLifecycle, let entry = checkpointToRestore, entry.holders.contains(node), !nodes.holds(entry)
+        guard record.role.hasOwnLifecycle, let entry = checkpointToRestore, entry.holders.contains(node),
+            !nodes.holds(entry)
         else {
             return
         }
@@ -174,7 +176,10 @@ extension JobChange {
 
     /// Stops the job without a checkpoint, to start it on another node; false if its state or recovery rule forbids
     /// that.
-    mutating func requestEviction(graceLimit: Duration = ContainerSetup.gracePeriodRange.upperBound, by user: UserID) -> Bool {
+    mutating func requestEviction(
+        graceLimit: Duration = ContainerSetup.gracePeriodRange.upperBound,
+        by user: UserID
+    ) -> Bool {
         guard !drainInstance(), record.specification.checkpoint.recovery != .fail else { return false }
         // The job is about to be suspended with a checkpoint, as its user asked.
         if case .checkpoint(stops: true, _, let moves, _) = record.request, moves != true { return false }

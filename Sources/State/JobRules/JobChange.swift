@@ -367,7 +367,8 @@ extension JobChange {
         trigger = trigger ?? exit.reason(on: record.node)
         let diagnosis = cause ?? ExitDiagnosis(exit, of: record).sentence
         let began = ran.map { time - $0 }
-        record.quickLosses = (ran ?? .zero) < JobRecord.quickLossWindow && exit != .shutdown ? record.quickLosses + 1 : 0
+        record.quickLosses =
+            (ran ?? .zero) < JobRecord.quickLossWindow && exit != .shutdown ? record.quickLosses + 1 : 0
         let rule = record.specification.checkpoint.recovery
         let entry = rule == .restore ? newestRestorable(before: nil) : nil
         let checkpointOnLostNode = rule == .restore && keepsWaitingRestores ? self.checkpointOnLostNode : nil

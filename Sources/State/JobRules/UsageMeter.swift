@@ -23,7 +23,8 @@ extension JobRecord {
         guard state.mayHaveContainer, state != .migrating, role.runsOnNode, let started = incarnationStarted else {
             return nil
         }
-        return meter ?? UsageMeter(since: max(started, assignment?.time ?? started), cpuTime: ledger.endedContainersTime + lost)
+        return meter
+            ?? UsageMeter(since: max(started, assignment?.time ?? started), cpuTime: ledger.endedContainersTime + lost)
     }
 
     fileprivate func usage(

@@ -10,7 +10,8 @@ extension AgentProgram {
     package static var defaultConfigurationPath: String {
         let systemPath = "/etc/godwit/agent.yaml"
         let userPath = UserFolders.configuration + "/agent.yaml"
-        return Privileges.current.isRoot || !FileSystem.exists(userPath) && FileSystem.exists(systemPath) ? systemPath : userPath
+        return Privileges.current.isRoot || !FileSystem.exists(userPath) && FileSystem.exists(systemPath)
+            ? systemPath : userPath
     }
 
     /// Moves a rootless agent into the user namespace of its containers.
@@ -44,18 +45,22 @@ extension AgentProgram {
     /// Probes the node's features; for an ordinary user it removes the root-only rows from `result`.
     static func features(_ configuration: AgentConfiguration, _ result: inout NodeProbe.Result) async -> Features {
         var features = Features()
-        var namespaceProblem = result.capabilities.first { $0.name == UserNamespace.capabilityName && !$0.isPresent }?.detail
+        var namespaceProblem = result.capabilities.first { $0.name == UserNamespace.capabilityName && !$0.isPresent }?
+            .detail
         if !Privileges.current.isRoot {
             features = await rootlessFeatures(configuration, hasRunc: result.facts.runc != nil)
             namespaceProblem = features.engine == .runc ? nil : "containers do not run in a user namespace"
-            let rootlessChecks = ["kernel", "umoci", "skopeo", "tar", "criu", "tmpfs", "stateSpace", "clock", "openFiles"]
+            let rootlessChecks = [
+                "kernel", "umoci", "skopeo", "tar", "criu", "tmpfs", "stateSpace", "clock", "openFiles",
+            ]
             result.capabilities.removeAll { !rootlessChecks.contains($0.name) }
         }
         let problem =
             !configuration.limits.portableJobs
             ? "limits.portableJobs is false"
             : namespaceProblem
-                ?? (PortableContainer.folder(of: result.facts.criu) == nil ? "Godwit's own CRIU is missing or does not work" : nil)
+                ?? (PortableContainer.folder(of: result.facts.criu) == nil
+                    ? "Godwit's own CRIU is missing or does not work" : nil)
         features.add(
             .portableCheckpoints,
             problem,

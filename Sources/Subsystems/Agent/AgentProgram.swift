@@ -68,7 +68,8 @@ package enum AgentProgram {
 
     static func capabilities(_ configuration: AgentConfiguration) async -> [PrerequisiteReport] {
         let commonReports = await probe(configuration).result.capabilities + gpuCheckpointCapability()
-        return await Privileges.current.isRoot ? commonReports + NetworkPrograms.capabilities() + [ProxyProcess.capability] : commonReports
+        return await Privileges.current.isRoot
+            ? commonReports + NetworkPrograms.capabilities() + [ProxyProcess.capability] : commonReports
     }
 
     /// Probes this machine's capabilities, using the programs in the configuration.

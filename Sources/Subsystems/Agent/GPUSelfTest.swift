@@ -108,7 +108,9 @@ struct GPUSelfTest {
         defer { worker.close() }
         for _ in 1...10 {
             try await compute(worker, for: .milliseconds(500))
-            guard let utilization = try await usage(of: worker, on: device)?.utilization, utilization > 0 else { continue }
+            guard let utilization = try await usage(of: worker, on: device)?.utilization, utilization > 0 else {
+                continue
+            }
             return "a busy process shows \(Int(utilization * 100)) %"
         }
         throw CUDAError("the driver shows a busy process as idle")

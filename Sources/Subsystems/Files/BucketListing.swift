@@ -70,7 +70,8 @@ package struct BucketListing: Sendable {
     func leftovers(beside folder: String, since: Timestamp, through http: any HTTPClient) async throws -> [String] {
         let localPaths = try await tryOnThread { Set(try FileSystem.tree(at: folder).map(\.path)) }
         let objectTimes = try await modificationTimes(through: http) ?? [:]
-        return objectTimes.filter { !localPaths.contains($0.key) && $0.value + Self.timeResolution >= since }.keys.sorted()
+        return objectTimes.filter { !localPaths.contains($0.key) && $0.value + Self.timeResolution >= since }.keys
+            .sorted()
     }
 
     private func object(from element: XMLElement, isEncoded: Bool) -> SourceObject? {

@@ -56,7 +56,9 @@ extension FileService {
         let isIsolated = await replica.state.access.isEnforced(.privacy) && isConfined
         var account = isIsolated ? AccountID(rawValue: user.rawValue) : nil
         // A group account may have the user's name. Do not let a non-member reach that group's containers.
-        if let personalAccount = account, await !replica.state.shares.effectiveSettings(of: personalAccount).hasMember(user) {
+        if let personalAccount = account,
+            await !replica.state.shares.effectiveSettings(of: personalAccount).hasMember(user)
+        {
             account = ShareAccount.standard
         }
         return Bucket(

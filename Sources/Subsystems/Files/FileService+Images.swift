@@ -136,7 +136,9 @@ extension FileService {
         var sources = [NodeID]()
         var unqueriedNodes = trustedPeers.prefix(Self.limits.asked).map(\.name)[...]
         while sources.isEmpty, !unqueriedNodes.isEmpty {
-            sources = await holders(among: Array(unqueriedNodes.prefix(Self.limits.atOnce))) { _ = try await ask(.look, of: $0) }
+            sources = await holders(among: Array(unqueriedNodes.prefix(Self.limits.atOnce))) {
+                _ = try await ask(.look, of: $0)
+            }
             unqueriedNodes = unqueriedNodes.dropFirst(Self.limits.atOnce)
         }
         if case .registry = job.specification.image {

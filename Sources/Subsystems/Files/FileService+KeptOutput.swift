@@ -45,7 +45,8 @@ extension FileService {
                 // The label is set a few seconds after the output is kept, so unlabelled nodes are asked too.
                 guard hasOutputLabel || other.state == .active else { continue }
                 group.addTask(name: "output.list") {
-                    let unreachableWarning = "Node \(other.node) keeps output and does not answer; see `godwit node list`."
+                    let unreachableWarning =
+                        "Node \(other.node) keeps output and does not answer; see `godwit node list`."
                     return (try? await self.carryOut(order, on: other.node))
                         ?? .with { $0.warnings = hasOutputLabel ? [unreachableWarning] : [] }
                 }
@@ -143,7 +144,9 @@ extension FileService {
             guard let name = request.login.isEmpty ? output?.login : request.login else {
                 throw RPCFailure(.invalid, "name the secret with the storage's key in --login")
             }
-            if let sites = job.specification.allowedSites, await replica.state.node(node)?.isInAllowedSites(sites) != true {
+            if let sites = job.specification.allowedSites,
+                await replica.state.node(node)?.isInAllowedSites(sites) != true
+            {
                 throw RPCFailure(
                     .forbidden,
                     "it would pass through the leader, which is outside \(sites.siteNames); use `godwit output fetch` there"
@@ -181,7 +184,9 @@ extension FileService {
         var found = try await listKept(request, call)
         // Prefer the caller's own job. Only administrators may do more than fetch another user's output.
         let ownOutputs = found.outputs.filter { $0.user == call.peer.commonName }
-        if await replica.visibility.isPrivate, !ownOutputs.isEmpty || call.method != .keptFetch && call.peer.right != .admin {
+        if await replica.visibility.isPrivate,
+            !ownOutputs.isEmpty || call.method != .keptFetch && call.peer.right != .admin
+        {
             found.outputs = ownOutputs
         }
         for kept in found.outputs where call.method != .keptDiscard {

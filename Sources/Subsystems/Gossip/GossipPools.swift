@@ -212,7 +212,12 @@ actor GossipPools {
     }
 
     /// Contacts cluster members that the pool lacks, as after a partition that outlasted the records of dead members.
-    private func contactMissingMembers(_ name: PoolName, _ nodes: [GossipNode], _ plan: PoolPlan, _ now: ContinuousClock.Instant) async {
+    private func contactMissingMembers(
+        _ name: PoolName,
+        _ nodes: [GossipNode],
+        _ plan: PoolPlan,
+        _ now: ContinuousClock.Instant
+    ) async {
         guard let pool = pools[name], now - pool.lastSearch >= Self.rejoinPeriod else { return }
         pools[name]?.lastSearch = now
         guard await pool.shell.state == .running else { return }

@@ -153,7 +153,9 @@ package final class GossipService: Service, GossipStreams {
         // This node's endpoint in the pool depends on its position in the list.
         guard crossSite == nil || cluster.node(facts.node) != nil else { return }
         // This runs twice a second, so the result is cached unless a name could not be resolved.
-        let known = state.withLock { $0.cachedNodes }.flatMap { $0.records == records && $0.isComplete ? $0.nodes : nil }
+        let known = state.withLock { $0.cachedNodes }.flatMap {
+            $0.records == records && $0.isComplete ? $0.nodes : nil
+        }
         var nodes = known ?? []
         if known == nil {
             for record in records where record.state != .left {
@@ -231,7 +233,9 @@ package final class GossipService: Service, GossipStreams {
             logger: logger
         )
         let hasLeft = state.withLock { state in
-            if !state.hasLeft { (state.pools, state.endpoint, state.boundAddress) = (newPools, gossipPort.endpoint, address) }
+            if !state.hasLeft {
+                (state.pools, state.endpoint, state.boundAddress) = (newPools, gossipPort.endpoint, address)
+            }
             state.cachedNodes = nil
             return state.hasLeft
         }

@@ -44,7 +44,8 @@ package enum NetworkPrograms {
         (try? await ProcessRunner.run(.tool(program, arguments), timeout: .seconds(30)))?.isSuccess == true
     }
 
-    private static func report(_ name: String, _ found: String?, _ cost: String, _ remedy: String) -> PrerequisiteReport {
+    private static func report(_ name: String, _ found: String?, _ cost: String, _ remedy: String) -> PrerequisiteReport
+    {
         found.map { .present(name, $0) } ?? .absent(name, "none that works", cost: cost, remedy: remedy)
     }
 }

@@ -88,7 +88,9 @@ struct YAMLEvent {
             return YAMLParseError(problem: problem, place: place, isInvalidCharacter: true)
         }
         var complaint = YAMLParseError(problem: problem, place: unsafe SourcePosition(state.problem_mark))
-        complaint.context = unsafe state.context.map { unsafe (String(cString: $0), SourcePosition(state.context_mark)) }
+        complaint.context = unsafe state.context.map {
+            unsafe (String(cString: $0), SourcePosition(state.context_mark))
+        }
         return complaint
     }
 }

@@ -12,7 +12,10 @@ import Transport
 extension Endpoint {
     private typealias Command = RPCExchange<WirePortConnectRequest, WirePortConnectReply>
 
-    private static let missingExitStatus = RPCFailure(.unavailable, "the agent did not report the command's exit status")
+    private static let missingExitStatus = RPCFailure(
+        .unavailable,
+        "the agent did not report the command's exit status"
+    )
 
     static var commands: [Endpoint] {
         let calls = [Method.jobExec.facts]

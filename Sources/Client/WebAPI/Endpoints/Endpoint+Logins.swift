@@ -49,7 +49,12 @@ extension Endpoint {
     private static func beginLogin(_ request: WireLoginStart, _ call: APICall) async throws -> Response {
         let login = try await call.server.logins.begin(at: request.provider)
         var response = Response.redirect(to: login.address)
-        let cookie = call.server.sessions.setCookieHeader("login", to: login.state, seconds: Logins.seconds, for: call.request)
+        let cookie = call.server.sessions.setCookieHeader(
+            "login",
+            to: login.state,
+            seconds: Logins.seconds,
+            for: call.request
+        )
         response.headers.add(name: "set-cookie", value: cookie)
         return response
     }
@@ -60,7 +65,9 @@ extension Endpoint {
         // The cookie prevents login CSRF, in which an attacker makes a victim's browser finish the attacker's login.
         guard let state = query["state"], server.sessions.cookies("login", of: call.request).contains(state[...]),
             let login = await server.logins.take(state)
-        else { throw APIError(.badRequest, "this login was started in another browser, or too long ago; sign in again") }
+        else {
+            throw APIError(.badRequest, "this login was started in another browser, or too long ago; sign in again")
+        }
         let reply = try await login.finish(
             query: query,
             at: server.pool.cluster,

@@ -11,7 +11,9 @@ extension Endpoint {
             Endpoint(.GET, "/workspaces", .workspaceList, "List work spaces and their templates"),
             Endpoint(.GET, workspacePath, .workspaceShow, "Show a work space", fields: ["waitSeconds"]),
             Endpoint(.PUT, workspacePath, .workspaceOpen, "Create or wake a work space"),
-            Endpoint(.POST, workspacePath + "/stop", .workspaceStop, "Let a work space sleep", fields: []) { $0.remove = false },
+            Endpoint(.POST, workspacePath + "/stop", .workspaceStop, "Let a work space sleep", fields: []) {
+                $0.remove = false
+            },
             Endpoint(.DELETE, workspacePath, .workspaceStop, "Remove a work space", fields: []) { $0.remove = true },
             Endpoint(
                 .POST,

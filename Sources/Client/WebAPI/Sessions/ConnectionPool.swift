@@ -91,7 +91,8 @@ actor ConnectionPool {
         } catch let error as TLSError {
             throw APIError(.unauthorized, error.message)
         }
-        if connections.count >= Self.capacity, let oldest = connections.min(by: { $0.value.lastUse < $1.value.lastUse }) {
+        if connections.count >= Self.capacity, let oldest = connections.min(by: { $0.value.lastUse < $1.value.lastUse })
+        {
             connections[oldest.key] = nil
         }
         let id = credential.id
@@ -110,7 +111,11 @@ actor ConnectionPool {
         if let token = credential.token { return try cluster.credentials(for: token) }
         guard case .owner(let load) = settings.audience else { throw Sessions.notSignedIn }
         let ownerCredentials = try load()
-        return Credentials(identity: ownerCredentials.identity, agents: agents, revocations: ownerCredentials.revocations)
+        return Credentials(
+            identity: ownerCredentials.identity,
+            agents: agents,
+            revocations: ownerCredentials.revocations
+        )
     }
 
     /// Discovers more agents, preferring voters, so that the server can fail over even if only one is configured.
@@ -137,7 +142,8 @@ actor ConnectionPool {
         }
         for agent in agents {
             let agentCredentials = Credentials(identity: all.identity, agents: [agent], revocations: revocations)
-            try? await ControlClient.connect(agentCredentials, software: Self.software, connectTimeout: .seconds(2)).close()
+            try? await ControlClient.connect(agentCredentials, software: Self.software, connectTimeout: .seconds(2))
+                .close()
         }
         for connection in revocations.revoked(among: connections.values.map(\.client.rpc)) { await connection.close() }
     }

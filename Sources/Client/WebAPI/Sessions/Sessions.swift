@@ -90,7 +90,8 @@ actor Sessions {
             try issueOwnerLoginToken()
             return Content(kind: .owner, secret: secret)
         }
-        if let index = finishedLogins.firstIndex(where: { Self.constantTimeEquals(text, $0.link) && $0.expiry > .now }) {
+        if let index = finishedLogins.firstIndex(where: { Self.constantTimeEquals(text, $0.link) && $0.expiry > .now })
+        {
             return Content(kind: .session, secret: finishedLogins.remove(at: index).session)
         }
         let refusal = APIError(.unauthorized, "this link was used already, has expired or is incomplete; get a new one")
@@ -130,7 +131,9 @@ actor Sessions {
 
     func credential(_ content: Content) throws -> Credential {
         guard content.kind != .owner else {
-            guard ownerSessions.contains(where: { Self.constantTimeEquals($0, content.secret) }) else { throw Self.notSignedIn }
+            guard ownerSessions.contains(where: { Self.constantTimeEquals($0, content.secret) }) else {
+                throw Self.notSignedIn
+            }
             return .owner
         }
         guard let token = try? AccessToken(content.secret), token.user != nil else {
@@ -172,7 +175,8 @@ actor Sessions {
     }
 
     /// A value for `Set-Cookie`; a lifetime of 0 deletes the cookie.
-    nonisolated func setCookieHeader(_ purpose: String, to value: String, seconds: Int, for request: Request) -> String {
+    nonisolated func setCookieHeader(_ purpose: String, to value: String, seconds: Int, for request: Request) -> String
+    {
         // The login cookie must be Lax: a Strict cookie is not sent when the provider redirects back.
         "\(name(purpose, request))=\(value); Path=\(settings.basePath)api/; Max-Age=\(seconds); HttpOnly; SameSite="
             + (purpose == "session" ? "Strict" : "Lax") + (settings.address?.isSecure == true ? "; Secure" : "")

@@ -139,7 +139,9 @@ struct TESConversion {
     private mutating func convertResources() throws {
         let requested = task.resources ?? TESTask.Resources()
         var resources: [String: JSON] = [:]
-        if let cores = requested.cpuCores, cores != 0 { resources = ["cpus": .literal("\(cores)"), "requireCpus": .yes] }
+        if let cores = requested.cpuCores, cores != 0 {
+            resources = ["cpus": .literal("\(cores)"), "requireCpus": .yes]
+        }
         for (key, field, size) in [("memory", "ram_gb", requested.ramGb), ("disk", "disk_gb", requested.diskGb)] {
             guard let size, size != 0 else { continue }
             guard (0...1e9).contains(size) else {
@@ -161,7 +163,9 @@ struct TESConversion {
         let stringParameters: [String: Parameter] = [
             "timeLimit": .timeLimit, "queue": .queue, "account": .account, "registryLogin": .registrySecret,
         ]
-        for (key, parameter) in stringParameters { set(key, parameters[parameter].map(JSON.string), from: parameter.field) }
+        for (key, parameter) in stringParameters {
+            set(key, parameters[parameter].map(JSON.string), from: parameter.field)
+        }
         set("priority", try integer(.priority), from: Parameter.priority.field)
         switch (parameters[.deadline], parameters[.cpuTime]) {
         case (nil, nil): break

@@ -81,7 +81,9 @@ struct TESJob {
         task.logs = [log]
         guard view == .full else { return task }
         let history = reply.recentDecisions.map(\.sentence)
-        let currentMessages = (reply.job.allWarnings + [reply.job.waitsFor]).filter { !$0.isEmpty && !history.contains($0) }
+        let currentMessages = (reply.job.allWarnings + [reply.job.waitsFor]).filter {
+            !$0.isEmpty && !history.contains($0)
+        }
         task.logs?[0].systemLogs = (submitted.logs?.first?.systemLogs ?? []) + history + currentMessages
         let texts = Dictionary((specification.files ?? []).map { ($0.to, $0.text ?? "") }) { $1 }
         for (index, input) in (submitted.inputs ?? []).enumerated() where input.url == nil {

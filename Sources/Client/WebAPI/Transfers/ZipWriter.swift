@@ -101,7 +101,14 @@ struct ZipWriter {
         directory.put(2, 3 << 8 | 45)
         directory.putFormat(isZip64: !zip64Values.isEmpty)
         directory.put(4, UInt64(~entry.checksum), entry.size, entry.size)
-        directory.put(2, UInt64(entry.name.utf8.count), zip64Values.isEmpty ? 0 : UInt64(4 + 8 * zip64Values.count), 0, 0, 0)
+        directory.put(
+            2,
+            UInt64(entry.name.utf8.count),
+            zip64Values.isEmpty ? 0 : UInt64(4 + 8 * zip64Values.count),
+            0,
+            0,
+            0
+        )
         directory.put(4, UInt64(entry.mode) << 16, entry.offset)
         directory.writeString(entry.name)
         if !zip64Values.isEmpty { directory.put(2, 1, UInt64(8 * zip64Values.count)) }

@@ -19,7 +19,9 @@ enum ProxyRules {
         "proxy-authenticate", "proxy-connection",
     ]
     /// Response headers whose effect goes beyond one origin, or that a reverse proxy in front would obey.
-    private static let blockedHeaders = ["clear-site-data", "alt-svc", "strict-transport-security", "x-accel-", "x-sendfile"]
+    private static let blockedHeaders = [
+        "clear-site-data", "alt-svc", "strict-transport-security", "x-accel-", "x-sendfile",
+    ]
 
     /// Whether the browser loads a page into a tab.
     static func isNavigation(_ request: Request) -> Bool {

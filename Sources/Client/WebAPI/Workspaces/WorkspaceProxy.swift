@@ -127,7 +127,8 @@ final class WorkspaceProxy: Sendable {
         let agent = try await PooledConnection(session.credential, from: pool)
         request.countAgainstUser(session.user)
         switch request.path {
-        case [ProxyRules.reservedPath, "workspace-tab.js"]: return try pages.response(for: [request.path[1]], to: request)
+        case [ProxyRules.reservedPath, "workspace-tab.js"]:
+            return try pages.response(for: [request.path[1]], to: request)
         case [ProxyRules.reservedPath, "state"]:
             return Response(.ok, try await Self.state(session, agent, isUsed: request.method == .POST)).secured()
         case [ProxyRules.reservedPath, "wake"]:
@@ -192,11 +193,16 @@ final class WorkspaceProxy: Sendable {
         let head = try ProxyRules.head(of: request, isSecure: isSecure)
         // Each WebSocket gets its own connection, because agents limit the streams per connection and each open
         // notebook keeps several.
-        let dedicatedClient = ProxyRules.isWebSocket(request) ? try await pool.separateClient(for: session.credential) : nil
+        let dedicatedClient =
+            ProxyRules.isWebSocket(request) ? try await pool.separateClient(for: session.credential) : nil
         do {
             let exchange = ProxyExchange(
                 request: request,
-                connection: try await passes.connect(to: session.workspace, through: agent, dedicatedClient: dedicatedClient),
+                connection: try await passes.connect(
+                    to: session.workspace,
+                    through: agent,
+                    dedicatedClient: dedicatedClient
+                ),
                 dedicatedClient: dedicatedClient,
                 isSignedIn: isSignedIn,
                 recordActivity: { _ = try? await Self.state(session, agent, isUsed: true) }

@@ -52,12 +52,16 @@ private struct RepeatingInterval {
         }
         start = ParsedDateTime(text: parts[1]) ?? ParsedDateTime(text: parts[1] + "T00:00")
         guard start != nil || parts[1].isEmpty else {
-            throw QuantityTextError("'\(parts[1])' is not a valid start time; write 2027-01-01T02:30:00Z, or nothing for now")
+            throw QuantityTextError(
+                "'\(parts[1])' is not a valid start time; write 2027-01-01T02:30:00Z, or nothing for now"
+            )
         }
         if let begin = start?.moment, let end = Timestamp(text: parts[2]), end - begin >= .seconds(1) {
             seconds = end.wholeSeconds - begin.wholeSeconds
         } else if !read(period: parts[2]) {
-            throw QuantityTextError("'\(parts[2])' is not a valid period; write whole numbers as in PT90S, PT6H, P1D or P1M")
+            throw QuantityTextError(
+                "'\(parts[2])' is not a valid period; write whole numbers as in PT90S, PT6H, P1D or P1M"
+            )
         }
     }
 

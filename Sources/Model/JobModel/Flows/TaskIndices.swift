@@ -27,7 +27,8 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
             let numbers = (bounds + rangeAndStep.dropFirst()).compactMap {
                 UInt32($0.split(separator: " ").joined(separator: " ")).map(Int.init)
             }
-            guard bounds.count <= 2, rangeAndStep.count <= bounds.count, numbers.count == bounds.count + rangeAndStep.count - 1,
+            guard bounds.count <= 2, rangeAndStep.count <= bounds.count,
+                numbers.count == bounds.count + rangeAndStep.count - 1,
                 numbers[0] <= numbers[bounds.count - 1], numbers.count < 3 || numbers[2] > 0
             else {
                 throw QuantityTextError("'\(part)' is not an index or an ascending range; write 7, 1-100 or 0-90:10")

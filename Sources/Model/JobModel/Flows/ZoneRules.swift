@@ -84,7 +84,9 @@ package struct ZoneRules: Sendable, Codable, Equatable {
         guard let standardOffset = offsets.first else { return nil }
         let daylightOffset = offsets.count > 1 ? offsets[1] : standardOffset + 3600
         var result: [Yearly] = []
-        for (text, before, after) in [(parts[1], standardOffset, daylightOffset), (parts[2], daylightOffset, standardOffset)] {
+        for (text, before, after) in [
+            (parts[1], standardOffset, daylightOffset), (parts[2], daylightOffset, standardOffset),
+        ] {
             let halves = text.dropFirst().split(separator: "/", omittingEmptySubsequences: false)
             let date = halves[0].split(separator: ".").compactMap { UInt8($0).map(Int64.init) }
             guard text.first == "M", date.count == 3 else { return nil }

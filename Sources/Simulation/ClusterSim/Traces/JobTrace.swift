@@ -142,7 +142,10 @@ package struct JobTrace: Sendable {
     }
 
     private mutating func readBlocks(_ table: TextTable, seed: UInt64) throws(TableProblem) {
-        noteUnknownColumns(table, except: "block jobs delay_after_block_s run_s_min run_s_max first_job_on_a_node_extra_s")
+        noteUnknownColumns(
+            table,
+            except: "block jobs delay_after_block_s run_s_min run_s_max first_job_on_a_node_extra_s"
+        )
         var random = SeededGenerator(seed: seed)
         var pause = 0.0
         try table.forEachRow { row throws(TableProblem) in

@@ -176,7 +176,8 @@ extension JobRecord {
         if awaitedWriter != nil { return true }
         guard flow != nil else { return false }
         let role = role
-        return !role.isRunnable || isThrottled || hasUnmetDependencies || awaitsDatasets || !role.hasOwnLifecycle && !isPlaced
+        return !role.isRunnable || isThrottled || hasUnmetDependencies || awaitsDatasets
+            || !role.hasOwnLifecycle && !isPlaced
     }
 
     static let indexVariable = "GODWIT_TASK_INDEX"
