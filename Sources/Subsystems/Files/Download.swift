@@ -36,8 +36,11 @@ struct Download: Sendable {
             let request = try await request()
             return try await retries.run(bytesSoFar: { entry.partSize }) {
                 let cachedFields = (entry[note: "known"] ?? "").split(separator: "\n").map(String.init)
-                let isCached = expected == nil && cachedFields.count == 2 && store.entry(cachedFields[0], of: owner).hasContent
-                guard try await download(request, into: entry, cachedVersion: isCached ? cachedFields[1] : nil, progress) else {
+                let isCached =
+                    expected == nil && cachedFields.count == 2 && store.entry(cachedFields[0], of: owner).hasContent
+                guard
+                    try await download(request, into: entry, cachedVersion: isCached ? cachedFields[1] : nil, progress)
+                else {
                     return cachedFields[0]
                 }
                 let digest: String
@@ -93,7 +96,13 @@ struct Download: Sendable {
             return try await download(baseRequest, into: entry, cachedVersion: nil, progress)
         }
         if !isRedirected, let redirected = ObjectStorage.redirect(baseRequest, after: response) {
-            return try await download(redirected, into: entry, cachedVersion: cachedVersion, isRedirected: true, progress)
+            return try await download(
+                redirected,
+                into: entry,
+                cachedVersion: cachedVersion,
+                isRedirected: true,
+                progress
+            )
         }
         guard response.isSuccess else { throw FileProblem(response) }
         // The sink is never called for an empty file.
@@ -146,7 +155,8 @@ extension FileProblem {
             default: ""
             }
         let isTransient =
-            [408, 429].contains(response.status) || response.status >= 500 && response.status != 501 || response.isSuccess
+            [408, 429].contains(response.status) || response.status >= 500 && response.status != 501
+            || response.isSuccess
             || ObjectStorage.transientCodes.contains(name)
         self.init("the server answered with status \(response.status)\(code)\(remedy)", isTransient: isTransient)
     }

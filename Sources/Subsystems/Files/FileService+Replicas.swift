@@ -36,7 +36,9 @@ extension FileService {
                 case .failure(let error): reason = (error as? RPCFailure)?.message ?? "\(error)"
                 }
             }
-            guard neededCopies == 0 else { throw RPCFailure(.unavailable, "too few voters could store a copy: \(reason)") }
+            guard neededCopies == 0 else {
+                throw RPCFailure(.unavailable, "too few voters could store a copy: \(reason)")
+            }
         }
     }
 

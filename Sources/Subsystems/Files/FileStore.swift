@@ -189,12 +189,18 @@ package final class FileStore: Sendable {
                 )
                 guard !result.isSuccess else { return }
                 let errorLine = result.errorMessage.prefix { $0 != "\n" }.prefix(200)
-                throw FileProblem("it cannot be unpacked (\(errorLine)); check that it is a complete tar or zip archive")
+                throw FileProblem(
+                    "it cannot be unpacked (\(errorLine)); check that it is a complete tar or zip archive"
+                )
             }
         }
     }
 
-    private func derivedFile(_ name: String, of entry: Entry, make: (String) async throws -> Void) async throws -> String {
+    private func derivedFile(
+        _ name: String,
+        of entry: Entry,
+        make: (String) async throws -> Void
+    ) async throws -> String {
         try await withLock(entry) {
             let path = "\(entry.path)/\(name)"
             let draft = "\(entry.path)/draft"

@@ -107,7 +107,9 @@ struct RegistryProbe: Sendable {
         }
         let decoder = JSONDecoder()
         decoder.keyDecodingStrategy = .convertFromSnakeCase
-        guard response.isSuccess, let grant = try? decoder.decode(Grant.self, from: Data(response.body)) else { return nil }
+        guard response.isSuccess, let grant = try? decoder.decode(Grant.self, from: Data(response.body)) else {
+            return nil
+        }
         return grant.token ?? grant.accessToken
     }
 }

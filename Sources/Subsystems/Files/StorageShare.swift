@@ -34,8 +34,10 @@ struct StorageShare: Sendable {
             remaining.files < 0
             ? "has too many files on this node"
             : remaining.bytes > 0
-                ? "may store only \(ByteCount.bytes(remaining.bytes)) more on this node" : "stores too much on this node"
-        return "\(user) \(problem); a user may take three quarters of the disk that others leave. Cancel jobs, or discard "
+                ? "may store only \(ByteCount.bytes(remaining.bytes)) more on this node"
+                : "stores too much on this node"
+        return
+            "\(user) \(problem); a user may take three quarters of the disk that others leave. Cancel jobs, or discard "
             + "kept output (`godwit output list`); files that no job needs are freed after an hour"
     }
 }

@@ -17,7 +17,9 @@ package struct TransferRetries: Sendable {
                     remainingPauses = pauses[...]
                     furthestOffset = bytesSoFar()
                 }
-                guard let pause = remainingPauses.popFirst() else { throw FileProblem("\(problem) (\(pauses.count + 1) tries)") }
+                guard let pause = remainingPauses.popFirst() else {
+                    throw FileProblem("\(problem) (\(pauses.count + 1) tries)")
+                }
                 try await Task.sleep(for: pause)
             }
         }

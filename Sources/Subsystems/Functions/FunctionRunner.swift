@@ -104,7 +104,8 @@ actor FunctionRunner {
         calls.wake()
         let regularInterval = max(trigger.interval, min(duration * 4, .seconds(60)))
         return hasFailed
-            ? min(trigger.interval, Self.outageInterval) : min(regularInterval, report.summary.settlesIn ?? regularInterval)
+            ? min(trigger.interval, Self.outageInterval)
+            : min(regularInterval, report.summary.settlesIn ?? regularInterval)
     }
 
     /// Adds the beginning or the end of an outage to the function's history.

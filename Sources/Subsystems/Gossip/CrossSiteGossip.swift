@@ -42,7 +42,9 @@ final class CrossSiteGossip: Sendable {
         var newTable = Table(local: Set(entries.filter { $0.site == site }.compactMap(\.endpoint)))
         for entry in entries {
             let alias = Self.alias(entry.node)
-            let uniqueEndpoint = entry.endpoint.flatMap { (newTable.nodes[$0]?.site ?? entry.site) == entry.site ? $0 : nil }
+            let uniqueEndpoint = entry.endpoint.flatMap {
+                (newTable.nodes[$0]?.site ?? entry.site) == entry.site ? $0 : nil
+            }
             newTable.endpoints[entry.node] = uniqueEndpoint ?? alias
             for endpoint in [alias, uniqueEndpoint ?? alias] { newTable.nodes[endpoint] = entry }
         }

@@ -146,7 +146,11 @@ extension ContentService {
         }
     }
 
-    private func scan(_ bucket: Bucket, _ earlierManifest: Manifest?, _ progress: Progress) async throws -> [Manifest.Entry] {
+    private func scan(
+        _ bucket: Bucket,
+        _ earlierManifest: Manifest?,
+        _ progress: Progress
+    ) async throws -> [Manifest.Entry] {
         var listedEntries = [Manifest.Entry]()
         var folders = Set<[UInt8]>()
         try await bucket.list { object in
@@ -213,7 +217,9 @@ extension ContentService {
     func key(named login: String, of version: DatasetVersion, for job: JobID) async throws -> [UInt8] {
         try await files.retryingDuringElections {
             guard let member = await replica.leader, let leader = await replica.state.node(withMember: member.rawValue)
-            else { throw RPCFailure(.unavailable, "there is no leader to supply its bucket's key; see `godwit status`") }
+            else {
+                throw RPCFailure(.unavailable, "there is no leader to supply its bucket's key; see `godwit status`")
+            }
             if leader.node == node { return try await secrets.secret(login, of: version.creator) }
             let request = WireDatasetReadRequest(version.id, for: job)
             return Array(try await link.call(.datasetLogin, request, on: leader.node).data)

@@ -23,7 +23,9 @@ extension ContentService: UnknownDataStore {
             guard let dataset = table[entry.name], let version = table.keptVersion(in: entry) else { continue }
             let note = DatasetNote(version, of: dataset, in: table)
             do {
-                if FileSystem.exists(entry.draftMark) || writtenNotes[entry] ?? entry.note != note { try entry.write(note) }
+                if FileSystem.exists(entry.draftMark) || writtenNotes[entry] ?? entry.note != note {
+                    try entry.write(note)
+                }
                 notes[entry] = note
             } catch {
                 logger.warning("dataset.note.failed", metadata: ["version": "\(version.id)", "error": "\(error)"])
@@ -62,7 +64,8 @@ extension ContentService: UnknownDataStore {
         }
         if let note = entry.note { return try JSONEncoder().encode(note) }
         // The leader fills in a missing owner.
-        let dataset = existingDataset ?? Dataset(name: entry.name, owner: UserID(rawValue: ""), created: entry.manifestTime)
+        let dataset =
+            existingDataset ?? Dataset(name: entry.name, owner: UserID(rawValue: ""), created: entry.manifestTime)
         let site = state.node(node).map { [$0.site] } ?? []
         let sites = state.datasets.restrictsData(at: site) ? site : nil
         let note = DatasetNote(DatasetContent(manifest), of: dataset, created: entry.manifestTime, sites: sites)

@@ -161,7 +161,9 @@ extension ContentService: Service {
     private func discard(by table: DatasetTable, needed: Set<DatasetVersionID>, limit: ByteCount?) throws -> Duration? {
         let entries = store.entries()
         let moment = now()
-        let datasetsBeingLinked = upkeep.withLock { $0.fetches.filter { $0.value + Self.successorWait > moment }.keys.map(\.name) }
+        let datasetsBeingLinked = upkeep.withLock {
+            $0.fetches.filter { $0.value + Self.successorWait > moment }.keys.map(\.name)
+        }
         var cachedItems: [(paths: [String], used: Timestamp, size: ByteCount)] = []
         var pause = Duration.seconds(limit == nil ? 60 : 600)
         for entry in entries {

@@ -102,7 +102,12 @@ extension ContentService {
                 guard version.id == dataset.newestUsable?.id else { continue }
                 reply.copyCount = UInt64(remainingEntries.count(where: search.isCopy))
                 guard remainingEntries.count < allEntries.count, !request.dryRun else { continue }
-                commit.manifest = try await prepareSuccessor(of: version, in: dataset, with: remainingEntries, for: user)
+                commit.manifest = try await prepareSuccessor(
+                    of: version,
+                    in: dataset,
+                    with: remainingEntries,
+                    for: user
+                )
                 commit.base = UInt32(version.id.number)
             }
             reply.withdrawal = commit
@@ -170,7 +175,8 @@ extension ContentService {
         let entry = store.entry(order.manifest, of: name)
         // A draft from before a withdrawal may have withdrawn files, and its purge may still be pending.
         let purgeCount = try await dataset(name).purgeCount(for: order.manifest)
-        guard let draft = matchingDrafts.last(where: { $0.content.origin == origin && $0.base ?? 0 == Int(order.base) }),
+        guard
+            let draft = matchingDrafts.last(where: { $0.content.origin == origin && $0.base ?? 0 == Int(order.base) }),
             origin == .stored ? entry.hasTree : entry.hasManifest, entry.purgeCount >= purgeCount
         else { throw RPCFailure(.unavailable, "node \(node) no longer has the prepared version; repeat the command") }
         entry.touch()

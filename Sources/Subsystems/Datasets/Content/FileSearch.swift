@@ -59,7 +59,9 @@ struct FileSearch {
 
     /// The fingerprints of the files that match by content, up to one more than the limit to signal an overflow.
     var fingerprints: [String] {
-        largeFileDigests.subtracting(sharedDigests).prefix(WithdrawnFiles.limits.withdrawal + 1).map { String($0.prefix(16)) }
+        largeFileDigests.subtracting(sharedDigests).prefix(WithdrawnFiles.limits.withdrawal + 1).map {
+            String($0.prefix(16))
+        }
     }
 
     private func isNamed(_ path: String) -> Bool {
@@ -73,10 +75,13 @@ extension Dataset {
         let remedy = "delete the withdrawn files at the source, or add --allow-withdrawn"
         let withdrawnFingerprints = Set(withdrawnFiles?.fingerprints ?? [])
         for file in manifest.entries where !withdrawnFingerprints.isEmpty && file.isFile {
-            guard let fingerprint = FileSearch.fingerprint(file.content), withdrawnFingerprints.contains(fingerprint) else { continue }
+            guard let fingerprint = FileSearch.fingerprint(file.content), withdrawnFingerprints.contains(fingerprint)
+            else { continue }
             throw ContentError("a file was withdrawn from this data set before; \(remedy)", path: file.path)
         }
-        if let identicalVersion = versions.last(where: { $0.content.manifest == manifest.digest }), identicalVersion.isWithdrawn {
+        if let identicalVersion = versions.last(where: { $0.content.manifest == manifest.digest }),
+            identicalVersion.isWithdrawn
+        {
             throw ContentError("these are the files of \(identicalVersion.id), which was withdrawn; \(remedy)")
         }
         if withdrawnFiles?.isIncomplete == true {

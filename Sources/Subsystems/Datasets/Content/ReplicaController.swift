@@ -29,10 +29,14 @@ struct ReplicaController: LeaderController {
     }
 
     mutating func commands(for state: ClusterState, doubted: Set<NodeID>, now: Timestamp) -> [DatasetCommand] {
-        guard !state.datasets.all.isEmpty, lastIdleInputs?.datasets != state.datasets || lastIdleInputs?.nodes != state.nodes else {
+        guard !state.datasets.all.isEmpty,
+            lastIdleInputs?.datasets != state.datasets || lastIdleInputs?.nodes != state.nodes
+        else {
             return []
         }
-        let availableNodes = state.members.filter { $0.keepsReplicas && $0.state == .active && !doubted.contains($0.node) }
+        let availableNodes = state.members.filter {
+            $0.keepsReplicas && $0.state == .active && !doubted.contains($0.node)
+        }
         var commands: [DatasetCommand] = []
         for dataset in state.datasets.all {
             let datasetHolders = Set(dataset.versions.flatMap(\.holders))
@@ -43,7 +47,13 @@ struct ReplicaController: LeaderController {
                     version.wantedHolders.filter { state.node($0)?.keepsReplicas == true }.prefix(missingCount)
                 )
                 if wanted.count < missingCount {
-                    let ranked = candidates(for: version, among: availableNodes, datasetHolders: datasetHolders, in: state, now: now)
+                    let ranked = candidates(
+                        for: version,
+                        among: availableNodes,
+                        datasetHolders: datasetHolders,
+                        in: state,
+                        now: now
+                    )
                     for node in ranked.prefix(missingCount - wanted.count) {
                         noteAttempt(of: node, for: version.id, now: now)
                         wanted.append(node)

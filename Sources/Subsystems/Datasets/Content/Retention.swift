@@ -16,7 +16,9 @@ enum Retention: Equatable {
     init(of digest: String, purgeCount: Int, in dataset: Dataset?, on node: NodeID, needed: Set<DatasetVersionID>) {
         let versions = dataset?.versions.filter { $0.content.manifest == digest && $0.keepsFiles } ?? []
         let heldVersions = versions.filter { $0.isKept(on: node) }
-        if heldVersions.contains(where: \.isStored) || versions.contains(where: { $0.isUsable && needed.contains($0.id) }) {
+        if heldVersions.contains(where: \.isStored)
+            || versions.contains(where: { $0.isUsable && needed.contains($0.id) })
+        {
             self = .keep
         } else if !heldVersions.isEmpty || versions.contains(where: \.isUsable) {
             self = .cache(size: versions[0].content.size, keepsManifest: !heldVersions.isEmpty)
