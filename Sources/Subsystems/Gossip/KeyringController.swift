@@ -43,7 +43,8 @@ struct KeyringController: LeaderController {
         // A node that was revoked since the last step knows every key, even a new one, so the rotation restarts.
         let isCompromised = revocations.contains { revocation in
             let revocationEffective = revocation.time + revocationDelay
-            return storedKeyring.time < revocationEffective && revocationEffective <= now && Self.mayConcernNode(revocation.subject)
+            return storedKeyring.time < revocationEffective && revocationEffective <= now
+                && Self.mayConcernNode(revocation.subject)
         }
         if isCompromised {
             let keptNumbers = [keyring.sendingNumber, try keyring.addNext(secret(GossipKeyring.keyByteCount))]

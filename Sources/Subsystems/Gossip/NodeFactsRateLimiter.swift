@@ -28,7 +28,9 @@ struct NodeFactsRateLimiter: Sendable {
         let poolScale = max(1, Double(memberCount) / 100)
         guard change >= 0.2 else {
             changedAt = nil
-            guard change >= Self.minimumLoadChange, now - publishedAt >= Self.smallChangePeriod * poolScale else { return false }
+            guard change >= Self.minimumLoadChange, now - publishedAt >= Self.smallChangePeriod * poolScale else {
+                return false
+            }
             return markPublished(facts, now)
         }
         let since = changedAt ?? now
@@ -53,7 +55,9 @@ extension NodeFactsSummary {
     ///
     /// A change between idle and busy (the first or last container) counts as 1.
     func largestLoadChange(from published: NodeFactsSummary) -> Double {
-        func relativeChange(_ new: Double, _ old: Double, of capacity: Double) -> Double { capacity > 0 ? abs(new - old) / capacity : 0 }
+        func relativeChange(_ new: Double, _ old: Double, of capacity: Double) -> Double {
+            capacity > 0 ? abs(new - old) / capacity : 0
+        }
         let vcpus = load.capacity.rawValue
         var changes = [
             relativeChange(load.allocated.rawValue, published.load.allocated.rawValue, of: vcpus),

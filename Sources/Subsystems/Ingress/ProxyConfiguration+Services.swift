@@ -34,7 +34,12 @@ extension ProxyConfiguration {
                 case .tcp(let port, let sendsProxyProtocol):
                     guard ports.insert(port).inserted else { continue }
                     pools.append(
-                        Pool(serviceID: serviceID, tcpPort: port, sendsProxyProtocol: sendsProxyProtocol, servers: servers)
+                        Pool(
+                            serviceID: serviceID,
+                            tcpPort: port,
+                            sendsProxyProtocol: sendsProxyProtocol,
+                            servers: servers
+                        )
                     )
                 }
             }
@@ -55,7 +60,9 @@ extension ProxyTraffic {
         for instance in service.instances {
             let serverSample = sample.servers[instance.id.rawValue] ?? PoolSample.Server()
             let isRetiring = instance.instance?.retirement != nil && instance.state.mayHaveContainer
-            guard isRetiring || serverSample.inFlight + serverSample.requests + serverSample.errors > 0 else { continue }
+            guard isRetiring || serverSample.inFlight + serverSample.requests + serverSample.errors > 0 else {
+                continue
+            }
             var server = Server()
             server.inFlight = serverSample.inFlight
             server.isEnabled =

@@ -108,7 +108,9 @@ package actor ArchiveService: Service {
         let archive = await replica.archive()
         let requestedNumbers = RangeSet(request.first..<max(request.first, request.beyond))
         var reply = WireArchiveFetchReply()
-        guard let range = try await archive.syncedNumbers().intersection(requestedNumbers).ranges.first else { return reply }
+        guard let range = try await archive.syncedNumbers().intersection(requestedNumbers).ranges.first else {
+            return reply
+        }
         reply.first = range.lowerBound
         reply.beyond = range.upperBound
         var remainingBytes = Self.replyLimits.bytes

@@ -111,7 +111,8 @@ import Telemetry
         }
         do { try await runner.checkMounts(of: record) } catch {
             return (
-                .failed(reason: "\(error)", skippedCheckpoints: []), nil, nil, (error as? MountFault)?.code ?? .restoreBlocked
+                .failed(reason: "\(error)", skippedCheckpoints: []), nil, nil,
+                (error as? MountFault)?.code ?? .restoreBlocked
             )
         }
         do { try await copies.obtain(candidate.job, candidate.generation) } catch let problem as RestoreProblem {
@@ -174,17 +175,22 @@ import Telemetry
             }
             await noteDamage(generation, reason)
             return (
-                .failed(reason: reason, skippedCheckpoints: [.init(generation: generation, reason: reason)]), .restoreBlocked
+                .failed(reason: reason, skippedCheckpoints: [.init(generation: generation, reason: reason)]),
+                .restoreBlocked
             )
         } catch {
-            return (.failed(reason: (error as? RestoreProblem)?.reason ?? "\(error)", skippedCheckpoints: []), .restoreBlocked)
+            return (
+                .failed(reason: (error as? RestoreProblem)?.reason ?? "\(error)", skippedCheckpoints: []),
+                .restoreBlocked
+            )
         }
     }
 
     /// Whether this node is the checkpoint's only holder, and its store is readable but lacks the checkpoint.
     private func isLostEverywhere(_ checkpoint: CheckpointRecord) async -> Bool {
         let entry = await newestState.job(checkpoint.job)?.checkpoint(checkpoint.generation)
-        guard entry?.holders == [node], await images.mountProblem() == nil, let stored = try? await images.catalog() else {
+        guard entry?.holders == [node], await images.mountProblem() == nil, let stored = try? await images.catalog()
+        else {
             return false
         }
         return !stored.contains { $0.job == checkpoint.job && $0.generation == checkpoint.generation }

@@ -48,7 +48,9 @@ import class Containers.WritePermit
                 let hasTimedOut = (try? await timer.value) != nil
                 let reason = callTask.isCancelled ? "it was being stopped" : "\(error)"
                 commands = []
-                exit = .notStarted(reason: hasTimedOut ? "there was none within \(limit.text); raise `timeLimit`" : reason)
+                exit = .notStarted(
+                    reason: hasTimedOut ? "there was none within \(limit.text); raise `timeLimit`" : reason
+                )
             }
             commands.append(
                 .job(.exited(job: job, incarnation: key.incarnation, exit: exit, consumed: nil, time: now()))

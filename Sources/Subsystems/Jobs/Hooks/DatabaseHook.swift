@@ -6,7 +6,9 @@ struct DatabaseHook: JobHook {
     let host: any ContainerHost
 
     func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async {
-        guard let walModeByPath = await host.checkpoints?.takeMovedDatabases(of: key), !walModeByPath.isEmpty else { return }
+        guard let walModeByPath = await host.checkpoints?.takeMovedDatabases(of: key), !walModeByPath.isEmpty else {
+            return
+        }
         let text =
             "An open SQLite database has a new device number. Its connections keep working, but a process that opens "
             + "another one before it has closed them can lose writes: "

@@ -21,7 +21,9 @@ struct HealthHook: JobHook {
         guard context.container?.isChecked == false, context.mayCheck(key, record) else { return }
         context.container?.isChecked = true
         if let command = settings.workspace?.busyCommand {
-            Task(name: "workspace.busy") { await pollBusyCommand(command, idleTime: settings.sleep.after, of: key, in: context) }
+            Task(name: "workspace.busy") {
+                await pollBusyCommand(command, idleTime: settings.sleep.after, of: key, in: context)
+            }
         }
         let wasReady = instance.readySince != nil
         for (check, purpose) in [
@@ -35,7 +37,12 @@ struct HealthHook: JobHook {
         }
     }
 
-    private func runChecks(_ initialProgress: CheckProgress, port: Int?, of key: ContainerKey, in context: HookContext) async {
+    private func runChecks(
+        _ initialProgress: CheckProgress,
+        port: Int?,
+        of key: ContainerKey,
+        in context: HookContext
+    ) async {
         var progress = initialProgress
         var lastReport: (reason: String, at: ContinuousClock.Instant)?
         let began = ContinuousClock.now
@@ -62,7 +69,12 @@ struct HealthHook: JobHook {
     }
 
     /// Runs a work space's busy command several times per idle timeout.
-    private func pollBusyCommand(_ command: [String], idleTime: Duration, of key: ContainerKey, in context: HookContext) async {
+    private func pollBusyCommand(
+        _ command: [String],
+        idleTime: Duration,
+        of key: ContainerKey,
+        in context: HookContext
+    ) async {
         var check = HealthCheck(.command(command))
         check.timeout = .seconds(30)
         while context.container?.key == key, context.isRunning, !context.isAgentStopping {

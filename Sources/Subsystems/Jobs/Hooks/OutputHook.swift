@@ -64,7 +64,9 @@ struct OutputHook: JobHook {
         let missing = record.member?.number ?? 0 == 0 ? report.missing : []
         let missingRequired = missing.filter { output?.requiredPaths?.contains($0) == true }
         let missingOptional = missing.filter { !missingRequired.contains($0) }
-        if !missingRequired.isEmpty { warnings.append("It wrote nothing at \(pathList(missingRequired)), which is required.") }
+        if !missingRequired.isEmpty {
+            warnings.append("It wrote nothing at \(pathList(missingRequired)), which is required.")
+        }
         if !missingOptional.isEmpty { warnings.append("It wrote nothing at \(pathList(missingOptional)).") }
         let sentence = (warnings + report.warnings).joined(separator: " ")
         guard !sentence.isEmpty else { return commands }
