@@ -26,7 +26,9 @@ extension RPCServerConnection {
     func receiveRequest(_ peer: PeerIdentity, _ header: FrameHeader, _ payload: ByteBuffer) {
         let stream = header.stream
         let isBidirectional = header.flags & FrameHeader.bidirectionalFlag != 0
-        guard allowsBidirectional || !isBidirectional else { return refuse(unexpected: "a request that streams both ways") }
+        guard allowsBidirectional || !isBidirectional else {
+            return refuse(unexpected: "a request that streams both ways")
+        }
         guard let prefix = try? RequestPrefix.decode(payload.readableBytesUInt8Span) else { return }
         var message = payload
         message.moveReaderIndex(forwardBy: RequestPrefix.byteCount)
@@ -139,7 +141,8 @@ extension RPCServerConnection {
         for event in events {
             switch event {
             case .reply(let stream, let bytes): send(bytes, on: stream, continuation: nil, isLast: true)
-            case .send(let stream, let bytes, let continuation): send(bytes, on: stream, continuation: continuation, isLast: false)
+            case .send(let stream, let bytes, let continuation):
+                send(bytes, on: stream, continuation: continuation, isLast: false)
             case .stopSending(let stream): stopSending(stream)
             case .credit(let stream, let bytes):
                 if inboxes[stream] != nil { outbound.writeCredit(stream: stream, bytes: UInt32(clamping: bytes)) }
@@ -181,7 +184,9 @@ extension RPCServerConnection {
         streams[stream]?.waiting.append((bytes, continuation))
         queuedByteCount += bytes.readableBytes
         sendWaiting(stream)
-        if queuedByteCount > limits.maximumHeldBytes { disconnectSlowReader("\(queuedByteCount) bytes are queued for it") }
+        if queuedByteCount > limits.maximumHeldBytes {
+            disconnectSlowReader("\(queuedByteCount) bytes are queued for it")
+        }
     }
 
     /// Sends queued messages while the stream has credit and the connection is writable.
@@ -208,7 +213,8 @@ extension RPCServerConnection {
             guard let updatedEntry = streams[stream] else { return }
             entry = updatedEntry
         }
-        if entry.waiting.isEmpty, case .some(let failure) = entry.handlerResult, !entry.isSendClosed, entry.task == nil {
+        if entry.waiting.isEmpty, case .some(let failure) = entry.handlerResult, !entry.isSendClosed, entry.task == nil
+        {
             outbound.writeTrailer(stream: stream, failure)
             entry.isSendClosed = true
         }

@@ -63,8 +63,12 @@ package struct SignedRequest: Sendable {
 
     /// The signed prefix, which separates requests from other uses of the key: TLS 1.3 begins with 64 spaces, DER with
     /// 0x30.
-    private static func signedPrefix(_ cluster: ClusterID, _ method: WireMethod, _ time: Timestamp, _ nonce: UInt64) -> [UInt8]
-    {
+    private static func signedPrefix(
+        _ cluster: ClusterID,
+        _ method: WireMethod,
+        _ time: Timestamp,
+        _ nonce: UInt64
+    ) -> [UInt8] {
         Array("godwit request 1\n\(cluster)\n\(method.rawValue)\n\(time.rawValue)\n\(nonce)\n".utf8)
     }
 }

@@ -96,7 +96,9 @@ final class HTTPConnection: ChannelDuplexHandler {
         case .head(let head) where !isLingering: begin(head, on: context.eventLoop)
         case .body(var bytes) where !isLingering:
             guard let timeBudget = exchange?.timeBudget else { return }
-            let extraTime = TimeAmount.microseconds(Int64(bytes.readableBytes * 1_000_000 / limits.slowestBytesPerSecond))
+            let extraTime = TimeAmount.microseconds(
+                Int64(bytes.readableBytes * 1_000_000 / limits.slowestBytesPerSecond)
+            )
             exchange?.timeBudget = min(timeBudget + extraTime, limits.stall)
             exchange?.unread.writeBuffer(&bytes)
             serveReader()
@@ -121,7 +123,8 @@ final class HTTPConnection: ChannelDuplexHandler {
         exchange = Exchange(
             head: head,
             timeBudget: limits.stall,
-            mustSendContinue: head.version == .http1_1 && head.headers.first(name: "expect")?.lowercased() == "100-continue"
+            mustSendContinue: head.version == .http1_1
+                && head.headers.first(name: "expect")?.lowercased() == "100-continue"
         )
         let bound = NIOLoopBound(self, eventLoop: loop)
         let number = requestCount

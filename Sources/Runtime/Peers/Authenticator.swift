@@ -115,7 +115,10 @@ package struct Authenticator: Authenticating {
             // Where an assertion suffices, so does an unverifiable signature: the agent could have omitted it.
             if allowsUnsigned, !error.isFinal { return (named, .assertion(of: agent)) }
             guard method.right == .user(.read), method.scope != .output, !error.isFinal else {
-                throw RPCFailure(.forbidden, "node \(agent) forwarded the request of \(named) without a valid signature: \(error.text)")
+                throw RPCFailure(
+                    .forbidden,
+                    "node \(agent) forwarded the request of \(named) without a valid signature: \(error.text)"
+                )
             }
             // A non-voter's assertion gives no access to private jobs. The agent that the user contacted answers
             // instead.
@@ -228,15 +231,21 @@ package struct Authenticator: Authenticating {
                     throw failure
                 }
             }
-            if userRequest.stamp != nil, method.idempotentForm(request) == nil { try await replica.requireNotReplayed(userRequest) }
+            if userRequest.stamp != nil, method.idempotentForm(request) == nil {
+                try await replica.requireNotReplayed(userRequest)
+            }
             try await AuditedOperation.with(userRequest, body)
         } catch {
             throw RPCFailure(refusing: error) ?? error
         }
     }
 
-    private func auditDelegation(_ userRequest: UserRequest, to verb: String, _ request: RPCRequest, _ method: MethodFacts) async throws
-    {
+    private func auditDelegation(
+        _ userRequest: UserRequest,
+        to verb: String,
+        _ request: RPCRequest,
+        _ method: MethodFacts
+    ) async throws {
         _ = try request.decode(WireSignedRequest.self)
         let state = await replica.state
         let name = method.subject(request).name

@@ -272,7 +272,11 @@ final class PeerConnection: Sendable {
     @concurrent
     private func connected(_ failureCount: Int) async throws(RPCFailure) -> RPCClient {
         do {
-            return try await context.connect(to: node, addressIndex: failureCount, isBulk: lane != .cluster && lane != .users)
+            return try await context.connect(
+                to: node,
+                addressIndex: failureCount,
+                isBulk: lane != .cluster && lane != .users
+            )
         } catch let failure as RPCFailure {
             if failure.code == .forbidden, failureCount < 2 {
                 context.observe(.certificateRefused(node, failure))

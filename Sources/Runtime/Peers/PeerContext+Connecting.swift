@@ -6,7 +6,9 @@ import Transport
 
 extension PeerContext {
     /// Whether a node is reached through uplinks instead of by address, because a user owns it or this node.
-    func isReachedByUplink(_ node: NodeID) -> Bool { directory.uplinks[node] != nil || routes?.ownedLinks.isOwned == true }
+    func isReachedByUplink(_ node: NodeID) -> Bool {
+        directory.uplinks[node] != nil || routes?.ownedLinks.isOwned == true
+    }
 
     /// Connects to a node; `addressIndex` rotates through its known addresses.
     func connect(to node: NodeID, addressIndex: Int = 0, isBulk: Bool = false) async throws -> RPCClient {

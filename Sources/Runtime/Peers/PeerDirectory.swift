@@ -89,7 +89,9 @@ package final class PeerDirectory: Sendable {
         state.withLock { state in
             let existingClaim = state.claims[node]?[source]
             // Fast path: every delivery repeats what is already known.
-            if let existingClaim, member == nil || existingClaim.member == member, address == nil || existingClaim.address == address {
+            if let existingClaim, member == nil || existingClaim.member == member,
+                address == nil || existingClaim.address == address
+            {
                 return true
             }
             if state.claims[node] == nil, state.claims.count >= nodeLimit { return false }

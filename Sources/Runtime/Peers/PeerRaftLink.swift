@@ -29,8 +29,13 @@ package struct PeerRaftLink: RaftLink {
         for receiver in order { peers.send(byReceiver[receiver] ?? [], to: receiver) }
     }
 
-    package func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> RaftLogPosition {
-        guard let node = node(leader) else { throw .notAppended("the node of the leader, member \(leader), is not known") }
+    package func propose(
+        _ proposals: [[UInt8]],
+        to leader: RaftMemberID
+    ) async throws(ForwardingError) -> RaftLogPosition {
+        guard let node = node(leader) else {
+            throw .notAppended("the node of the leader, member \(leader), is not known")
+        }
         let answer: ProposeAnswer
         do { answer = try await peers.propose(proposals, to: node, timeout: timeout) } catch {
             if let failure = error as? RPCFailure, failure.wasNotBegun {
@@ -57,7 +62,10 @@ package final class LateBoundRaftLink: RaftLink {
 
     package func send(_ messages: [Raft.Message]) { link.withLock { $0 }?.send(messages) }
 
-    package func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> RaftLogPosition {
+    package func propose(
+        _ proposals: [[UInt8]],
+        to leader: RaftMemberID
+    ) async throws(ForwardingError) -> RaftLogPosition {
         guard let link = link.withLock({ $0 }) else { throw .notAppended("this agent is just starting") }
         return try await link.propose(proposals, to: leader)
     }

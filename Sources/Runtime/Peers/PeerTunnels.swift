@@ -39,7 +39,9 @@ extension PeerContext {
             // If an owned node's link has the name of a member, the member takes precedence.
             if links.neighbours.contains(hop), links.isOwned || uplinks[hop] != nil { return hop }
             guard let hopUplink = uplinks[hop] else { break }
-            guard hopUplink != localNode else { throw RPCFailure(.unavailable, "node \(hop) has no link to node \(localNode) now") }
+            guard hopUplink != localNode else {
+                throw RPCFailure(.unavailable, "node \(hop) has no link to node \(localNode) now")
+            }
             hop = hopUplink
         }
         guard links.isOwned else {
@@ -137,7 +139,8 @@ extension PeerConnections {
 extension Route {
     /// The route for an agent without peer connections, which refuses every tunnel.
     package static var withoutTunnels: Route {
-        Route(exchanging: .tunnel) { _, _, _ in throw RPCFailure(.unimplemented, "this agent does not support tunnels") }
+        Route(exchanging: .tunnel) { _, _, _ in throw RPCFailure(.unimplemented, "this agent does not support tunnels")
+        }
     }
 }
 

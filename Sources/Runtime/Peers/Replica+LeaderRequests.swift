@@ -17,7 +17,8 @@ extension Replica {
     }
 
     /// Waits until the local state contains the record that the leader refers to, since followers lag slightly.
-    package nonisolated func state(on node: NodeID, with hasRecord: (ClusterState) -> Bool) async throws -> ClusterState {
+    package nonisolated func state(on node: NodeID, with hasRecord: (ClusterState) -> Bool) async throws -> ClusterState
+    {
         if let state = try await wait(within: .seconds(3), until: { hasRecord($0) }) { return state }
         throw RPCFailure(.unavailable, "node \(node) has not learned of this from the leader yet", wasNotBegun: true)
     }

@@ -57,7 +57,9 @@ final class RequestLimiter: Sendable {
     func end(for user: UserID, now: ContinuousClock.Instant) {
         usageByUser.withLock { usageByUser in
             usageByUser[user]?.openCount -= 1
-            if usageByUser.count > 4096 { usageByUser = usageByUser.filter { $1.openCount > 0 || $1.theoreticalArrival > now } }
+            if usageByUser.count > 4096 {
+                usageByUser = usageByUser.filter { $1.openCount > 0 || $1.theoreticalArrival > now }
+            }
         }
     }
 }

@@ -49,7 +49,9 @@ package struct RouteTable: RPCHandler {
         }
     }
 
-    package func mayDeferReply(_ request: RPCRequest) -> Bool { routes[request.method]?.mayDeferReply(request) ?? false }
+    package func mayDeferReply(_ request: RPCRequest) -> Bool {
+        routes[request.method]?.mayDeferReply(request) ?? false
+    }
 
     package func handle(_ call: RPCCall) async throws {
         let route = try route(of: call.method)

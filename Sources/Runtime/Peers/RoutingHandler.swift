@@ -161,7 +161,11 @@ package struct RoutingHandler: RPCHandler {
             try await dispatchAndFilter(call, arrival)
         } catch let failure as RPCFailure where failure.reason.code == .dataResidency && arrival == .fromCaller {
             guard let other = failure.reason.node, call.method.flow != .bothWays else { throw failure }
-            if other == node { try await answer(call) } else { try await sendToHolder(call, other, fallsBackToLocal: false) }
+            if other == node {
+                try await answer(call)
+            } else {
+                try await sendToHolder(call, other, fallsBackToLocal: false)
+            }
         }
     }
 
@@ -186,7 +190,9 @@ package struct RoutingHandler: RPCHandler {
             let name = call.subject.name
             // The handler reports an unknown name.
             let targetNode = NodeID(rawValue: name)
-            if targetNode == node || !routes.directory.nodes.contains(targetNode) && routes.directory.uplinks[targetNode] == nil {
+            if targetNode == node
+                || !routes.directory.nodes.contains(targetNode) && routes.directory.uplinks[targetNode] == nil
+            {
                 try await answer(call)
             } else {
                 try await sendToHolder(call, targetNode, fallsBackToLocal: fallsBackToLocal)
@@ -221,7 +227,9 @@ package struct RoutingHandler: RPCHandler {
 
     private func sendToHolder(_ call: DeclaredCall, _ holder: NodeID, fallsBackToLocal: Bool) async throws {
         // Answer locally during a partition. Forwarding would hang just when the user is investigating the outage.
-        if fallsBackToLocal, call.method.scope != .output, await routing.isCutOff(holder) { return try await answer(call) }
+        if fallsBackToLocal, call.method.scope != .output, await routing.isCutOff(holder) {
+            return try await answer(call)
+        }
         do {
             try await forward(call.forwarded(to: .holder), call.method, to: holder, answering: call.rpc.sink)
         } catch let failure as RPCFailure where fallsBackToLocal && call.mayBeAnsweredElsewhere(after: failure) {
@@ -263,7 +271,8 @@ package struct RoutingHandler: RPCHandler {
             case .here:
                 // An earlier leader may have carried it out, so it must have the same idempotency key.
                 let call =
-                    firstRefusal == nil ? call : call.replacingPayload(by: (idempotentRequest ?? call.rpc.request).payload)
+                    firstRefusal == nil
+                    ? call : call.replacingPayload(by: (idempotentRequest ?? call.rpc.request).payload)
                 guard let asLeader else { return try await answer(call) }
                 return try await asLeader(call)
             case .at(let leader) where arrival == .fromCaller:
@@ -310,12 +319,18 @@ package struct RoutingHandler: RPCHandler {
     ///
     /// Otherwise a hung or partitioned leader would hold its callers until the connection times out. It may still
     /// execute the call later, which is why the call must be idempotent.
-    private func forwardToLeader(_ call: DeclaredCall, _ idempotentRequest: RPCRequest?, to leader: NodeID) async throws {
+    private func forwardToLeader(_ call: DeclaredCall, _ idempotentRequest: RPCRequest?, to leader: NodeID) async throws
+    {
         guard let idempotentRequest else {
             return try await forward(call.forwarded(to: .leader), call.method, to: leader, answering: call.rpc.sink)
         }
         let method = call.method
-        let forwarded = ForwardedCall(request: idempotentRequest, flow: .once, target: .leader, deadline: call.rpc.deadline)
+        let forwarded = ForwardedCall(
+            request: idempotentRequest,
+            flow: .once,
+            target: .leader,
+            deadline: call.rpc.deadline
+        )
         let buffer = BufferedReply()
         do {
             try await withThrowingTaskGroup { group in
