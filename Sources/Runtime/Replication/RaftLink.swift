@@ -38,7 +38,10 @@ package enum ForwardingError: Error, Sendable, Equatable {
 package struct NoLink: RaftLink {
     package func send(_ messages: [Raft.Message]) {}
 
-    package func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> RaftLogPosition {
+    package func propose(
+        _ proposals: [[UInt8]],
+        to leader: RaftMemberID
+    ) async throws(ForwardingError) -> RaftLogPosition {
         throw .notAppended("this agent has no link to other agents")
     }
 }

@@ -58,7 +58,8 @@ extension Replica {
             var isAllowed = logged.command.mayBeSent(from: other)
             if case .node(.registerNode(let registration)) = logged.command {
                 isAllowed =
-                    isAllowed && (registration.member, registration.site, registration.role) == (record.member, site, role)
+                    isAllowed
+                    && (registration.member, registration.site, registration.role) == (record.member, site, role)
             }
             guard isAllowed else {
                 throw Refusal(

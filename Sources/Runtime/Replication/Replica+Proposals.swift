@@ -30,7 +30,10 @@ extension Replica {
         samples: [JobSample] = [],
         in term: Term? = nil
     ) async throws -> [Outcome] {
-        assert(term != nil || !commands.contains(where: \.isBoundToTerm), "this command must name the term that decided it")
+        assert(
+            term != nil || !commands.contains(where: \.isBoundToTerm),
+            "this command must name the term that decided it"
+        )
         history.add(samples)
         guard !commands.isEmpty else {
             try await history.write()
@@ -60,7 +63,9 @@ extension Replica {
     }
 
     /// Throws a `Refusal` if the command, with room for a user's signature, is too large for a log entry.
-    package func requireFitsInEntry(for command: Command) throws { _ = try entry(of: command, number: 0, reservedBytes: 16 << 10) }
+    package func requireFitsInEntry(for command: Command) throws {
+        _ = try entry(of: command, number: 0, reservedBytes: 16 << 10)
+    }
 
     private func entry(of command: Command, number: UInt64, reservedBytes: Int = 0) throws -> [UInt8] {
         let mayCompress = state.mayUse(.compressedEntries)
@@ -117,7 +122,8 @@ extension Replica {
                 }
             } else if let leader = node.leader {
                 do {
-                    return try await done + forward(remainingCommands, remainingNumbers, to: leader, deadline(of: began))
+                    return try await done
+                        + forward(remainingCommands, remainingNumbers, to: leader, deadline(of: began))
                 } catch let lost as LostProposal {
                     done += lost.outcomes
                 } catch ForwardingError.notAppended(let reason) {
@@ -169,7 +175,9 @@ extension Replica {
                 for (_, waiter) in batch { waiter.position = position }
                 proposals.failOverwritten(appliedThrough: applied)
             } catch {
-                if case .notAppended = error { for (_, waiter) in batch { proposals.end(waiter, with: .failure(error)) } }
+                if case .notAppended = error {
+                    for (_, waiter) in batch { proposals.end(waiter, with: .failure(error)) }
+                }
             }
             proposals.callEnded(leader)
             forwardNextBatch(to: leader)

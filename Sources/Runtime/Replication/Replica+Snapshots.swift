@@ -75,7 +75,8 @@ extension Replica {
         }
     }
 
-    private func save(_ state: ClusterState, as metadata: SnapshotMetadata, erasingThrough eraseIndex: LogIndex?) async {
+    private func save(_ state: ClusterState, as metadata: SnapshotMetadata, erasingThrough eraseIndex: LogIndex?) async
+    {
         let keepsNothing = isAlone || eraseIndex != nil
         do {
             let snapshot = Raft.Snapshot(metadata: metadata, data: try await state.snapshot())

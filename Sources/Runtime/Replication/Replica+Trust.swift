@@ -48,7 +48,9 @@ extension Replica {
     /// It includes the trust changes that were in the log at startup, until a leader commits or truncates them. Those
     /// up to `resolvedThrough` are left out, because the caller knows their outcome.
     package func stateForTrust(resolvedThrough: LogIndex = 0) -> (state: ClusterState, applied: LogIndex) {
-        uncommittedTrustChanges = uncommittedTrustChanges.filter { $0.index > applied && node.term(at: $0.index) == $0.term }
+        uncommittedTrustChanges = uncommittedTrustChanges.filter {
+            $0.index > applied && node.term(at: $0.index) == $0.term
+        }
         var state = state
         for change in uncommittedTrustChanges where change.index > resolvedThrough { _ = state.apply(change.command) }
         return (state, applied)

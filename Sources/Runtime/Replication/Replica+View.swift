@@ -99,7 +99,8 @@ extension Replica {
             } catch ForwardingError.notAppended(let reason) {
                 try await waitForLeader(until: deadline(of: began), else: reason)
             } catch {
-                let why = if case ForwardingError.unknown(let why) = error { why } else { "the leader stopped responding" }
+                let why =
+                    if case ForwardingError.unknown(let why) = error { why } else { "the leader stopped responding" }
                 throw ReplicationError(
                     isUnknown: true,
                     description: "It is not known whether the change was made: \(why)."

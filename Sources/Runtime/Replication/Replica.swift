@@ -151,7 +151,10 @@ package actor Replica {
     func pump() {
         guard haltReason == nil, !isClosed else { return }
         let clusterTimeout = state.sites.electionTimeout
-        node.extendTimeouts(ownTimeout: max(clusterTimeout.longer, backedOffElectionTimeout), commonTimeout: clusterTimeout.shorter)
+        node.extendTimeouts(
+            ownTimeout: max(clusterTimeout.longer, backedOffElectionTimeout),
+            commonTimeout: clusterTimeout.shorter
+        )
         node.defersToOtherCandidates = state.sites.firstJoined != nil
         node.mayQuiesce = state.has(.quiescence)
         while let ready = node.ready() {
@@ -202,7 +205,11 @@ package actor Replica {
             for ready in readyValues { await finish(ready) }
             pump()
             if wantsSnapshot
-                || snapshotSchedule.isDue(at: applied, packedJobs: state.isLarge ? state.jobCount : 0, member: member.rawValue)
+                || snapshotSchedule.isDue(
+                    at: applied,
+                    packedJobs: state.isLarge ? state.jobCount : 0,
+                    member: member.rawValue
+                )
             {
                 takeSnapshot()
             }

@@ -59,12 +59,16 @@ enum ReplicaDisk {
 
     static func persisted(_ stored: StoredState) throws -> PersistedState {
         var persisted = PersistedState(founding: Raft.Membership())
-        if let bytes = stored.hardState { persisted.hardState = try decodeOrReportDamage { try HardState.decode(bytes.span) } }
+        if let bytes = stored.hardState {
+            persisted.hardState = try decodeOrReportDamage { try HardState.decode(bytes.span) }
+        }
         if let snapshot = stored.snapshot {
             let metadata = try decodeOrReportDamage { try SnapshotMetadata.decode(snapshot.metadata.span) }
             persisted.snapshot = Snapshot(metadata: metadata, data: snapshot.state)
         }
-        persisted.entries = try stored.entries.map { entry in try decodeOrReportDamage { try Entry.decode(entry.command.span) } }
+        persisted.entries = try stored.entries.map { entry in
+            try decodeOrReportDamage { try Entry.decode(entry.command.span) }
+        }
         return persisted
     }
 

@@ -48,7 +48,9 @@ package actor LeaderLoop: Service {
     package nonisolated func run() async throws {
         await cancelWhenGracefulShutdown { [self] in
             await withDiscardingTaskGroup { group in
-                group.addTask(name: "leader.pass") { for await _ in self.wakes.stream { await self.runDueControllers() } }
+                group.addTask(name: "leader.pass") {
+                    for await _ in self.wakes.stream { await self.runDueControllers() }
+                }
                 group.addTask(name: "leader.urged") {
                     for await _ in self.leadership.passRequests.stream { await self.pass() }
                 }

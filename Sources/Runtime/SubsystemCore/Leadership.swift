@@ -77,7 +77,9 @@ package actor Leadership {
     }
 
     /// Nodes that get no new jobs, because gossip suspects them or they have not renewed their lease for a while.
-    package func unresponsiveNodes(_ state: ClusterState) async -> Set<NodeID> { await suspects().union(overdueNodes(in: state)) }
+    package func unresponsiveNodes(_ state: ClusterState) async -> Set<NodeID> {
+        await suspects().union(overdueNodes(in: state))
+    }
 
     private func overdueNodes(in state: ClusterState) -> [NodeID] {
         state.nodes.filter { $0.state.isLive && $0.node != node && isRenewingLease($0.node) == false }.map(\.node)
@@ -196,7 +198,8 @@ package actor Leadership {
     }
 
     /// Whether a quorum of the other voters has answered since `moment`.
-    private func hasQuorum(without member: RaftMemberID, respondingSince moment: ContinuousClock.Instant) async -> Bool {
+    private func hasQuorum(without member: RaftMemberID, respondingSince moment: ContinuousClock.Instant) async -> Bool
+    {
         let status = await replica.status
         guard status.membership.isVoter(member) else { return true }
         let others = status.membership.voters.filter { $0 != member }

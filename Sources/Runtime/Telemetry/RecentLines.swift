@@ -42,7 +42,9 @@ package final class RecentLines: Sendable {
         let line = String(decoding: start, as: UTF8.self) + (start.count < fullLine.utf8.count ? "..." : "")
         let readers = state.withLock { state in
             state.byteCount += line.utf8.count
-            while state.retainedRange.count == lineLimit || state.byteCount > byteLimit, let oldest = state.retainedRange.popFirst() {
+            while state.retainedRange.count == lineLimit || state.byteCount > byteLimit,
+                let oldest = state.retainedRange.popFirst()
+            {
                 state.byteCount -= state.ring[oldest % lineLimit].utf8.count
                 state.ring[oldest % lineLimit] = ""
             }
@@ -76,7 +78,10 @@ package final class RecentLines: Sendable {
     private func take(_ pendingRange: inout Range<Int>) -> Batch? {
         state.withLock { state in
             guard let first = pendingRange.first, first < state.retainedRange.upperBound else { return nil }
-            var batch = Batch(lines: [], missedCount: pendingRange.clamped(to: 0..<state.retainedRange.lowerBound).count)
+            var batch = Batch(
+                lines: [],
+                missedCount: pendingRange.clamped(to: 0..<state.retainedRange.lowerBound).count
+            )
             var byteCount = 0
             for number in pendingRange.clamped(to: state.retainedRange) {
                 let line = state.ring[number % lineLimit]
