@@ -65,7 +65,8 @@ import Telemetry
         let obstacle = record?.specification.lazyRestoreObstacle(hasUnixUser: record?.account != nil)
         // Avoid post-copy if CRIU locks connections on the host network, since an aborted lazy dump would leave its
         // packet filter rules behind.
-        let locksHostNetwork = record?.specification.checkpoint.tcpEstablished == true && record?.specification.network == nil
+        let locksHostNetwork =
+            record?.specification.checkpoint.tcpEstablished == true && record?.specification.network == nil
         let request = MigrationRequest(
             job: job,
             number: migration.number,

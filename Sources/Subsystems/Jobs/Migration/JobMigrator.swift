@@ -29,7 +29,9 @@ import JobModel
             return true
         case .handOver(let incarnation):
             // A user's pending request, such as a checkpoint, comes first.
-            guard record.request == nil, let containerStatus, containerStatus.key.incarnation == incarnation, containerStatus.exit == nil else {
+            guard record.request == nil, let containerStatus, containerStatus.key.incarnation == incarnation,
+                containerStatus.exit == nil
+            else {
                 return false
             }
             // A container cannot be dumped until its own post-copy has ended.
@@ -54,7 +56,8 @@ import JobModel
             }
             return true
         case .drain(let incarnation):
-            guard let containerStatus, containerStatus.key.incarnation == incarnation, containerStatus.exit == nil else { return false }
+            guard let containerStatus, containerStatus.key.incarnation == incarnation, containerStatus.exit == nil
+            else { return false }
             // During the post-copy the job is reconciled like any other.
             guard runner.postCopy == nil else { return false }
             let postCopyTotals = runner.migrated.take()

@@ -18,7 +18,9 @@ struct DrainController: LeaderController {
         guard view.state.keepsCopies else { return [] }
         // Live migrations are proposed first. The state then refuses the fallback, a final checkpoint of the same job.
         let migrations = MigrationPlan().commands(view.state, suspects: view.suspects, now: view.now)
-        return (migrations + DrainPlan().commands(view.state, suspects: view.suspects, now: view.now)).map { .propose($0) }
+        return (migrations + DrainPlan().commands(view.state, suspects: view.suspects, now: view.now)).map {
+            .propose($0)
+        }
     }
 }
 
@@ -43,7 +45,11 @@ struct RescueController: LeaderController {
                     metadata: ["job": "\(order.job)", "to": "\(order.to)"]
                 )
             case .migration(.preempt(let job, let beneficiary, _, _)):
-                .propose(command, notice: "deadline.rescue.preempted", metadata: ["job": "\(job)", "for": "\(beneficiary)"])
+                .propose(
+                    command,
+                    notice: "deadline.rescue.preempted",
+                    metadata: ["job": "\(job)", "for": "\(beneficiary)"]
+                )
             default: .propose(command)
             }
         }

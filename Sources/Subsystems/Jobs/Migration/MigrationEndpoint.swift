@@ -64,7 +64,12 @@ package struct MigrationFacts: Sendable, Equatable {
     /// The vCPUs that the job can keep busy in the long run, estimated from its usage; nil if unknown.
     var usableVCPUs: VCPUCount?
 
-    package init(image: PinnedImage? = nil, memory: ByteCount = .zero, isLazy: Bool = false, usableVCPUs: VCPUCount? = nil) {
+    package init(
+        image: PinnedImage? = nil,
+        memory: ByteCount = .zero,
+        isLazy: Bool = false,
+        usableVCPUs: VCPUCount? = nil
+    ) {
         self.image = image
         self.memory = memory
         self.isLazy = isLazy
@@ -164,7 +169,11 @@ package final class MigrationEndpoint: Sendable {
                 migrations[job]?.usableVCPUs = usableVCPUs
                 return (nil, existing?.destination == nil)
             }
-            migrations[job] = Outgoing(number: migration.number, destination: migration.destination, usableVCPUs: usableVCPUs)
+            migrations[job] = Outgoing(
+                number: migration.number,
+                destination: migration.destination,
+                usableVCPUs: usableVCPUs
+            )
             return (existing?.number, true)
         }
         if let previousNumber { waiters.wake(Key(job: job, number: previousNumber)) }
@@ -193,7 +202,11 @@ package final class MigrationEndpoint: Sendable {
     func withdraw(_ key: Key) {
         migrations.withLock { migrations in
             guard let outgoing = migrations[key.job], outgoing.number == key.number else { return }
-            if outgoing.destination == nil { migrations[key.job] = nil } else { migrations[key.job]?.stage = .withdrawn }
+            if outgoing.destination == nil {
+                migrations[key.job] = nil
+            } else {
+                migrations[key.job]?.stage = .withdrawn
+            }
         }
         waiters.wake(key)
     }

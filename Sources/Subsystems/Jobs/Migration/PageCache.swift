@@ -47,7 +47,9 @@ struct PageCache: Sendable {
     /// Appends the cached pages at the start of the range, and returns their number.
     mutating func read(_ pages: Range<Int>, of batch: Int, into output: inout [UInt8]) -> Int {
         var count = 0
-        if let exactFetch, let bytes = exactFetch.bytes, exactFetch.fetch.batch == batch, exactFetch.fetch.pages.elementsEqual(pages) {
+        if let exactFetch, let bytes = exactFetch.bytes, exactFetch.fetch.batch == batch,
+            exactFetch.fetch.pages.elementsEqual(pages)
+        {
             output += bytes
             count = pages.count
         } else if !batches[batch].pages.isEmpty {

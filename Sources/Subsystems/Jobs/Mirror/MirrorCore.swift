@@ -84,7 +84,12 @@ struct MirrorCore: Sendable {
     }
 
     /// Handles a queue listing: the batch jobs with this job's token, and the marker files as read after the listing.
-    mutating func receive(_ jobs: [BatchJob], listed time: Timestamp, _ markers: MarkerFiles, _ intent: Intent) -> [Effect] {
+    mutating func receive(
+        _ jobs: [BatchJob],
+        listed time: Timestamp,
+        _ markers: MarkerFiles,
+        _ intent: Intent
+    ) -> [Effect] {
         guard journal.end == nil else { return [] }
         // The clock was set back.
         if lastAttempt - time > .seconds(3600) { lastAttempt = time }

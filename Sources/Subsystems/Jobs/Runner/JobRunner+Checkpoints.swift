@@ -73,7 +73,11 @@ extension JobRunner {
 
     func take(_ open: OpenCheckpoint, of record: JobRecord, _ key: ContainerKey) async {
         guard let host = host.checkpoints else {
-            return await checkpointFailed(open.generation, "\(UnsupportedHostFeature.checkpoints)", isInterrupted: false)
+            return await checkpointFailed(
+                open.generation,
+                "\(UnsupportedHostFeature.checkpoints)",
+                isInterrupted: false
+            )
         }
         let gpus = await suspendGPUs(record, key)
         if let failure = gpus.failure {

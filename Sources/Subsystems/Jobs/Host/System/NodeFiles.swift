@@ -56,7 +56,9 @@ package struct NodeFiles: Sendable {
     package func folders(of user: UserID, jobs: [JobID]) -> [String] {
         let state = stateFolder
         let kept = keptOutputs
-        let userOutputIDs = (kept.ids + kept.resultIDs).filter { (try? kept.description(of: $0))?.user == user.rawValue }
+        let userOutputIDs = (kept.ids + kept.resultIDs).filter {
+            (try? kept.description(of: $0))?.user == user.rawValue
+        }
         let images = jobs.compactMap(jobImages.image).map { "\(state)/images/\($0.key)" }
         let sharesDisk = FileSystem.status(state + "/checkpoints/.")?.device == FileSystem.status(state + "/.")?.device
         return userOutputIDs.compactMap { try? kept.folder(of: $0) } + images + jobs.map { "\(callsFolder)/\($0)" }

@@ -22,9 +22,14 @@ struct PortProbe: Sendable {
     /// The request for a path, in which the given headers replace the standard ones.
     func request(_ path: String) -> String {
         let customHeaders = headers.map { ($0.key, $0.value) }
-        let standardHeaders = [("Host", "\(address):\(port)"), ("User-Agent", "godwit-health"), ("Connection", "close")]
-        let remainingHeaders = standardHeaders.filter { name, _ in !customHeaders.contains { $0.0.lowercased() == name.lowercased() } }
-        return "GET \(path) HTTP/1.1\r\n" + (customHeaders + remainingHeaders).map { "\($0): \($1)\r\n" }.joined() + "\r\n"
+        let standardHeaders = [
+            ("Host", "\(address):\(port)"), ("User-Agent", "godwit-health"), ("Connection", "close"),
+        ]
+        let remainingHeaders = standardHeaders.filter { name, _ in
+            !customHeaders.contains { $0.0.lowercased() == name.lowercased() }
+        }
+        return "GET \(path) HTTP/1.1\r\n" + (customHeaders + remainingHeaders).map { "\($0): \($1)\r\n" }.joined()
+            + "\r\n"
     }
 
     /// Why the connection was refused, judging by the container's listening sockets.
@@ -50,7 +55,11 @@ struct PortProbe: Sendable {
     /// Why the check failed; nil if it passed.
     func run() -> String? {
         let deadline = ContinuousClock.now + timeout
-        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue), 0)
+        let descriptor = socket(
+            AF_INET,
+            Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue | SOCK_NONBLOCK.rawValue),
+            0
+        )
         guard descriptor >= 0 else { return "\(SystemError.last("open", "a socket"))" }
         defer { close(descriptor) }
         if let code = connect(descriptor, until: deadline) {

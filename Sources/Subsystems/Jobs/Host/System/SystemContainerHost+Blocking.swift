@@ -8,7 +8,10 @@ import Waiting
 // Calls that can block for long, and must not hold up other jobs.
 extension SystemContainerHost {
     /// Runs the body on dedicated threads if the job uses node paths, because a mount can hang after it was checked.
-    func offloadingBlockingIO(of job: JobSpecification, _ body: @escaping @Sendable () async throws -> Void) async throws {
+    func offloadingBlockingIO(
+        of job: JobSpecification,
+        _ body: @escaping @Sendable () async throws -> Void
+    ) async throws {
         if job.touchesNodePaths { try await ThreadExecutor.run(body) } else { try await body() }
     }
 

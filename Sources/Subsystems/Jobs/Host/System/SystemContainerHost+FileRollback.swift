@@ -60,7 +60,13 @@ extension SystemContainerHost: FileRollbackHost {
             }
             let folders = try jobMounts.filter { !$0.isReadOnly }.compactMap { mount -> TrackedMount? in
                 let source = try runtime.userFiles.openWritable(mount, under: plan.securityContext)
-                return try TrackedMount(source, target: mount.target, otherTargets: targets, user: user, journals: jobJournals)
+                return try TrackedMount(
+                    source,
+                    target: mount.target,
+                    otherTargets: targets,
+                    user: user,
+                    journals: jobJournals
+                )
             }
             let volumes = try zip(job.volumes, plan.volumes.get()).filter { !$0.0.isReadOnly }.compactMap {
                 mount,

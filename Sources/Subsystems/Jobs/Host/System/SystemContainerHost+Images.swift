@@ -41,7 +41,9 @@ extension SystemContainerHost {
             let image = await images.image(existingPin.key)
         {
             // The cluster's image policy may have changed since the image was pinned.
-            if access.denial != nil || access.needsSignature { return try await prepareImage(plan, pinned: existingPin) }
+            if access.denial != nil || access.needsSignature {
+                return try await prepareImage(plan, pinned: existingPin)
+            }
             nodeFiles.pin(existingPin, of: plan.key.job, isStored: image.size > .zero)
             return image
         }

@@ -122,7 +122,11 @@ extension SystemContainerHost {
             return pool.isRetiredAndIdle(id)
         }
         if isRetiredAndIdle { await kill(id) }
-        return Self.exit(ofTask: taskExit, in: containerExit, isMachineOutOfMemory: finalSample?.isMachineOutOfMemory ?? false)
+        return Self.exit(
+            ofTask: taskExit,
+            in: containerExit,
+            isMachineOutOfMemory: finalSample?.isMachineOutOfMemory ?? false
+        )
     }
 
     /// A task's exit, or else its container's.
@@ -149,7 +153,9 @@ extension SystemContainerHost {
     /// logs.
     private func removeWhenRetired(_ id: ContainerID) {
         Task(name: "container.reused") {
-            while !pool.withLock({ $0.isRetiredAndIdle(id) }) { try? await Task.sleep(for: ContainerPool.idleLimit / 2) }
+            while !pool.withLock({ $0.isRetiredAndIdle(id) }) {
+                try? await Task.sleep(for: ContainerPool.idleLimit / 2)
+            }
             await kill(id)
             while pool.withLock({ $0.processes.values.contains { $0.container == id } }) {
                 try? await Task.sleep(for: ContainerPool.idleLimit / 2)

@@ -91,7 +91,9 @@ extension SystemContainerHost {
             try await runtime.exit(of: id(key)).cause == .code(0)
         {
             let completedCount = job.completedIterations + 1
-            if completedCount < count { try await tryOnThread { try streams.link(to: .afterIterations(completedCount, in: logs)) } }
+            if completedCount < count {
+                try await tryOnThread { try streams.link(to: .afterIterations(completedCount, in: logs)) }
+            }
             // Keep the previous iteration's copy, in case this iteration must be repeated.
             for old in self.streams(of: key.job, afterIterations: completedCount - 2) { try old.remove() }
         }

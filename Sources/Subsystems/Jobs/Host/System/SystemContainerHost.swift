@@ -138,8 +138,12 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     package func adopt() async throws -> [FoundContainer] {
         let migrationNumbers = heldMigrations()
         let adopted = try await runtime.adopt(holding: Set(migrationNumbers.keys))
-        let frozenContainers = adopted.filter { if case .running = $0.state { migrationNumbers[$0.id] != nil } else { false } }
-        let keptFolders = Set((frozenContainers.map(\.id) + heldDumpsWithLocks().map(ownID)).map { "\($0)\(Self.migrationSuffix)" })
+        let frozenContainers = adopted.filter {
+            if case .running = $0.state { migrationNumbers[$0.id] != nil } else { false }
+        }
+        let keptFolders = Set(
+            (frozenContainers.map(\.id) + heldDumpsWithLocks().map(ownID)).map { "\($0)\(Self.migrationSuffix)" }
+        )
         // Adoption has ended the previous agent's dumps and restores, so their folders can be removed. Only dumps that
         // may have been handed over are still needed.
         for name in (try? FileSystem.list(scratch)) ?? [] where Self.isFolderName(name) && !keptFolders.contains(name) {
@@ -448,7 +452,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     /// Starts a program in a job's container; nil when it has none here.
     package func run(_ arguments: [String], in job: JobID, terminal: TerminalSize?) throws -> ContainerCommand? {
-        try openContainers.filter { $0.job == job }.max().map { try runtime.run(arguments, in: id($0), terminal: terminal) }
+        try openContainers.filter { $0.job == job }.max().map {
+            try runtime.run(arguments, in: id($0), terminal: terminal)
+        }
     }
 
     package func sample(_ key: ContainerKey) -> CgroupSample? {
