@@ -30,9 +30,17 @@ extension ClusterSimulation {
         if profile.name == .rest, !awaitsQuiescence { quietUntil = now + Int64(draw(0..<80_000)) * millisecond }
         switch fault {
         case .killAgent:
-            crash(draw(0..<2) == 0 ? randomLeader() ?? randomAgent() : randomBusyAgent(), losesPower: false, down: 1..<6000)
+            crash(
+                draw(0..<2) == 0 ? randomLeader() ?? randomAgent() : randomBusyAgent(),
+                losesPower: false,
+                down: 1..<6000
+            )
         case .crashMachine:
-            crash(draw(0..<2) == 0 ? randomLeader() ?? randomAgent() : randomBusyAgent(), losesPower: true, down: 50..<6000)
+            crash(
+                draw(0..<2) == 0 ? randomLeader() ?? randomAgent() : randomBusyAgent(),
+                losesPower: true,
+                down: 50..<6000
+            )
         case .powerFailure:
             // Occasionally hit all agents at once.
             guard draw(0..<4) == 0 else { return }
@@ -186,7 +194,8 @@ extension ClusterSimulation {
 
     /// Called just before a leader proposes that a node is lost.
     func noteDeclaringLost(_ node: NodeID, by leader: Int) {
-        guard case .deposeAtLoss(let isolatedAgent) = armedFault, agents[isolatedAgent].node == node, now < faultsEnd else { return }
+        guard case .deposeAtLoss(let isolatedAgent) = armedFault, agents[isolatedAgent].node == node, now < faultsEnd
+        else { return }
         armedFault = nil
         // One member may still receive the proposal, and become the next leader.
         let successor = randomAgent()

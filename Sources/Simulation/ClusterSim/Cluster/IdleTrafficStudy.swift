@@ -46,7 +46,9 @@ package struct IdleTrafficStudy: Sendable, Encodable {
         let end = world.now + Duration.seconds(seconds).nanoseconds
         while world.now < end, world.checkers.violations.isEmpty {
             _ = world.advance(to: world.now + world.periodicInterval)
-            if let violation = Self.violation(in: world, under: leaderAgent) { world.checkers.report("rest: \(violation)") }
+            if let violation = Self.violation(in: world, under: leaderAgent) {
+                world.checkers.report("rest: \(violation)")
+            }
         }
         for agent in world.agents {
             let rate = Double(world.sent[agent.number] - before[agent.number]) / Double(seconds)
@@ -63,7 +65,9 @@ package struct IdleTrafficStudy: Sendable, Encodable {
 
     /// Describes any harm that the reduced traffic has caused, or returns nil.
     private static func violation(in world: ClusterSimulation, under leaderAgent: SimulatedAgent) -> String? {
-        guard leaderAgent.raft?.isQuiescent == true, let liveness = leaderAgent.liveness else { return "the leader is not quiescent" }
+        guard leaderAgent.raft?.isQuiescent == true, let liveness = leaderAgent.liveness else {
+            return "the leader is not quiescent"
+        }
         if let node = leaderAgent.suspects(by: liveness).min() { return "the leader suspects \(node)" }
         return world.agents.first { !$0.mayRun || $0.raft?.leader != leaderAgent.member }
             .map { "\($0.node) has lost its leader or its lease" }

@@ -141,7 +141,11 @@ extension SimulatedAgent {
             }
         case .stop:
             guard job.node == node else { return }
-            if let ownContainer, !ownContainer.isGone { kill(ownContainer.number) } else { report(ownContainer?.exit ?? .lost, of: job) }
+            if let ownContainer, !ownContainer.isGone {
+                kill(ownContainer.number)
+            } else {
+                report(ownContainer?.exit ?? .lost, of: job)
+            }
         }
     }
 

@@ -79,7 +79,9 @@ extension SimulatedAgent {
     private func mayDeclareLost(_ record: NodeRecord, by liveness: NodeLiveness) -> Bool {
         let node = record.node
         var timeout = bugs.contains(.ignoresSiteTimeout) ? .zero : machine.state.partitionTimeout(assumedFor: record)
-        if bugs.contains(.lowersTimeoutUnconfirmed) { timeout = machine.state.sites[record.site].partitionTimeout.shorter }
+        if bugs.contains(.lowersTimeoutUnconfirmed) {
+            timeout = machine.state.sites[record.site].partitionTimeout.shorter
+        }
         if bugs.contains(.declaresLostEarly) {
             return now - world.fencing.partitionTimeout / 2 >= liveness.lastContact(with: node)
         }
@@ -136,7 +138,8 @@ extension SimulatedAgent {
         }
         let step = world.voterPlan.next(members, leader: member.rawValue).step
         let distantMembers = TimingPlan.remoteVoters(members, from: member.rawValue, after: step)
-        let roundTrips = distantMembers.isEmpty ? [] : raft.peers.filter { distantMembers.contains($0.id.rawValue) }.map(\.roundTrip)
+        let roundTrips =
+            distantMembers.isEmpty ? [] : raft.peers.filter { distantMembers.contains($0.id.rawValue) }.map(\.roundTrip)
         if let command = timing.command(machine.state, roundTrips: roundTrips, at: now, now: wall) {
             return proposeHere(command, as: "timing")
         }

@@ -44,7 +44,9 @@ extension SimulatedAgent {
         let areFencesWithinLease = containers.compactMap(\.fence).allSatisfy { lease.allows($0, at: now) }
         let revision = areFencesWithinLease || bugs.contains(.keepsLongLease) ? machine.state.sites.revision : 0
         var renewal = Renewal(sent: now, pause: .zero)
-        if world.allowsQuiescence, idleBackoff.isIdle(at: now), machine.state.mayRenewLessOften(node, under: leader.node) {
+        if world.allowsQuiescence, idleBackoff.isIdle(at: now),
+            machine.state.mayRenewLessOften(node, under: leader.node)
+        {
             renewal.pause = world.fencing.pause(renewingEvery: SimulatedIdleBackoff.period)
             world.statistics.pauses += 1
         }

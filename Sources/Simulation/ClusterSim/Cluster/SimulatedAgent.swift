@@ -205,7 +205,9 @@ final class SimulatedAgent {
     private func carryOut() {
         while let ready = work.first {
             guard ready.needsPersisting, !bugs.contains(.forgetsSync) else {
-                if ready.needsPersisting { world.schedule(.synced(number, generation: generation), after: world.syncTime()) }
+                if ready.needsPersisting {
+                    world.schedule(.synced(number, generation: generation), after: world.syncTime())
+                }
                 finishOldest()
                 continue
             }

@@ -66,7 +66,8 @@ package struct ElasticReplay {
         setup = trace.setup
         jobs = prepared.jobs
         maximumRunTime = trace.setup + prepared.jobs.reduce(0) { max($0, $1.length) }
-        poolsOfClass = classes.indices.map { classIndex in prepared.pools.indices.filter { prepared.pools[$0].contains(classIndex) }
+        poolsOfClass = classes.indices.map { classIndex in
+            prepared.pools.indices.filter { prepared.pools[$0].contains(classIndex) }
         }
         scheduled = prepared.jobs.indices.filter { prepared.jobs[$0].isScheduled }.reversed()
         runs = Array(repeating: nil, count: prepared.jobs.count)
@@ -276,7 +277,9 @@ package struct ElasticReplay {
             default: onCount -= 1
             }
         }
-        if let (answer, time) = provider.carryOut(order, classIndex: classIndex, now: now) { push(.answer(answer), at: time) }
+        if let (answer, time) = provider.carryOut(order, classIndex: classIndex, now: now) {
+            push(.answer(answer), at: time)
+        }
         statistics.count(provider, classIndex: classIndex)
     }
 
@@ -289,7 +292,8 @@ package struct ElasticReplay {
         guard fleet.machines[number].power != machine.power else { return false }
         switch answer.event {
         case .joined: markJoined(number)
-        case .stopped: if isDone { statistics.recordLateStop(classIndex: machine.classIndex, paidSince: since, now: now) }
+        case .stopped:
+            if isDone { statistics.recordLateStop(classIndex: machine.classIndex, paidSince: since, now: now) }
         case .failed: statistics.report.classes[machine.classIndex].failures += 1
         case .refused:
             statistics.report.classes[machine.classIndex].failures += 1
@@ -311,6 +315,8 @@ package struct ElasticReplay {
         queue.open(machine, to: poolsOfClass[classIndex])
         isSetUp[machine] = false
         onCount += 1
-        if let (answer, time) = provider.loss(of: machine, classIndex: classIndex, now: now) { push(.answer(answer), at: time) }
+        if let (answer, time) = provider.loss(of: machine, classIndex: classIndex, now: now) {
+            push(.answer(answer), at: time)
+        }
     }
 }

@@ -24,7 +24,13 @@ extension JobTrace {
                 trace.notes.append("Jobs with deadlines are neither resized nor migrated in this replay: \(error)")
             }
         }
-        let replay = try ElasticReplay(trace, classes: classes, policy: policy, knowsRunTimes: knowsRunTimes, seed: seed)
+        let replay = try ElasticReplay(
+            trace,
+            classes: classes,
+            policy: policy,
+            knowsRunTimes: knowsRunTimes,
+            seed: seed
+        )
         return { replay.run(log: $0) }
     }
 }

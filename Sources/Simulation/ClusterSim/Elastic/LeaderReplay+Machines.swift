@@ -53,7 +53,10 @@ struct ReplayedMachines {
 extension ClassSettings {
     /// Converts a row of the class table to the settings that an administrator would configure.
     fileprivate init(_ machineClass: MachineClass) {
-        self.init(name: String(machineClass.name.lowercased().map { $0 == "_" ? "-" : $0 }), site: ReplayedMachines.site)
+        self.init(
+            name: String(machineClass.name.lowercased().map { $0 == "_" ? "-" : $0 }),
+            site: ReplayedMachines.site
+        )
         provider = "simulated"
         via = [ReplayedMachines.leader]
         gpus = machineClass.capacity.wholeGPUs

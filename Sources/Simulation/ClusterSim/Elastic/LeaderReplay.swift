@@ -52,7 +52,10 @@ package struct LeaderReplay {
     /// Prepares a replay, and throws if the state refuses the cluster's settings.
     init(_ prepared: ReplayJobs, of trace: JobTrace, classes: [SimulatedClass], seed: UInt64) throws(Refusal) {
         guard prepared.jobs.count <= Self.jobLimit, prepared.jobs.allSatisfy({ $0.submitted != nil }) else {
-            throw Refusal(.exhausted, "Deadline replay supports at most \(Self.jobLimit) jobs, all with submission times.")
+            throw Refusal(
+                .exhausted,
+                "Deadline replay supports at most \(Self.jobLimit) jobs, all with submission times."
+            )
         }
         guard prepared.jobs.allSatisfy({ $0.entry.gang == nil }) else {
             throw Refusal(.invalid, "Deadline replay does not support jobs on several nodes.")
@@ -298,7 +301,12 @@ package struct LeaderReplay {
         else { return }
         let bytes = record.memoryLimit ?? rescue.assumedSize
         let pause = rescue.pause + .seconds(Double(bytes.rawValue) / Double(rescue.bytesPerSecond))
-        let handover = Migration.Handover(frozen: now, downtime: .zero, bytes: bytes, consumed: containerCPUTime(of: resident))
+        let handover = Migration.Handover(
+            frozen: now,
+            downtime: .zero,
+            bytes: bytes,
+            consumed: containerCPUTime(of: resident)
+        )
         try apply(.migration(.migrationPrepared(job: step.job, number: number, time: now)))
         try apply(.migration(.handOver(job: step.job, number: number, handover: handover, time: now)))
         push(.arrival(resident), at: seconds + pause.inSeconds)

@@ -53,7 +53,8 @@ struct ReplayJobs {
                 jobs: 1
             )
             var nodeCount = Int64(traced.nodes)
-            if trace.isFromBatchSystem, let requestedMilliCPUs, let largestMilliCPUs = classIndices.lazy.map({ classes[$0].capacity.milliCPUs }).max()
+            if trace.isFromBatchSystem, let requestedMilliCPUs,
+                let largestMilliCPUs = classIndices.lazy.map({ classes[$0].capacity.milliCPUs }).max()
             {
                 nodeCount = max(nodeCount, (requestedMilliCPUs + largestMilliCPUs - 1) / largestMilliCPUs)
             }
@@ -67,7 +68,10 @@ struct ReplayJobs {
                 unplaceableJobs.append(traced.name)
                 continue
             }
-            size.milliCPUs = min(largestMilliCPUs, requestedMilliCPUs.map { max(1, $0 / nodeCount) } ?? largestMilliCPUs)
+            size.milliCPUs = min(
+                largestMilliCPUs,
+                requestedMilliCPUs.map { max(1, $0 / nodeCount) } ?? largestMilliCPUs
+            )
             if requestedMilliCPUs != nil { classIndices.removeAll { classes[$0].capacity.milliCPUs < size.milliCPUs } }
             let slowdown = requestedMilliCPUs.map { max(1, Double($0 / nodeCount) / Double(size.milliCPUs)) } ?? 1
             guard nodeCount <= classIndices.reduce(0, { $0 + classes[$1].maximum }) else {

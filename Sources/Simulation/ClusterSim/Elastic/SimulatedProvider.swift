@@ -43,7 +43,9 @@ struct SimulatedProvider {
     mutating func carryOut(_ order: Order, classIndex: Int, now: Double) -> (answer: Answer, time: Double)? {
         let machine = order.machine
         let simulated = classes[classIndex]
-        func answer(_ event: Machine.Event) -> Answer { Answer(machine: machine, generation: generations[machine], event: event) }
+        func answer(_ event: Machine.Event) -> Answer {
+            Answer(machine: machine, generation: generations[machine], event: event)
+        }
         switch order.action {
         case .start, .wake:
             guard counts[classIndex] < simulated.quota else { return (answer(.refused), now) }
@@ -60,7 +62,9 @@ struct SimulatedProvider {
     /// Picks a random failure time for a machine that has just joined, up to twice its class's mean lifetime.
     mutating func loss(of machine: Int, classIndex: Int, now: Double) -> (answer: Answer, time: Double)? {
         guard let lifetime = classes[classIndex].lifetime else { return nil }
-        return (Answer(machine: machine, generation: generations[machine], event: .lost), now + 2 * lifetime * random.unit())
+        return (
+            Answer(machine: machine, generation: generations[machine], event: .lost), now + 2 * lifetime * random.unit()
+        )
     }
 
     /// Applies an event, and returns false if it is stale.

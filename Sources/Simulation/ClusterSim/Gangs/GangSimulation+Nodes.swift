@@ -85,15 +85,26 @@ extension GangSimulation {
     }
 
     private mutating func checkStart(of gang: JobRecord) {
-        let startedMembers = state.members(of: gang.id).filter { $0.state.mayHaveContainer || $0.member?.end?.isSuccess == true }
-        check(startedMembers.count == gang.specification.memberCount, "in part: \(gang.id) starts with \(startedMembers.count) members")
-        check(startedMembers.allSatisfy { $0.member?.isReady == true }, "in part: not all members of \(gang.id) are ready")
+        let startedMembers = state.members(of: gang.id).filter {
+            $0.state.mayHaveContainer || $0.member?.end?.isSuccess == true
+        }
+        check(
+            startedMembers.count == gang.specification.memberCount,
+            "in part: \(gang.id) starts with \(startedMembers.count) members"
+        )
+        check(
+            startedMembers.allSatisfy { $0.member?.isReady == true },
+            "in part: not all members of \(gang.id) are ready"
+        )
         let attempts = nodes.values.flatMap { node in gang.memberIDs.compactMap { node.containers[$0] } }
         check(attempts.allSatisfy { $0 == gang.incarnation }, "mixed: \(gang.id) has members of two attempts")
         let memberNodes = Set(startedMembers.compactMap(\.node))
         let sites = Set(memberNodes.compactMap { state.node($0)?.site })
         check(sites.count == 1 || gang.specification.gang?.spansSites == true, "split: \(gang.id) is in two sites")
-        check(memberNodes.count == startedMembers.count || profile == .faults, "doubled: members of \(gang.id) share a node")
+        check(
+            memberNodes.count == startedMembers.count || profile == .faults,
+            "doubled: members of \(gang.id) share a node"
+        )
     }
 
     private mutating func checkpoint(_ job: JobRecord, on name: NodeID) {
