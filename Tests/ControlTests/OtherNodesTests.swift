@@ -180,6 +180,8 @@ struct OtherNodesTests {
         var loss = MachineDecision(revision: machines.revision, time: Timestamp(seconds: 40))
         loss.keepers = [OutputKeeper(machine: machine, keeper: machine, until: loss.time)]
         try machines.take(loss)
-        #expect(JobNodeHistory(of: record, history: [arrival], among: [machine], machines: machines).unfetched == [machine])
+        #expect(
+            JobNodeHistory(of: record, history: [arrival], among: [machine], machines: machines).unfetched == [machine]
+        )
     }
 }
