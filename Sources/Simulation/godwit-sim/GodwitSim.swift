@@ -24,7 +24,10 @@ struct GodwitSim: ParsableCommand {
         let arguments = Array(CommandLine.arguments.dropFirst())
         // `replay` is not the default subcommand, because a mistyped subcommand would then be reported as a missing
         // trace.
-        main(arguments.first?.hasPrefix("-") == true && arguments.contains("--from-cluster") ? ["replay"] + arguments : arguments)
+        main(
+            arguments.first?.hasPrefix("-") == true && arguments.contains("--from-cluster")
+                ? ["replay"] + arguments : arguments
+        )
     }
 }
 

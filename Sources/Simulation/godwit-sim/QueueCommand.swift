@@ -119,7 +119,8 @@ private struct QueueEstimate: ParsableCommand {
             let (job, user, length) = cluster.randomJob(accounts: load.accounts, using: &random)
             try cluster.run(until: 30)
             try cluster.scheduleAll()
-            let submissionEstimate = cluster.scheduler.dryRun(of: job, by: user, limit: Scheduler.submissionLimit).estimate
+            let submissionEstimate = cluster.scheduler.dryRun(of: job, by: user, limit: Scheduler.submissionLimit)
+                .estimate
             try cluster.submit(job, by: user, runs: length)
             try cluster.scheduleAll()
             let forecast = Forecast(cluster.scheduler.makeSimulator())

@@ -23,7 +23,9 @@ final class SecondRun {
     func digest(of seed: UInt64) throws -> UInt64 {
         while true {
             if let end = unreadBytes.firstIndex(of: UInt8(ascii: "\n")) {
-                let fields = String(decoding: unreadBytes[..<end], as: UTF8.self).split(separator: " ").map { UInt64($0) }
+                let fields = String(decoding: unreadBytes[..<end], as: UTF8.self).split(separator: " ").map {
+                    UInt64($0)
+                }
                 unreadBytes.removeFirst(end + 1)
                 guard fields.count == 2, fields[0] == seed, let digest = fields[1] else {
                     throw ValidationError("The second process reported a seed other than \(seed).")

@@ -197,15 +197,20 @@ extension MigrationSimulation {
 
     mutating func propose(_ machine: Int, _ command: Command, _ purpose: SimulatedProposal.Purpose) {
         let generation = machines[machine].generation
-        let isKnown = proposals.contains { $0.machine == machine && $0.generation == generation && $0.purpose == purpose }
+        let isKnown = proposals.contains {
+            $0.machine == machine && $0.generation == generation && $0.purpose == purpose
+        }
         guard !isKnown else { return }
         if purpose == .ordinary { machines[machine].agent?.isReporting = true }
-        proposals.append(SimulatedProposal(machine: machine, generation: generation, command: command, purpose: purpose))
+        proposals.append(
+            SimulatedProposal(machine: machine, generation: generation, command: command, purpose: purpose)
+        )
     }
 
     /// Retries a proposal whose outcome is unknown.
     mutating func retryUnknownOutcome(_ proposal: SimulatedProposal) {
-        guard machines[proposal.machine].generation == proposal.generation, machines[proposal.machine].agent != nil else { return }
+        guard machines[proposal.machine].generation == proposal.generation, machines[proposal.machine].agent != nil
+        else { return }
         if injectedBug == .thawsWithoutAsking, proposal.purpose == .handOver {
             sendToSource(proposal.machine, .isOurs(reason: "No answer"))
             return reconcile(proposal.machine)

@@ -315,7 +315,9 @@ package struct MigrationSimulation {
     private mutating func deliverLateProposal() {
         guard !lateProposals.isEmpty else { return }
         let lateProposal = lateProposals.remove(at: randomIndex(lateProposals.count))
-        if commit(lateProposal).acceptance != nil { reportFailure("a late proposal is applied: \(lateProposal.shortName)") }
+        if commit(lateProposal).acceptance != nil {
+            reportFailure("a late proposal is applied: \(lateProposal.shortName)")
+        }
     }
 
     private mutating func deliverProposal() {

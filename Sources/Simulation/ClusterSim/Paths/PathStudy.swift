@@ -46,7 +46,11 @@ package struct PathStudy: Sendable, Encodable {
             guard !paths.isEmpty else { continue }
             let path = paths[draw(paths.count)]
             let hopIndex = 1 + draw(path.count - 1)
-            if round % 3 == 0 { world.dead.insert(path[hopIndex]) } else { world.links[path[hopIndex - 1]][path[hopIndex]] = nil }
+            if round % 3 == 0 {
+                world.dead.insert(path[hopIndex])
+            } else {
+                world.links[path[hopIndex - 1]][path[hopIndex]] = nil
+            }
             if round % 3 == 2 { world.links[path[hopIndex]][path[hopIndex - 1]] = nil }
             healingMilliseconds.append(Self.runUntilConverged(&world, pairs))
         }

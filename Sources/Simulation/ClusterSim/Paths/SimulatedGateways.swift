@@ -126,7 +126,12 @@ package struct SimulatedGateways {
             execute(to)
         case .advert(let from, let to):
             isAdvertInFlight[from][to] = false
-            gateways[to].applyAdvert(gateways[from].advert, of: gateways[from].node, site: gateways[from].site, now: now)
+            gateways[to].applyAdvert(
+                gateways[from].advert,
+                of: gateways[from].node,
+                site: gateways[from].site,
+                now: now
+            )
         }
     }
 
@@ -153,12 +158,18 @@ package struct SimulatedGateways {
         case .route(let routes): exits[gateway] = routes
         case .echo(let id, let isLarge):
             if sessions[id]?.isDone == true {
-                if path(id) != nil, path(id.reversed) != nil { gateways[gateway].receiveEchoReply(id, isLarge: isLarge, now: now) }
+                if path(id) != nil, path(id.reversed) != nil {
+                    gateways[gateway].receiveEchoReply(id, isLarge: isLarge, now: now)
+                }
             } else if sessions[id].map({ milliseconds - $0.at > 5000 }) ?? true {
                 performHandshake(id, at: gateway, answering: [])
             }
         case .deliver(let bytes, let id):
-            if bytes[0] == 1 { performHandshake(id, at: gateway, answering: bytes[4..<8]) } else { sessions[id]?.isDone = true }
+            if bytes[0] == 1 {
+                performHandshake(id, at: gateway, answering: bytes[4..<8])
+            } else {
+                sessions[id]?.isDone = true
+            }
         case .traced: break
         }
     }

@@ -164,7 +164,12 @@ extension GPUSimulation {
         let meanGap = 420 / (0.9 * Double(gpus))
         return (0..<count).map { _ in
             time += meanGap * Double(randomBelow(2001)) / 1000
-            var job = Job(submitted: time, length: Double(300 + randomBelow(1201)), busy: 1, account: "u\(randomBelow(2))")
+            var job = Job(
+                submitted: time,
+                length: Double(300 + randomBelow(1201)),
+                busy: 1,
+                account: "u\(randomBelow(2))"
+            )
             guard randomBelow(5) > 0 else { return job }
             job.length = Double(60 + randomBelow(481))
             job.busy = busy

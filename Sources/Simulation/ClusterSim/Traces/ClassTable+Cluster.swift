@@ -46,9 +46,12 @@ extension ClassTable {
         let boot = listedClass.timedBootSeconds ?? listedClass.bootSeconds ?? 0
         let maximum = listedClass.maximum ?? 0
         var cells: [String: Double?] = [
-            "cpus": listedClass.vcpus, "memory": listedClass.memoryBytes, "gpus": listedClass.gpus, "maximum": maximum, "boot": boot,
-            "spare_cpus": listedClass.spareVcpus, "idle": listedClass.idleSeconds, "pause": listedClass.pauseSeconds, "price": listedClass.price,
-            "shutdown_limit": listedClass.shutdownLimitSeconds, "budget_day": listedClass.dayBudget, "budget_month": listedClass.monthBudget,
+            "cpus": listedClass.vcpus, "memory": listedClass.memoryBytes, "gpus": listedClass.gpus, "maximum": maximum,
+            "boot": boot,
+            "spare_cpus": listedClass.spareVcpus, "idle": listedClass.idleSeconds, "pause": listedClass.pauseSeconds,
+            "price": listedClass.price,
+            "shutdown_limit": listedClass.shutdownLimitSeconds, "budget_day": listedClass.dayBudget,
+            "budget_month": listedClass.monthBudget,
         ]
         cells["minimum"] = min(listedClass.minimum ?? 0, maximum)
         cells["spare"] = min(listedClass.spare ?? 0, maximum)
