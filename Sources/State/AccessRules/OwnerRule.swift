@@ -41,7 +41,10 @@ extension AccessPolicy {
             guard holds else { throw Refusal(.invalid, message) }
         }
         let names = [rule.user?.rawValue, rule.account?.rawValue].compactMap(\.self)
-        try require(names.allSatisfy(isLabel), "The name of a user or account must be 1 to 63 characters of a-z, 0-9 and -.")
+        try require(
+            names.allSatisfy(isLabel),
+            "The name of a user or account must be 1 to 63 characters of a-z, 0-9 and -."
+        )
         let others = ownerRules.filter { $0.user != rule.user }
         let who = rule.user.map { "User \($0)" } ?? "Every user"
         guard isAllowed else {

@@ -27,7 +27,8 @@ extension ClusterState {
     package func mayCall(_ function: JobRecord, as user: UserID) -> Bool {
         function.submitter == user
             || (function.specification.function?.callers ?? []).contains { name in
-                name == FunctionSettings.everyone || shares.effectiveSettings(of: AccountID(rawValue: name)).hasMember(user)
+                name == FunctionSettings.everyone
+                    || shares.effectiveSettings(of: AccountID(rawValue: name)).hasMember(user)
             }
     }
 }

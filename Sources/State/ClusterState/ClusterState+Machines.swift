@@ -68,7 +68,10 @@ extension ClusterState {
         // Every agent applies several commands for each machine that starts, so these must not visit every node.
         let affectedNodes = before.classes == machines.classes ? changed.filter { node($0) != nil } : nodes.map(\.node)
         acceptance.changedNodes = Set(acceptance.changedNodes + affectedNodes.filter { bind($0) }).sorted()
-        assert(areNodeRecordsCurrent, "earlier releases bind every node here, and all members must come to the same state")
+        assert(
+            areNodeRecordsCurrent,
+            "earlier releases bind every node here, and all members must come to the same state"
+        )
         acceptance.changed = Set(acceptance.changed).sorted()
         return acceptance
     }

@@ -19,7 +19,8 @@ extension ClusterState {
             )
             member.publicAddresses = report.publicAddresses ?? []
             counts[report.site, default: 0] += 1
-            member.isGateway = sitesWithGateway.contains(report.site) ? record?.role == .gateway : counts[report.site] ?? 0 <= 2
+            member.isGateway =
+                sitesWithGateway.contains(report.site) ? record?.role == .gateway : counts[report.site] ?? 0 <= 2
             member.isDraining = record?.isDraining ?? false
             member.isLive = record?.state.isLive ?? true
             return member

@@ -159,7 +159,9 @@ extension ClusterState {
 
     /// Disables or enables a user, and returns whether that changed anything.
     private mutating func set(_ name: UserID, isDisabled: Bool, by user: UserID) throws(Refusal) -> Bool {
-        guard isLabel(name.rawValue) else { throw Refusal(.invalid, "A user's name must be 1 to 63 characters of a-z, 0-9 and -.") }
+        guard isLabel(name.rawValue) else {
+            throw Refusal(.invalid, "A user's name must be 1 to 63 characters of a-z, 0-9 and -.")
+        }
         guard name != user || !isDisabled else {
             throw Refusal(.conflict, "You cannot disable yourself. Ask another administrator.")
         }
@@ -316,7 +318,8 @@ extension ClusterState {
         guard !schedules.isEmpty else { return }
         let control = JobControl(hasAccess ? .release : .hold, by: actor, isAdministrator: true, time: time)
         // Ignore a failure to hold the schedules, which must not block revoking their owner's access.
-        guard let controlResult = try? jobTable.apply(.steer(control, jobs: schedules), shares: shares, in: context) else {
+        guard let controlResult = try? jobTable.apply(.steer(control, jobs: schedules), shares: shares, in: context)
+        else {
             return
         }
         acceptance.changed = Set(acceptance.changed + controlResult.changed).sorted()

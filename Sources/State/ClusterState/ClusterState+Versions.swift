@@ -21,7 +21,9 @@ extension ClusterState {
     ///
     /// The proposing agent checks this, because the leader may be too old to read the command. The version never falls,
     /// so a lagging replica can only refuse too much.
-    package func versionRefusal(to command: Command) -> Refusal? { versionRefusal(toVersion: command.content.safeVersion) }
+    package func versionRefusal(to command: Command) -> Refusal? {
+        versionRefusal(toVersion: command.content.safeVersion)
+    }
 
     /// A refusal that names the nodes to upgrade before a version can be used; nil if there are none.
     package func versionRefusal(toVersion needed: Int) -> Refusal? {

@@ -35,7 +35,8 @@ extension ClusterState {
     /// it.
     package func shows(_ job: JobRecord, toOwned node: NodeID, isKnown: Bool) -> Bool {
         guard let user = node.owner else { return false }
-        let involvesNode = job.isHeld(by: node) || job.catalog.contains { ($0.holders + $0.wantedCopies).contains(node) }
+        let involvesNode =
+            job.isHeld(by: node) || job.catalog.contains { ($0.holders + $0.wantedCopies).contains(node) }
         // The node must be able to stop a job of an account that it no longer serves.
         if involvesNode, self.node(node)?.owner != nil, job.state.mayHaveContainer { return true }
         guard job.submitter == user || job.shareAccount == owner(user).account else { return false }
@@ -94,7 +95,9 @@ package struct ViewFeed: Sendable {
 
     /// Returns the whole view on the first call, and afterwards the changes since the previous call.
     package mutating func changes(in state: ClusterState) -> ViewChanges {
-        let view = last.flatMap { $0.state.withoutVolatileTables == state.withoutVolatileTables ? $0.view : nil } ?? state.view(for: owner)
+        let view =
+            last.flatMap { $0.state.withoutVolatileTables == state.withoutVolatileTables ? $0.view : nil }
+            ?? state.view(for: owner)
         var changes = ViewChanges(isWhole: last == nil, rest: view == last?.view ? nil : view)
         for id in last.map({ state.changedJobs(since: $0.state) }) ?? candidates(in: state) {
             if let job = state.job(id), state.shows(job, toOwned: node, isKnown: known.contains(id)) {

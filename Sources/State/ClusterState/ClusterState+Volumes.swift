@@ -47,7 +47,9 @@ extension ClusterState {
     package func deleter(of volume: Volume) -> NodeID? {
         guard let storage = volumes.storage(volume.storage) else { return nil }
         let candidates = nodes.filter { $0.state == .active && $0.hasStorage(of: storage.nodes) }
-        return (candidates.first { $0.node == volume.measurement?.node } ?? candidates.first(where: \.takesJobs) ?? candidates.first)?
+        return
+            (candidates.first { $0.node == volume.measurement?.node } ?? candidates.first(where: \.takesJobs)
+            ?? candidates.first)?
             .node
     }
 
@@ -145,7 +147,8 @@ extension ClusterState {
 
     func requireKnown(_ constraints: JobSpecification.Constraints) throws(Refusal) {
         let clusterNodes = nodes.filter { $0.state != .left && $0.owner == nil }
-        for name in constraints.nodes where !clusterNodes.contains(where: { $0.node == name }) || machines[name] != nil {
+        for name in constraints.nodes where !clusterNodes.contains(where: { $0.node == name }) || machines[name] != nil
+        {
             throw Refusal(
                 .notFound,
                 "The cluster has no permanent node '\(name.rawValue.prefix(70))'. Choose one from `godwit node list` "

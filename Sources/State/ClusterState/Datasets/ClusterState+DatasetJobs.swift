@@ -7,7 +7,8 @@ extension ClusterState {
     func admitDatasets(of command: Command) throws(Refusal) -> [Dataset] {
         let submissions: [Submission]
         switch command {
-        case .job(.submit(let submission)), .service(.applyService(let submission, _)), .function(.applyFunction(let submission, _, _)):
+        case .job(.submit(let submission)), .service(.applyService(let submission, _)),
+            .function(.applyFunction(let submission, _, _)):
             guard submission.specification.usesDatasets else { return [] }
             submissions = [submission]
         case .flow(.submitTogether(let first, let others)): submissions = [first] + others
