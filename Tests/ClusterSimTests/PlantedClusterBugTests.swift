@@ -160,7 +160,12 @@ struct PlantedClusterBugTests {
             profile: .partitions,
             finding: "two at once"
         ),
-        Planted(description: "lowered at once", bugs: .lowersTimeoutUnconfirmed, profile: .sites, finding: "two at once"),
+        Planted(
+            description: "lowered at once",
+            bugs: .lowersTimeoutUnconfirmed,
+            profile: .sites,
+            finding: "two at once"
+        ),
         Planted(description: "long promise kept", bugs: .keepsLongLease, profile: .sites, finding: "two at once"),
         Planted(description: "votes twice in a term", raft: .votesTwice, profile: .elections, firstSeed: 114),
         Planted(description: "keeps conflicting entries", raft: .keepsConflicts, profile: .partitions),

@@ -174,7 +174,8 @@ extension Invariant {
 
     private static let ofData: [Self] = [
         .job("a running job is at a site that its data allows") { job, state in
-            job.state != .running || job.node.flatMap(state.node)?.isInAllowedSites(job.specification.allowedSites) != false
+            job.state != .running
+                || job.node.flatMap(state.node)?.isInAllowedSites(job.specification.allowedSites) != false
         },
         .job("no running job reads a withdrawn data set") { job, state in
             job.state != .running || job.instance?.retirement != nil

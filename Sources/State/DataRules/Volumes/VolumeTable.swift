@@ -98,7 +98,9 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     }
 
     private static func validate(_ storage: VolumeStorage) throws(Refusal) {
-        guard isLabel(storage.name) else { throw Refusal(.invalid, "A storage's name must be 1 to 63 characters of a-z, 0-9 and -.") }
+        guard isLabel(storage.name) else {
+            throw Refusal(.invalid, "A storage's name must be 1 to 63 characters of a-z, 0-9 and -.")
+        }
         let path = storage.path
         let nodes = storage.nodes
         guard path == absolute(path, from: "/"), path.utf8.count <= 1024, path.utf8.allSatisfy({ $0 >= 32 }) else {
@@ -141,7 +143,10 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     package mutating func create(_ change: VolumeChange, on name: String?) throws(Refusal) -> Volume {
         let id = change.id
         guard isLabel(id.name), isLabel(id.owner.rawValue) else {
-            throw Refusal(.invalid, "The names of a volume and of its user must be 1 to 63 characters of a-z, 0-9 and -.")
+            throw Refusal(
+                .invalid,
+                "The names of a volume and of its user must be 1 to 63 characters of a-z, 0-9 and -."
+            )
         }
         if let volume = self[id] {
             try requireNotRemoving(volume)
@@ -194,7 +199,8 @@ package struct VolumeTable: Sendable, Codable, Equatable {
         }
         // The old quota is unknown, so the new one must be large enough that the existing files kill no job.
         let used = min(max(.zero, measurement.used), Self.quotas.upperBound)
-        let defaultQuota = self[id]?.quota ?? (id.name == VolumeMount.home ? homeStorage?.homeQuota : nil) ?? .gibibytes(1)
+        let defaultQuota =
+            self[id]?.quota ?? (id.name == VolumeMount.home ? homeStorage?.homeQuota : nil) ?? .gibibytes(1)
         let quota = used < defaultQuota ? defaultQuota : min(used + used, Self.quotas.upperBound)
         self[id] = Volume(id: id, number: folder.number, storage: storage.name, quota: quota, created: measurement.time)
         record(measurement, of: id)
