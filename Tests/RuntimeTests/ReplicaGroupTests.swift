@@ -61,7 +61,9 @@ struct ReplicaGroupTests {
         func send(_ messages: [Raft.Message]) { network.send(messages) }
 
         func propose(_ proposals: [[UInt8]], to leader: RaftMemberID) async throws(ForwardingError) -> RaftLogPosition {
-            guard let replica = network.replica(leader, from: sender()) else { throw .notAppended("it cannot be reached") }
+            guard let replica = network.replica(leader, from: sender()) else {
+                throw .notAppended("it cannot be reached")
+            }
             return try await replica.take(proposals)
         }
     }

@@ -140,7 +140,9 @@ struct LeaderLoopTests {
         #expect(await rig.leadership.renew(Self.c) != nil)
         rig.clocks.advance(.seconds(7))
         #expect(await rig.leadership.unresponsiveNodes(rig.replica.state) == [Self.c])
-        #expect(await [rig.leadership.isRenewingLease(Self.b), rig.leadership.isRenewingLease(Self.c)] == [true, false])
+        #expect(
+            await [rig.leadership.isRenewingLease(Self.b), rig.leadership.isRenewingLease(Self.c)] == [true, false]
+        )
         rig.clocks.advance(.seconds(2))
         #expect(await rig.leadership.unresponsiveNodes(rig.replica.state) == [Self.b, Self.c])
     }
