@@ -25,7 +25,7 @@ struct PathGuard: Sendable {
         func overlaps(_ other: Location) -> Bool { mount.device == other.mount.device && path.overlaps(other.path) }
 
         /// Whether the location exposes a `/proc/PID/root`, which leads to all files of the node.
-        var showsProcesses: Bool {
+        var exposesProcesses: Bool {
             mount.fileSystem == "proc"
                 && path.names.first.map { Int(String(decoding: $0, as: UTF8.self)) != nil } ?? true
         }
@@ -40,27 +40,27 @@ struct PathGuard: Sendable {
 
     /// Opens a file or folder; returns nil if it does not exist, and throws if the job may not use it.
     func open(_ path: String, for use: Use) throws -> HeldFile? {
-        guard let file = try reach(path, for: use) else { return nil }
+        guard let file = try openAsUser(path, for: use) else { return nil }
         let mounts = try Machine.mounts()
-        guard let real = file.realPath, let location = Self.location(of: file, at: NodePath(real), in: mounts) else {
+        guard let resolvedPath = file.realPath, let location = Self.location(of: file, at: NodePath(resolvedPath), in: mounts) else {
             throw ContainerError(
                 .pathRefused,
                 "\(path) leads out of this node's file systems.",
                 remedy: "Name the file or folder itself."
             )
         }
-        let below =
-            isRecursive && use != .image ? mounts.filter { NodePath(real).contains(NodePath($0.mountPoint)) } : []
-        let exposed = [location] + below.map { Location(mount: $0, path: NodePath($0.root)) }
-        if let own = try privatePath(among: exposed, at: NodePath(real), mounts) {
+        let submounts =
+            isRecursive && use != .image ? mounts.filter { NodePath(resolvedPath).contains(NodePath($0.mountPoint)) } : []
+        let exposed = [location] + submounts.map { Location(mount: $0, path: NodePath($0.root)) }
+        if let exposedPath = try privatePath(among: exposed, at: NodePath(resolvedPath), mounts) {
             throw ContainerError(
                 .pathRefused,
-                "\(path) would expose \(own) to the job; no job may access Godwit's keys, state or sockets.",
+                "\(path) would expose \(exposedPath) to the job; no job may access Godwit's keys, state or sockets.",
                 remedy: "No role allows it: name a path that neither contains that path nor lies inside it."
             )
         }
-        do throws(AccessDenial) { try securityContext?.check(real, isWritten: use == .mount(isWritten: true)) } catch {
-            let redirection = real == path ? "" : "\(path) leads to \(real). "
+        do throws(AccessDenial) { try securityContext?.check(resolvedPath, isWritten: use == .mount(isWritten: true)) } catch {
+            let redirection = resolvedPath == path ? "" : "\(path) leads to \(resolvedPath). "
             throw ContainerError(.pathRefused, redirection + error.reason, remedy: error.remedy)
         }
         return file
@@ -79,7 +79,7 @@ struct PathGuard: Sendable {
         throw ContainerError(.imageMissing, "There is no \(path) on this node.", remedy: "Put the image there.")
     }
 
-    private func reach(_ path: String, for use: Use) throws -> HeldFile? {
+    private func openAsUser(_ path: String, for use: Use) throws -> HeldFile? {
         do {
             guard let unixUser = securityContext?.unixUser else { return try HeldFile(path) }
             return try unixUser.withCredentials {
@@ -103,11 +103,11 @@ struct PathGuard: Sendable {
     }
 
     /// Finds a private path of the agent that overlaps one of the locations.
-    private func privatePath(among exposed: [Location], at real: NodePath, _ mounts: [MountEntry]) throws -> String? {
+    private func privatePath(among exposed: [Location], at resolvedPath: NodePath, _ mounts: [MountEntry]) throws -> String? {
         let state = configuration.stateFolder
         // A subfolder of the state may be a separate file system, or a link to one.
-        let parts = try FileSystem.list(state).map { "\(state)/\($0)" }
-        for path in [state, configuration.runtimeFolder] + configuration.privatePaths + parts {
+        let stateSubfolders = try FileSystem.list(state).map { "\(state)/\($0)" }
+        for path in [state, configuration.runtimeFolder] + configuration.privatePaths + stateSubfolders {
             let file: HeldFile
             do throws(SystemError) { file = try HeldFile(path) } catch {
                 // A path that the agent cannot reach is unreachable for jobs too.
@@ -115,18 +115,18 @@ struct PathGuard: Sendable {
                 throw error
             }
             let found = file.realPath.map { NodePath($0) }
-            if (found ?? NodePath(path)).overlaps(real) { return path }
-            guard let found, let own = Self.location(of: file, at: found, in: mounts) else { continue }
-            if exposed.contains(where: own.overlaps) { return path }
+            if (found ?? NodePath(path)).overlaps(resolvedPath) { return path }
+            guard let found, let privateLocation = Self.location(of: file, at: found, in: mounts) else { continue }
+            if exposed.contains(where: privateLocation.overlaps) { return path }
         }
-        return exposed.contains(where: \.showsProcesses) ? "the node's /proc" : nil
+        return exposed.contains(where: \.exposesProcesses) ? "the node's /proc" : nil
     }
 
     /// Locates an open file; nil if it was reached through a mount of another mount namespace.
-    private static func location(of file: HeldFile, at real: NodePath, in mounts: [MountEntry]) -> Location? {
+    private static func location(of file: HeldFile, at resolvedPath: NodePath, in mounts: [MountEntry]) -> Location? {
         guard let number = file.mount, let mount = mounts.first(where: { $0.id == number }) else { return nil }
         var path = NodePath(mount.root)
-        path.names += real.names.dropFirst(NodePath(mount.mountPoint).names.count)
+        path.names += resolvedPath.names.dropFirst(NodePath(mount.mountPoint).names.count)
         return Location(mount: mount, path: path)
     }
 }

@@ -8,15 +8,15 @@ internal import LinuxSystem
 /// directory, look up its groups in the image, and reopen its files.
 struct PrivilegeInspection {
     private let unixUser: UnixUser
-    private let process: String
+    private let procFolder: String
     private let root: HeldFile
     private let mounts: Set<UInt64>
 
     init(of pid: Int32, as unixUser: UnixUser) throws {
         self.unixUser = unixUser
-        process = "/proc/\(pid)"
-        root = try HeldFile("\(process)/root")
-        let lines = try FileSystem.readText("\(process)/mountinfo").split(separator: "\n")
+        procFolder = "/proc/\(pid)"
+        root = try HeldFile("\(procFolder)/root")
+        let lines = try FileSystem.readText("\(procFolder)/mountinfo").split(separator: "\n")
         mounts = Set(lines.compactMap { UInt64($0.prefix { $0 != " " }) })
     }
 
@@ -24,14 +24,14 @@ struct PrivilegeInspection {
     ///
     /// They can differ because runc resolves GID 44 to a group named "44" if the image has one.
     func requireIdentity(_ user: RuntimeSpecification.Process.User) throws {
-        let lines = try FileSystem.readText("\(process)/status").split(separator: "\n")
-        func numbers(_ key: String) -> Set<UInt32>? {
+        let lines = try FileSystem.readText("\(procFolder)/status").split(separator: "\n")
+        func ids(_ key: String) -> Set<UInt32>? {
             lines.first { $0.hasPrefix(key) }.map {
                 Set($0.split(whereSeparator: \.isWhitespace).compactMap { UInt32($0) })
             }
         }
-        guard numbers("Uid:") == [user.uid], numbers("Gid:") == [user.gid],
-            numbers("Groups:")?.isSubset(of: [user.gid] + (user.additionalGids ?? [])) == true
+        guard ids("Uid:") == [user.uid], ids("Gid:") == [user.gid],
+            ids("Groups:")?.isSubset(of: [user.gid] + (user.additionalGids ?? [])) == true
         else {
             throw ContainerError(
                 .pathRefused,
@@ -42,27 +42,27 @@ struct PrivilegeInspection {
     }
 
     /// Throws if the Unix user cannot reach the working directory.
-    func requireDirectory() throws { try require("\(process)/cwd", F_OK) }
+    func requireDirectory() throws { try require("\(procFolder)/cwd", F_OK) }
 
     /// Throws if the Unix user could not open each open or mapped file in the same mode.
     ///
     /// The process still holds two descriptors of CRIU, which it closes before it resumes: the log and a /proc. Each is
     /// exempted only once, because a second one would belong to the job.
     func requireFiles(besides log: String) throws {
-        var foreign = [FileSystem.status(log), FileSystem.status("/proc")].compactMap(\.self)
-        func isCRIUs(_ link: String) -> Bool {
+        var criuFiles = [FileSystem.status(log), FileSystem.status("/proc")].compactMap(\.self)
+        func belongsToCRIU(_ link: String) -> Bool {
             guard let file = try? HeldFile(link), let mount = file.mount, !mounts.contains(mount),
                 let status = file.status
             else { return false }
             // Every mount of /proc has a different device number.
-            let index = foreign.firstIndex {
+            let index = criuFiles.firstIndex {
                 $0.inode == status.inode && $0.kind == status.kind && ($0.kind == .folder || $0.device == status.device)
             }
-            return index.map { foreign.remove(at: $0) } != nil
+            return index.map { criuFiles.remove(at: $0) } != nil
         }
-        try require("\(process)/exe", F_OK)
-        for folder in ["\(process)/fd", "\(process)/map_files"] {
-            for link in try FileSystem.list(folder).map({ "\(folder)/\($0)" }) where !isCRIUs(link) {
+        try require("\(procFolder)/exe", F_OK)
+        for folder in ["\(procFolder)/fd", "\(procFolder)/map_files"] {
+            for link in try FileSystem.list(folder).map({ "\(folder)/\($0)" }) where !belongsToCRIU(link) {
                 // The mode of the link says how the file was opened (proc(5)).
                 let mode = FileSystem.status(link)?.mode ?? 0o600
                 try require(link, (mode & 0o400 == 0 ? 0 : R_OK) | (mode & 0o200 == 0 ? 0 : W_OK))
@@ -70,10 +70,10 @@ struct PrivilegeInspection {
         }
     }
 
-    private func require(_ link: String, _ rights: Int32) throws {
+    private func require(_ link: String, _ accessMode: Int32) throws {
         let name = FileSystem.linkTarget(link) ?? link
         // Pipes, sockets and the like have no path.
-        guard name.utf8.first == UInt8(ascii: "/"), try !isPermitted(HeldFile(link), named: name, rights) else {
+        guard name.utf8.first == UInt8(ascii: "/"), try !isPermitted(HeldFile(link), named: name, accessMode) else {
             return
         }
         throw ContainerError(
@@ -83,15 +83,15 @@ struct PrivilegeInspection {
         )
     }
 
-    private func isPermitted(_ file: HeldFile, named name: String, _ rights: Int32) throws -> Bool {
+    private func isPermitted(_ file: HeldFile, named name: String, _ accessMode: Int32) throws -> Bool {
         guard let status = file.status, let mount = file.mount else { return false }
         if status.kind == .file && file.isUnlinked || status.kind == .other && name == "/dev/null" { return true }
         guard mounts.contains(mount) else { return false }
         // The file's owner could grant itself any access with chmod.
         if status.user == unixUser.uid { return true }
         return try unixUser.withCredentials {
-            guard let found = try? HeldFile(root.path + name), let same = found.status else { return false }
-            return (same.device, same.inode) == (status.device, status.inode) && (try? found.require(rights)) != nil
+            guard let found = try? HeldFile(root.path + name), let foundStatus = found.status else { return false }
+            return (foundStatus.device, foundStatus.inode) == (status.device, status.inode) && (try? found.require(accessMode)) != nil
         }
     }
 }

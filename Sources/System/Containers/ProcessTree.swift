@@ -23,16 +23,16 @@ package struct ProcessTree: ProcessGroup {
     package func processes() throws -> [Int32] {
         // If the shim was killed, start from the container's init process instead.
         let shim = folder.readShim().flatMap { $0.isAlive ? $0.pid : nil }
-        let first = folder.readProcess().flatMap { $0.identity.isAlive ? $0.identity.pid : nil }
+        let initProcess = folder.readProcess().flatMap { $0.identity.isAlive ? $0.identity.pid : nil }
         // The processes of `job exec` descend from the agent, not from the shim.
-        let space = first.flatMap { FileSystem.linkTarget("/proc/\($0)/ns/pid") }
+        let pidNamespace = initProcess.flatMap { FileSystem.linkTarget("/proc/\($0)/ns/pid") }
         let commands = folder.commands.compactMap(ContainerCommand.session).filter {
-            space != nil && FileSystem.linkTarget("/proc/\($0)/ns/pid") == space
+            pidNamespace != nil && FileSystem.linkTarget("/proc/\($0)/ns/pid") == pidNamespace
         }
-        var waiting = (shim.map(Self.children) ?? first.map { [$0] } ?? []) + commands
+        var unvisited = (shim.map(Self.children) ?? initProcess.map { [$0] } ?? []) + commands
         var found: Set<Int32> = []
-        while let pid = waiting.popLast() {
-            if found.insert(pid).inserted { waiting += Self.children(of: pid) }
+        while let pid = unvisited.popLast() {
+            if found.insert(pid).inserted { unvisited += Self.children(of: pid) }
         }
         return found.sorted()
     }
@@ -63,11 +63,11 @@ package struct ProcessTree: ProcessGroup {
     // MARK: Limits
 
     package func setCPUWeight(_ allocation: VCPUCount) throws(SystemError) {
-        try write(GODWIT_CPU_WEIGHT, Self.thousandths(allocation))
+        try write(GODWIT_CPU_WEIGHT, Self.millicores(allocation))
     }
 
     package func setCPULimit(_ limit: VCPUCount?) throws(SystemError) {
-        try write(GODWIT_CPU_QUOTA, Self.thousandths(limit))
+        try write(GODWIT_CPU_QUOTA, Self.millicores(limit))
     }
 
     package func cpuQuota() throws -> VCPUCount? {
@@ -90,8 +90,8 @@ package struct ProcessTree: ProcessGroup {
 
     /// Limits the container to a CPU share and pins it to a range of the agent's CPUs; nil removes either restriction.
     package func confine(to share: VCPUCount?, on processors: Range<Int>?) throws {
-        if try read(GODWIT_CPU_SHARE) != Self.thousandths(share) {
-            try write(GODWIT_CPU_SHARE, Self.thousandths(share))
+        if try read(GODWIT_CPU_SHARE) != Self.millicores(share) {
+            try write(GODWIT_CPU_SHARE, Self.millicores(share))
         }
         // Only a change is applied, so that a job alone on its node keeps the affinity that it has set itself.
         let key = processors.map { Int64($0.lowerBound << 32 | $0.count) } ?? 0
@@ -106,7 +106,7 @@ package struct ProcessTree: ProcessGroup {
         try write(GODWIT_PROCESSORS, key)
     }
 
-    private static func thousandths(_ amount: VCPUCount?) -> Int64 {
+    private static func millicores(_ amount: VCPUCount?) -> Int64 {
         amount.map { Int64(min(1e9, max(1, $0.rawValue * 1000))) } ?? 0
     }
 
@@ -131,7 +131,7 @@ package struct ProcessTree: ProcessGroup {
 
     package func killAll() throws {
         // Kill the init process first, so that it cannot see the others die and exit normally.
-        if let first = folder.readProcess(), let process = try? Pidfd(of: first.identity) {
+        if let initProcess = folder.readProcess(), let process = try? Pidfd(of: initProcess.identity) {
             try? process.signal(SIGKILL)
         }
         try signalAll(SIGKILL)

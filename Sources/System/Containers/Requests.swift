@@ -19,8 +19,8 @@ package enum OOMPriority: Sendable, Equatable, CaseIterable {
     ///
     /// Never less than the agent's own, which only a process with CAP_SYS_RESOURCE could go below.
     var score: Int {
-        let own = (try? FileSystem.readLine("/proc/self/oom_score_adj")).flatMap { Int($0) } ?? 0
-        return max(own, self == .withDeadline ? 100 : self == .withoutDeadline ? 500 : 1000)
+        let agentScore = (try? FileSystem.readLine("/proc/self/oom_score_adj")).flatMap { Int($0) } ?? 0
+        return max(agentScore, self == .withDeadline ? 100 : self == .withoutDeadline ? 500 : 1000)
     }
 }
 

@@ -26,8 +26,8 @@ enum RuntimeLog {
 
     /// Translates runc's message into a reason and a remedy for the user.
     static func explain(_ message: String, _ request: StartRequest) -> ContainerError {
-        let words = request.command.isEmpty ? request.image.entryPoint : request.command
-        let program = words.first ?? request.arguments.first ?? request.image.command.first ?? ""
+        let commandLine = request.command.isEmpty ? request.image.entryPoint : request.command
+        let program = commandLine.first ?? request.arguments.first ?? request.image.command.first ?? ""
         func error(_ code: ContainerError.Code, _ reason: String, _ remedy: String) -> ContainerError {
             ContainerError(code, reason, remedy: remedy, details: message)
         }

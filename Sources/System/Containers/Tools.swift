@@ -75,8 +75,8 @@ struct Tool: Sendable {
 }
 
 /// Extracts the last line of a tool's error output, without log decoration; Go programs put the cause there.
-func lastErrorLine(of complaint: String) -> String {
-    let lines = complaint.split(separator: "\n").map { String($0) }
+func lastErrorLine(of errorOutput: String) -> String {
+    let lines = errorOutput.split(separator: "\n").map { String($0) }
     var line = lines.last(where: { !$0.allSatisfy(\.isWhitespace) }) ?? "it gave no reason."
     if let range = line.firstRange(of: "msg=\"") {
         line = String(line[range.upperBound...])
@@ -86,9 +86,9 @@ func lastErrorLine(of complaint: String) -> String {
 }
 
 /// Whether a program's error output reports a full disk or an exceeded quota.
-func reportsFullDisk(_ complaint: String) -> Bool {
-    complaint.contains("no space left on device") || complaint.contains("No space left on device")
-        || complaint.contains("disk quota exceeded") || complaint.contains("Disk quota exceeded")
+func reportsFullDisk(_ errorOutput: String) -> Bool {
+    errorOutput.contains("no space left on device") || errorOutput.contains("No space left on device")
+        || errorOutput.contains("disk quota exceeded") || errorOutput.contains("Disk quota exceeded")
 }
 
 extension FileSystem {

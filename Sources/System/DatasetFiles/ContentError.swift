@@ -26,7 +26,7 @@ package struct ContentError: Error, CustomStringConvertible {
     package var detail: String { path.map { "\($0): \(description)" } ?? description }
 
     /// Runs system calls on one entry, and keeps its name out of the description of a failure.
-    static func hiding<Value: ~Copyable>(_ path: String, _ body: () throws -> Value) throws -> Value {
+    static func redactingPath<Value: ~Copyable>(_ path: String, _ body: () throws -> Value) throws -> Value {
         do { return try body() } catch let error as SystemError {
             throw ContentError("a file cannot be accessed (\(error.reason))", path: path.isEmpty ? "." : path)
         }

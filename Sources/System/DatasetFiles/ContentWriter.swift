@@ -29,15 +29,15 @@ package final class ContentWriter: Sendable {
 
     private let target: TargetFolder
     private let indices: [Int]
-    private let written: Mutex<Position>
-    private let verified: Mutex<Position>
+    private let writePosition: Mutex<Position>
+    private let verifyPosition: Mutex<Position>
     private let count = Atomic<Int64>(0)
 
     package init(_ selection: Selection, into target: TargetFolder) {
         self.target = target
         indices = selection.indices
-        written = Mutex(Position(offset: selection.offset))
-        verified = Mutex(Position(offset: selection.offset))
+        writePosition = Mutex(Position(offset: selection.offset))
+        verifyPosition = Mutex(Position(offset: selection.offset))
     }
 
     /// The bytes written so far.
@@ -51,7 +51,7 @@ package final class ContentWriter: Sendable {
 
     /// Writes the next piece without verifying it.
     package func write(_ piece: Data) throws {
-        try written.withLock { position in
+        try writePosition.withLock { position in
             try advance(&position, over: piece) { extent, position in
                 if position.file == nil { position.file = try target.open(extent.entry, isNew: extent.offset == 0) }
                 try Self.write(extent, of: piece, to: position.file?.rawValue ?? -1)
@@ -62,7 +62,7 @@ package final class ContentWriter: Sendable {
 
     /// Verifies the next piece; a file with a wrong digest is deleted, at the latest by the next transfer.
     package func verify(_ piece: Data) throws {
-        try verified.withLock { position in
+        try verifyPosition.withLock { position in
             try advance(&position, over: piece) { extent, position in
                 let digest = try position.digest ?? digest(before: extent)
                 position.digest = digest
@@ -81,7 +81,7 @@ package final class ContentWriter: Sendable {
 
     /// Throws unless all selected files have arrived.
     package func finish() throws {
-        guard written.withLock({ $0.index }) == indices.count, verified.withLock({ $0.index }) == indices.count else {
+        guard writePosition.withLock({ $0.index }) == indices.count, verifyPosition.withLock({ $0.index }) == indices.count else {
             throw ContentError.mismatch("the files ended too early")
         }
     }
@@ -94,12 +94,12 @@ package final class ContentWriter: Sendable {
         var start = 0
         while start < piece.count {
             guard position.index < indices.count else {
-                throw ContentError.mismatch("a file is longer than it was listed")
+                throw ContentError.mismatch("a file is longer than the manifest states")
             }
             let entry = target.manifest.entries[indices[position.index]]
             let length = Int(min(entry.size - position.offset, Int64(piece.count - start)))
             let extent = Extent(entry: entry, offset: position.offset, range: start..<start + length)
-            try ContentError.hiding(entry.path) { try body(extent, &position) }
+            try ContentError.redactingPath(entry.path) { try body(extent, &position) }
             position.offset += Int64(length)
             if extent.isLast { position = Position(index: position.index + 1, offset: 0) }
             start += length
@@ -113,14 +113,14 @@ package final class ContentWriter: Sendable {
     }
 
     private static func write(_ extent: Extent, of piece: Data, to file: Int32) throws {
-        var done = 0
-        while done < extent.range.count {
+        var writtenBytes = 0
+        while writtenBytes < extent.range.count {
             let count: Int = unsafe piece.withUnsafeBytes { (buffer: UnsafeRawBufferPointer) in
-                let base = unsafe buffer.baseAddress?.advanced(by: extent.range.lowerBound + done)
-                return unsafe pwrite(file, base, extent.range.count - done, off_t(extent.offset) + done)
+                let base = unsafe buffer.baseAddress?.advanced(by: extent.range.lowerBound + writtenBytes)
+                return unsafe pwrite(file, base, extent.range.count - writtenBytes, off_t(extent.offset) + writtenBytes)
             }
             guard count > 0 || count < 0 && errno == EINTR else { throw SystemError.last("write", "") }
-            done += max(0, count)
+            writtenBytes += max(0, count)
         }
     }
 }

@@ -63,42 +63,42 @@ package struct Manifest: Sendable {
         }
         try self.init(bytes: Array(text.utf8))
         // A zero byte in a name would have been parsed as a field separator.
-        guard self.entries.count == sorted.count else { throw Self.damage }
+        guard self.entries.count == sorted.count else { throw Self.corruptionError }
     }
 
     /// Parses and validates an untrusted manifest.
     package init(bytes: [UInt8]) throws {
         guard bytes.count <= Self.byteLimit else { throw Self.tooLargeError }
-        guard bytes.last == 0 else { throw Self.damage }
+        guard bytes.last == 0 else { throw Self.corruptionError }
         var offset = 0
         func field() throws -> String {
-            guard offset < bytes.count else { throw Self.damage }
+            guard offset < bytes.count else { throw Self.corruptionError }
             let text: String? = unsafe bytes.withUnsafeBytes { buffer in
                 guard let base = buffer.baseAddress else { return nil }
                 return unsafe String(validatingCString: (base + offset).assumingMemoryBound(to: CChar.self))
             }
-            guard let text else { throw Self.damage }
+            guard let text else { throw Self.corruptionError }
             offset += text.utf8.count + 1
             return text
         }
-        guard try field() == Self.header else { throw Self.damage }
+        guard try field() == Self.header else { throw Self.corruptionError }
         var entries = [Entry]()
         var folders = Set<[UInt8]>()
         while offset < bytes.count {
             guard entries.count < Self.entryLimit else { throw Self.tooLargeError }
             guard let kind = Entry.Kind(rawValue: try field()), case let path = try field(),
                 let size = Int64(try field())
-            else { throw Self.damage }
+            else { throw Self.corruptionError }
             let entry = Entry(kind, path: path, size: size, content: try field(), stamp: try field())
             try Self.check(entry, after: entries.last?.path ?? "", in: folders)
             if kind == .folder { folders.insert(Array(path.utf8)) }
             entries.append(entry)
         }
-        let running = try RunningDigest()
-        running.update(bytes)
+        let hasher = try RunningDigest()
+        hasher.update(bytes)
         self.entries = entries
         self.bytes = bytes
-        digest = running.text()
+        digest = hasher.text()
     }
 
     /// The total size of all files, in bytes.
@@ -111,7 +111,7 @@ package struct Manifest: Sendable {
         ContentError("a version has at most 1,000,000 files and folders, in a list of 256 MiB; pack or split them")
     }
 
-    private static var damage: ContentError { ContentError("the manifest is damaged") }
+    private static var corruptionError: ContentError { ContentError("the manifest is damaged") }
 
     static func sorted(_ entries: [Entry]) -> [Entry] { entries.sorted { unsafe strcmp($0.path, $1.path) < 0 } }
 
@@ -131,14 +131,14 @@ package struct Manifest: Sendable {
         let (folder, name) = split(entry.path)
         guard unsafe strcmp(previous, entry.path) < 0, !name.isEmpty, name != ".", name != "..",
             folder.map({ folders.contains(Array($0.utf8)) }) ?? true
-        else { throw ContentError("a name is no valid path, or is used twice; rename it", path: entry.path) }
+        else { throw ContentError("a name is not a valid path, or is used twice; rename it", path: entry.path) }
         guard entry.path.utf8.count <= pathLimit, name.utf8.count <= 255 else {
-            throw ContentError("a path has at most \(pathLimit) bytes, and a name 255; rename it", path: entry.path)
+            throw ContentError("a path may have at most \(pathLimit) bytes, and a name 255; rename it", path: entry.path)
         }
         // A million files of this size still fit an Int64.
         guard entry.size >= 0, entry.size <= (entry.isFile ? 5 << 40 : 0) else {
-            throw ContentError("a file has at most 5 TiB; split it", path: entry.path)
+            throw ContentError("a file may have at most 5 TiB; split it", path: entry.path)
         }
-        guard !entry.isFile || entry.content.utf8.count == 64 else { throw damage }
+        guard !entry.isFile || entry.content.utf8.count == 64 else { throw corruptionError }
     }
 }

@@ -18,7 +18,7 @@ package struct Selection: Sendable, Equatable {
         let indices = (0..<min(entries.count, bitmap.count * 8)).filter { bitmap[$0 / 8] & (1 << ($0 % 8)) != 0 }
         let firstSize: Int64 = indices.first.map { entries[$0].size } ?? 1
         guard indices.allSatisfy({ entries[$0].size > 0 }), offset < firstSize else {
-            throw ContentError("the selection of files does not fit the manifest")
+            throw ContentError("the selection of files does not match the manifest")
         }
         self.init(indices: indices, offset: Int64(offset))
     }

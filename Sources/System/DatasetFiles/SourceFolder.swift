@@ -23,20 +23,20 @@ package final class SourceFolder: Sendable {
     package func list(refusingMounts: Bool = false) throws -> [Manifest.Entry] {
         var entries: [Manifest.Entry] = []
         let device = refusingMounts ? root.status?.device : nil
-        try ContentError.hiding("") { try list(OpenFolder(root), at: "", depth: 0, on: device, into: &entries) }
+        try ContentError.redactingPath("") { try list(OpenFolder(root), at: "", depth: 0, on: device, into: &entries) }
         return Manifest.sorted(entries)
     }
 
     /// Hashes the files of a listing that have no digest yet; `progress` gets the bytes read, and may throw to stop.
     package func hashed(_ listed: [Manifest.Entry], progress: (Int64) throws -> Void) throws -> [Manifest.Entry] {
         var entries = listed
-        var done = Int64(0)
+        var hashedBytes = Int64(0)
         for (index, entry) in listed.enumerated() where entry.isFile && entry.content.isEmpty {
-            try ContentError.hiding(entry.path) {
+            try ContentError.redactingPath(entry.path) {
                 let file = try open(entry)
                 entries[index].content = try file.digest(of: entry.size) {
-                    done += $0
-                    try progress(done)
+                    hashedBytes += $0
+                    try progress(hashedBytes)
                 }.text()
             }
         }
@@ -96,7 +96,7 @@ package final class SourceFolder: Sendable {
                     throw ContentError("a folder is on another file system; make it a data set of its own", path: path)
                 }
                 all.append(.init(.folder, path: path))
-                try ContentError.hiding(path) {
+                try ContentError.redactingPath(path) {
                     try list(OpenFolder(name, in: folder), at: path + "/", depth: depth + 1, on: device, into: &all)
                 }
             case .other: throw ContentError("a data set cannot hold a device, pipe or socket; remove it", path: path)
@@ -106,14 +106,14 @@ package final class SourceFolder: Sendable {
 
     private func inParent<Value: Sendable>(of path: String, _ body: (Int32, String) throws -> Value) throws -> Value {
         let (folder, name) = Manifest.split(path)
-        let wanted = Array((folder ?? "").utf8)
+        let folderPath = Array((folder ?? "").utf8)
         return try parent.withLock { parent in
-            if parent.path != wanted {
+            if parent.path != folderPath {
                 var current = try OwnedDescriptor(opening: root.path, O_RDONLY | O_DIRECTORY)
-                for step in wanted.split(separator: UInt8(ascii: "/")) {
-                    current = try Self.open(String(decoding: step, as: UTF8.self), in: current.rawValue, O_DIRECTORY)
+                for component in folderPath.split(separator: UInt8(ascii: "/")) {
+                    current = try Self.open(String(decoding: component, as: UTF8.self), in: current.rawValue, O_DIRECTORY)
                 }
-                parent = Parent(path: wanted, descriptor: current)
+                parent = Parent(path: folderPath, descriptor: current)
             }
             return try body(parent.descriptor?.rawValue ?? -1, name)
         }
@@ -129,15 +129,15 @@ package final class SourceFolder: Sendable {
 extension OwnedDescriptor {
     /// Hashes the next bytes; `didRead` gets the size of each piece.
     borrowing func digest(of size: Int64, didRead: (Int64) throws -> Void = { _ in }) throws -> RunningDigest {
-        let running = try RunningDigest()
-        var left = size
-        while left > 0 {
-            let bytes = try read(upTo: Int(min(left, 1 << 20)))
+        let hasher = try RunningDigest()
+        var remainingBytes = size
+        while remainingBytes > 0 {
+            let bytes = try read(upTo: Int(min(remainingBytes, 1 << 20)))
             guard !bytes.isEmpty else { throw SystemError("read", "", code: ENODATA) }
-            running.update(bytes)
-            left -= Int64(bytes.count)
+            hasher.update(bytes)
+            remainingBytes -= Int64(bytes.count)
             try didRead(Int64(bytes.count))
         }
-        return running
+        return hasher
     }
 }

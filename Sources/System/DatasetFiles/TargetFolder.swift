@@ -22,23 +22,23 @@ package struct TargetFolder: Sendable {
     /// If one of the complete trees in `others` has the same file under any name, it is hard-linked instead.
     package func prepare(linkingFrom others: [TargetFolder] = []) throws -> Selection {
         let isResumed = try !FileSystem.list(root).isEmpty
-        var known: [String: String] = [:]
+        var pathsByLinkKey: [String: String] = [:]
         for other in others {
-            for entry in other.manifest.entries where entry.size > 0 { known[entry.linkKey] = other.path(of: entry) }
+            for entry in other.manifest.entries where entry.size > 0 { pathsByLinkKey[entry.linkKey] = other.path(of: entry) }
         }
         var missing = Selection(indices: [])
         for (index, entry) in manifest.entries.enumerated() {
-            try ContentError.hiding(entry.path) {
+            try ContentError.redactingPath(entry.path) {
                 guard entry.size > 0 else { return try makeWithoutContent(entry) }
-                let present = isResumed ? try keptBytes(of: entry, mayBePart: missing.indices.isEmpty) : 0
-                if present == entry.size { return }
-                if present == 0, !known.isEmpty, let same = known[entry.linkKey], link(entry, to: same) {
+                let existingBytes = isResumed ? try reusableBytes(of: entry, mayBePartial: missing.indices.isEmpty) : 0
+                if existingBytes == entry.size { return }
+                if existingBytes == 0, !pathsByLinkKey.isEmpty, let identicalFile = pathsByLinkKey[entry.linkKey], link(entry, to: identicalFile) {
                     // A resumed transfer may be a repair, and the other tree may link to the same damaged file.
                     if !isResumed || hasContent(entry) { return }
                     remove(entry)
                 }
                 missing.indices.append(index)
-                missing.offset += present
+                missing.offset += existingBytes
             }
         }
         return missing
@@ -48,22 +48,22 @@ package struct TargetFolder: Sendable {
     ///
     /// Returns the files that must still be copied.
     package func adopt(_ missing: Selection, from source: String) throws -> Selection {
-        let rest = try missing.indices.filter { index in
+        let remainingIndices = try missing.indices.filter { index in
             let entry = manifest.entries[index]
             let old = "\(source)/\(entry.path)"
             let new = path(of: entry)
             remove(entry)
-            return try ContentError.hiding(entry.path) {
+            return try ContentError.redactingPath(entry.path) {
                 // ACLs and file capabilities would make this copy differ from those on other nodes.
-                let isPlain = try ExtendedAttributes.names(of: old).allSatisfy { $0 == "security.selinux" }
-                guard isPlain, link(entry, to: old) else { return true }
+                let hasNoAttributes = try ExtendedAttributes.names(of: old).allSatisfy { $0 == "security.selinux" }
+                guard hasNoAttributes, link(entry, to: old) else { return true }
                 guard unsafe lchown(new, geteuid(), getegid()) == 0, unsafe chmod(new, entry.mode) == 0 else {
                     throw SystemError.last("change", new)
                 }
                 return false
             }
         }
-        return Selection(indices: rest)
+        return Selection(indices: remainingIndices)
     }
 
     /// Whether every file matches its digest.
@@ -104,10 +104,10 @@ package struct TargetFolder: Sendable {
     }
 
     /// Returns how many bytes of a file from an earlier transfer can be kept, and deletes an unusable file.
-    private func keptBytes(of entry: Manifest.Entry, mayBePart: Bool) throws -> Int64 {
+    private func reusableBytes(of entry: Manifest.Entry, mayBePartial: Bool) throws -> Int64 {
         guard let status = FileSystem.status(path(of: entry)) else { return 0 }
         if case let size = status.size.rawValue, status.kind == .file, size > 0 {
-            if size < entry.size, mayBePart { return size }
+            if size < entry.size, mayBePartial { return size }
             if hasContent(entry) { return size }
         }
         remove(entry)

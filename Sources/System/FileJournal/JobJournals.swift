@@ -7,14 +7,14 @@ internal import LinuxSystem
 /// A volume's journals are stored beside the volume, so that they survive the loss of the node. The node keeps only a
 /// link to them.
 package struct JournalStore: Sendable {
-    private static let setAsideTime = Duration.seconds(7 * 24 * 3600)
+    private static let backupRetention = Duration.seconds(7 * 24 * 3600)
 
     let journalsFolder: String
-    let setAsideFolder: String
+    let backupFolder: String
 
     package init(stateFolder: String) {
         journalsFolder = stateFolder + "/file-journals"
-        setAsideFolder = stateFolder + "/set-aside"
+        backupFolder = stateFolder + "/set-aside"
     }
 
     /// The jobs that have journals here.
@@ -25,21 +25,21 @@ package struct JournalStore: Sendable {
 
     /// Deletes rollback backups that are more than a week old.
     package func expire(at now: Timestamp) throws {
-        for name in (try? FileSystem.list(setAsideFolder)) ?? [] {
-            let path = "\(setAsideFolder)/\(name)"
-            if let made = FileSystem.status(path)?.modified, now - made > Self.setAsideTime { try Self.remove(path) }
+        for name in (try? FileSystem.list(backupFolder)) ?? [] {
+            let path = "\(backupFolder)/\(name)"
+            if let creationTime = FileSystem.status(path)?.modified, now - creationTime > Self.backupRetention { try Self.remove(path) }
         }
     }
 
-    /// Creates a folder at `path`, or creates it at `place` and makes `path` a symbolic link to it.
-    static func create(_ path: String, at place: String?) throws {
+    /// Creates a folder at `path`, or creates it at `target` and makes `path` a symbolic link to it.
+    static func create(_ path: String, at target: String?) throws {
         try FileSystem.createFolder(FileSystem.parent(of: path), mode: 0o700)
-        if let place, unsafe symlink(place, path) != 0, errno != EEXIST { throw SystemError.last("create", path) }
-        try FileSystem.createFolder(place ?? path, mode: 0o700)
+        if let target, unsafe symlink(target, path) != 0, errno != EEXIST { throw SystemError.last("create", path) }
+        try FileSystem.createFolder(target ?? path, mode: 0o700)
     }
 
     static func remove(_ path: String) throws {
-        if let place = FileSystem.linkTarget(path) { try FileSystem.removeAll(place) }
+        if let target = FileSystem.linkTarget(path) { try FileSystem.removeAll(target) }
         try FileSystem.removeAll(path)
     }
 }

@@ -29,15 +29,15 @@ package struct TrackedMount: Sendable {
         sharedFolder: String? = nil
     ) throws {
         guard [.file, .folder].contains(source.status?.kind) else { return nil }
-        let own = Self.normalized(target)
-        let inner = otherTargets.map(Self.normalized).filter { $0.utf8.starts(with: (own + "/").utf8) }
-        self.target = own
+        let normalizedTarget = Self.normalized(target)
+        let nestedTargets = otherTargets.map(Self.normalized).filter { $0.utf8.starts(with: (normalizedTarget + "/").utf8) }
+        self.target = normalizedTarget
         self.journals = journals
         self.sharedFolder = sharedFolder
         tree = MountTree(
             top: try OpenFile(source.path, MountTree.pathOnly),
             user: user,
-            hidden: Set(inner.map { MountPath($0.utf8.dropFirst(own.utf8.count)) })
+            hidden: Set(nestedTargets.map { MountPath($0.utf8.dropFirst(normalizedTarget.utf8.count)) })
         )
         let path = source.realPath ?? "/"
         // In a volume, only its owner's jobs can create the exemption file, so no ownership check is needed.
@@ -76,8 +76,8 @@ package struct TrackedMount: Sendable {
     /// The file must belong to root or to that folder's owner, because anybody could create one in /tmp.
     private static func isExempt(_ path: String) -> Bool {
         sequence(first: path) { $0.count > 1 ? FileSystem.parent(of: $0) : nil }.contains { folder in
-            guard let mark = FileSystem.status("\(folder)/\(exemptionName)") else { return false }
-            return mark.user == 0 || mark.user == FileSystem.status(folder)?.user
+            guard let marker = FileSystem.status("\(folder)/\(exemptionName)") else { return false }
+            return marker.user == 0 || marker.user == FileSystem.status(folder)?.user
         }
     }
 }

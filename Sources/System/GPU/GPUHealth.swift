@@ -29,7 +29,7 @@ package struct GPUHealth: Sendable, Codable {
     /// Records new samples, and the errors since the previous samples.
     package mutating func record(_ samples: [DeviceSample], errors: [XIDError], at now: Timestamp, recoveryTime: Duration)
     {
-        devices = samples.flatMap(identified)
+        devices = samples.flatMap(restoringIdentity)
         quarantines = quarantines.filter { now < $0.value.end + .seconds(86400) }
         for device in devices {
             var quarantine = quarantines[device.uuid]
@@ -53,19 +53,19 @@ package struct GPUHealth: Sendable, Codable {
         for index in devices.indices { devices[index].problem = failure }
     }
 
-    private func identified(_ sample: DeviceSample) -> [DeviceSample] {
+    private func restoringIdentity(_ sample: DeviceSample) -> [DeviceSample] {
         guard sample.uuid.isEmpty else { return [sample] }
-        var known = devices.filter { $0.vendor == sample.vendor && [$0.index, $0.card].contains(sample.index) }
-        if known.isEmpty {
-            known = [sample]
-            known[0].uuid = "unknown-\(sample.index)"
+        var knownDevices = devices.filter { $0.vendor == sample.vendor && [$0.index, $0.card].contains(sample.index) }
+        if knownDevices.isEmpty {
+            knownDevices = [sample]
+            knownDevices[0].uuid = "unknown-\(sample.index)"
         }
-        for index in known.indices {
-            known[index].problem = sample.problem
-            known[index].processes = sample.processes
-            known[index].recovery = sample.recovery
+        for index in knownDevices.indices {
+            knownDevices[index].problem = sample.problem
+            knownDevices[index].processes = sample.processes
+            knownDevices[index].recovery = sample.recovery
         }
-        return known
+        return knownDevices
     }
 
     /// Why a device takes no jobs; nil when it is healthy.

@@ -8,10 +8,10 @@ internal import Synchronization
 /// NVIDIA devices are read through NVML, with `nvidia-smi` as a fallback. AMD devices are read from sysfs. A driver
 /// call can hang for ever, so calls run on a separate thread with a timeout.
 package final class GPUInventory: Sendable {
-    private typealias Answer = Result<[DeviceSample], GPUError>
+    private typealias QueryResult = Result<[DeviceSample], GPUError>
     private struct State {
-        var waiting: [UInt64: CheckedContinuation<[DeviceSample], any Error>] = [:]
-        var lastWaiter: UInt64 = 0
+        var waiters: [UInt64: CheckedContinuation<[DeviceSample], any Error>] = [:]
+        var lastWaiterID: UInt64 = 0
         var isQuerying = false
         /// The last known number of NVIDIA cards, which keeps the indices of AMD cards stable if NVIDIA's driver fails.
         var nvidiaCount = 0
@@ -25,7 +25,7 @@ package final class GPUInventory: Sendable {
         case tool(NVIDIATool)
         case none(GPUError)
     }
-    private struct Opening: Sendable {
+    private struct DriverState: Sendable {
         var library: String
         var tool: String
         var source: Source?
@@ -33,7 +33,7 @@ package final class GPUInventory: Sendable {
     }
 
     private let state = Mutex(State())
-    private let opening: Mutex<Opening>
+    private let driverState: Mutex<DriverState>
     private let amd: AMDDevices
     private let timeout: Duration
     private let limitsCgroup: String?
@@ -44,7 +44,7 @@ package final class GPUInventory: Sendable {
     ///   - library: NVIDIA's management library, a name for dlopen(3) or a path.
     ///   - tool: `nvidia-smi`, a name or a path.
     ///   - sysfs: where sysfs is mounted.
-    ///   - timeout: how long a question may take.
+    ///   - timeout: the timeout of each driver query.
     ///   - limitsCgroup: a folder of the unified cgroup hierarchy, with which memory limits are probed.
     package init(
         library: String = "libnvidia-ml.so.1",
@@ -53,7 +53,7 @@ package final class GPUInventory: Sendable {
         timeout: Duration = .seconds(5),
         limitsCgroup: String? = nil
     ) {
-        opening = Mutex(Opening(library: library, tool: tool))
+        driverState = Mutex(DriverState(library: library, tool: tool))
         amd = AMDDevices(root: sysfs)
         self.timeout = timeout
         self.limitsCgroup = limitsCgroup
@@ -61,13 +61,13 @@ package final class GPUInventory: Sendable {
 
     /// All GPUs, NVIDIA's first; empty on a machine that has none.
     ///
-    /// - Returns: the samples; a device that cannot be used has a `problem`. When NVIDIA's driver fails or hangs beside
-    ///   devices of AMD, that is the problem of its devices.
-    /// - Throws: ``GPUError`` when there is only NVIDIA's driver, and it fails or hangs.
+    /// - Returns: the samples; a device that cannot be used has a `problem`. If NVIDIA's driver fails or hangs on a
+    ///   machine that also has AMD devices, each NVIDIA device reports that failure as its `problem`.
+    /// - Throws: ``GPUError`` if NVIDIA's driver fails or hangs, and there are no AMD devices.
     package func devices() async throws -> [DeviceSample] {
         let id = state.withLock { state in
-            state.lastWaiter += 1
-            return state.lastWaiter
+            state.lastWaiterID += 1
+            return state.lastWaiterID
         }
         let limit = timeout
         let timer = Task(name: "godwit-gpu-limit") { [weak self] in
@@ -75,18 +75,18 @@ package final class GPUInventory: Sendable {
             self?.timeOut(id, after: limit)
         }
         defer { timer.cancel() }
-        return try await withCheckedThrowingContinuation { join(id, $0) }
+        return try await withCheckedThrowingContinuation { joinQuery(id, $0) }
     }
 
     /// The version of NVIDIA's driver, such as `580.95.05`; known after ``devices()``.
-    package var driverVersion: String? { opening.withLock { $0.driverVersion } }
+    package var driverVersion: String? { driverState.withLock { $0.driverVersion } }
 
     /// Whether a version of NVIDIA's driver can checkpoint a process and restore it on another device.
     package static func supportsCheckpoints(driver: String?) -> Bool {
         driver.flatMap { Int($0.prefix { $0 != "." }) } ?? 0 >= 580
     }
 
-    /// The errors that ``devices()`` has come across since the last call.
+    /// The errors that ``devices()`` has collected since the last call.
     package func takeErrors() -> [XIDError] {
         state.withLock { exchange(&$0.errors, with: []) }.sorted { $0.number < $1.number }
     }
@@ -95,11 +95,11 @@ package final class GPUInventory: Sendable {
     ///
     /// `cgroup` is the path of the cgroup's folder.
     package func setMemoryLimit(_ limit: ByteCount, on uuid: String, cgroup: String) async throws {
-        guard case .library(let library) = opening.withLock({ $0.source }) else {
+        guard case .library(let library) = driverState.withLock({ $0.source }) else {
             throw GPUError.library(path: "libnvidia-ml", reason: "it is not loaded")
         }
-        let hanging = GPUError.hanging(seconds: Int(timeout.inSeconds.rounded(.up)))
-        guard state.withLock({ $0.limitCalls }) < 64 else { throw hanging }
+        let timeoutError = GPUError.hanging(seconds: Int(timeout.inSeconds.rounded(.up)))
+        guard state.withLock({ $0.limitCalls }) < 64 else { throw timeoutError }
         let (stream, end) = AsyncThrowingStream<Void, any Error>.makeStream()
         try SystemThread.start(name: "godwit-gpu") { [self] in
             state.withLock { $0.limitCalls += 1 }
@@ -109,7 +109,7 @@ package final class GPUInventory: Sendable {
         }
         let timer = Task(name: "godwit-gpu-limit") { [timeout] in
             try await Task.sleep(for: timeout)
-            end.finish(throwing: hanging)
+            end.finish(throwing: timeoutError)
         }
         defer { timer.cancel() }
         for try await _ in stream {}
@@ -147,37 +147,37 @@ package final class GPUInventory: Sendable {
 
     // MARK: Queries with a timeout
 
-    private func join(_ id: UInt64, _ continuation: CheckedContinuation<[DeviceSample], any Error>) {
+    private func joinQuery(_ id: UInt64, _ continuation: CheckedContinuation<[DeviceSample], any Error>) {
         let startsQuery = state.withLock { state in
-            state.waiting[id] = continuation
+            state.waiters[id] = continuation
             defer { state.isQuerying = true }
             return !state.isQuerying
         }
         // Later callers join a running query, each with its own timeout, so a hung driver blocks only one thread.
         guard startsQuery else { return }
         do throws(SystemError) {
-            try SystemThread.start(name: "godwit-gpu") { [self] in answer(query()) }
+            try SystemThread.start(name: "godwit-gpu") { [self] in resumeWaiters(query()) }
         } catch {
-            answer(.failure(.tool(reason: error.description)))
+            resumeWaiters(.failure(.tool(reason: error.description)))
         }
     }
 
-    private func answer(_ answer: Answer) {
-        let waiting = state.withLock { state in
-            defer { state.waiting = [:] }
+    private func resumeWaiters(_ result: QueryResult) {
+        let waiters = state.withLock { state in
+            defer { state.waiters = [:] }
             state.isQuerying = false
-            return state.waiting
+            return state.waiters
         }
-        for continuation in waiting.values { continuation.resume(with: answer.mapError { $0 }) }
+        for continuation in waiters.values { continuation.resume(with: result.mapError { $0 }) }
     }
 
     private func timeOut(_ id: UInt64, after limit: Duration) {
-        guard let continuation = state.withLock({ $0.waiting.removeValue(forKey: id) }) else { return }
+        guard let continuation = state.withLock({ $0.waiters.removeValue(forKey: id) }) else { return }
         let error = GPUError.hanging(seconds: Int(limit.inSeconds.rounded(.up)))
         continuation.resume(with: withAMD(.failure(error)).mapError { $0 })
     }
 
-    private func query() -> Answer {
+    private func query() -> QueryResult {
         do {
             let devices = try nvidiaDevices()
             state.withLock { $0.nvidiaCount = Set(devices.map(\.card)).count }
@@ -190,13 +190,13 @@ package final class GPUInventory: Sendable {
     }
 
     /// Adds the AMD devices, which stay usable even if NVIDIA's driver fails.
-    private func withAMD(_ nvidia: Answer) -> Answer {
-        var others = amd.devices()
+    private func withAMD(_ nvidia: QueryResult) -> QueryResult {
+        var amdDevices = amd.devices()
         var devices: [DeviceSample] = []
         switch nvidia {
         case .success(let found): devices = found
         case .failure(let error):
-            if others.isEmpty { return nvidia }
+            if amdDevices.isEmpty { return nvidia }
             devices = (0..<max(1, state.withLock { $0.nvidiaCount })).map { index in
                 DeviceSample(
                     vendor: .nvidia,
@@ -208,8 +208,8 @@ package final class GPUInventory: Sendable {
             }
         }
         let first = (devices.map(\.card).max() ?? -1) + 1
-        for index in others.indices { others[index].index += first }
-        return .success(devices + others)
+        for index in amdDevices.indices { amdDevices[index].index += first }
+        return .success(devices + amdDevices)
     }
 
     private func nvidiaDevices() throws -> [DeviceSample] {
@@ -228,7 +228,7 @@ package final class GPUInventory: Sendable {
 
     /// Returns the cached source, or searches again if there is none, because a driver may be installed later.
     private func source() -> Source {
-        let settings = opening.withLock { $0 }
+        let settings = driverState.withLock { $0 }
         switch settings.source {
         case .library, .tool: return settings.source ?? .none(.library(path: settings.library, reason: ""))
         case .none?, nil: break
@@ -238,12 +238,12 @@ package final class GPUInventory: Sendable {
         do throws(GPUError) {
             let library = try NVML(path: settings.library)
             let version = library.driverVersion
-            opening.withLock { $0.driverVersion = version }
+            driverState.withLock { $0.driverVersion = version }
             found = .library(library)
         } catch {
             found = tool.isInstalled ? .tool(tool) : .none(error)
         }
-        opening.withLock { $0.source = found }
+        driverState.withLock { $0.source = found }
         return found
     }
 }

@@ -13,12 +13,12 @@ package struct GPUUse: Sendable, Equatable {
     ///
     /// If `isShared`, the load of the whole device is not attributed to the job.
     package init(of processes: Set<Int32>, on device: DeviceSample, isShared: Bool) {
-        let own = device.processes.filter { processes.contains($0.id) }
+        let jobProcesses = device.processes.filter { processes.contains($0.id) }
         // Bounded, so that a driver's invalid numbers cannot overflow the sum.
-        for process in own { memory = memory + min(process.memory ?? .zero, .gibibytes(1 << 16)) }
-        mpsClients = own.filter(\.isMPSClient).map(\.id)
-        let known = own.compactMap(\.utilization)
-        if known.count == own.count { utilization = min(1, known.reduce(0, +)) }
-        if let whole = device.utilization, !isShared || whole == 0 { utilization = max(whole, utilization ?? 0) }
+        for process in jobProcesses { memory = memory + min(process.memory ?? .zero, .gibibytes(1 << 16)) }
+        mpsClients = jobProcesses.filter(\.isMPSClient).map(\.id)
+        let utilizations = jobProcesses.compactMap(\.utilization)
+        if utilizations.count == jobProcesses.count { utilization = min(1, utilizations.reduce(0, +)) }
+        if let deviceUtilization = device.utilization, !isShared || deviceUtilization == 0 { utilization = max(deviceUtilization, utilization ?? 0) }
     }
 }

@@ -15,16 +15,16 @@ package struct NVIDIATool: Sendable {
     /// Queries devices and processes, with a timeout of 5 s for each.
     package func devices() throws -> [DeviceSample] {
         let columns = "index,uuid,name,utilization.gpu,memory.total,memory.used,temperature.gpu,power.draw"
-        var samples = try Self.parse(devices: ask("--query-gpu=\(columns)"))
+        var samples = try Self.parse(devices: query("--query-gpu=\(columns)"))
         // Older drivers reject this query on some boards; the devices are then reported without processes.
-        guard let list = try? ask("--query-compute-apps=gpu_uuid,pid,used_memory") else { return samples }
+        guard let list = try? query("--query-compute-apps=gpu_uuid,pid,used_memory") else { return samples }
         let processes = Self.parse(processes: list)
         for index in samples.indices { samples[index].processes = processes[samples[index].uuid] ?? [] }
         return samples
     }
 
-    private func ask(_ question: String) throws -> String {
-        let command = ProgramCommand.tool(program, [question, "--format=csv,noheader,nounits"])
+    private func query(_ option: String) throws -> String {
+        let command = ProgramCommand.tool(program, [option, "--format=csv,noheader,nounits"])
         let result = try ProcessRunner.runBlocking(command, timeout: .seconds(5))
         guard result.isSuccess else {
             throw GPUError.tool(
@@ -34,7 +34,7 @@ package struct NVIDIATool: Sendable {
         return result.outputText
     }
 
-    /// Reads the answer to `--query-gpu`.
+    /// Parses the output of `--query-gpu`.
     package static func parse(devices text: String) throws(GPUError) -> [DeviceSample] {
         var samples: [DeviceSample] = []
         for line in text.split(separator: "\n") {
@@ -59,7 +59,7 @@ package struct NVIDIATool: Sendable {
         return samples
     }
 
-    /// Reads the answer to `--query-compute-apps`, by device.
+    /// Parses the output of `--query-compute-apps`, by device.
     package static func parse(processes text: String) -> [String: [DeviceSample.Process]] {
         var processes: [String: [DeviceSample.Process]] = [:]
         for line in text.split(separator: "\n") {

@@ -101,7 +101,7 @@ package final class NVML: Sendable {
         var opened: godwit_nvml_device? = nil
         let code = unsafe open(index, &opened)
         guard code == GODWIT_NVML_SUCCESS, let device = unsafe opened else {
-            note(failure: code, in: &sample)
+            record(failure: code, in: &sample)
             return [sample]
         }
         sample.recovery = unsafe recovery(device)
@@ -149,12 +149,12 @@ package final class NVML: Sendable {
             slices.append(slice)
         }
         guard slices.isEmpty else { return slices }
-        var uncut = card
-        uncut.problem = "It is in MIG mode and has no slices. Create some with `nvidia-smi mig`, or switch MIG off."
-        return [uncut]
+        var unpartitionedCard = card
+        unpartitionedCard.problem = "It is in MIG mode and has no slices. Create some with `nvidia-smi mig`, or switch MIG off."
+        return [unpartitionedCard]
     }
 
-    private func note(failure code: Int32, in sample: inout DeviceSample) {
+    private func record(failure code: Int32, in sample: inout DeviceSample) {
         sample.problem = problem(code)
         if code == GODWIT_NVML_GPU_IS_LOST { sample.recovery = .reboot }
         if code == GODWIT_NVML_RESET_REQUIRED { sample.recovery = .reset }
@@ -175,7 +175,7 @@ package final class NVML: Sendable {
         let code = unsafe call(device, &memory)
         guard code == GODWIT_NVML_SUCCESS else {
             // Integrated GPUs have no dedicated memory. Any other error makes the device unusable for jobs.
-            if code != GODWIT_NVML_NOT_SUPPORTED { note(failure: code, in: &sample) }
+            if code != GODWIT_NVML_NOT_SUPPORTED { record(failure: code, in: &sample) }
             return
         }
         sample.memoryTotal = Self.amount(memory.total)
@@ -189,7 +189,7 @@ package final class NVML: Sendable {
         if code == GODWIT_NVML_SUCCESS {
             sample.utilization = Double(min(utilization.gpu, 100)) / 100
         } else if code == GODWIT_NVML_GPU_IS_LOST {
-            note(failure: code, in: &sample)
+            record(failure: code, in: &sample)
         }
     }
 

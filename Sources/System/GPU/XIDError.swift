@@ -40,7 +40,7 @@ package struct XIDError: Sendable, Hashable {
     /// The driver's recovery action decides for numbers in neither list.
     func isCritical(for device: DeviceSample) -> Bool {
         guard device.vendor == .nvidia, device.card == card, !Self.harmless.contains(number) else { return false }
-        if let instance, let own = device.slice?.instance, instance != own { return false }
+        if let instance, let deviceInstance = device.slice?.instance, instance != deviceInstance { return false }
         return Self.critical[number] != nil || device.recovery != .nothing && device.recovery != .drain
     }
 }

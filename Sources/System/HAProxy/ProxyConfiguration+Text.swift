@@ -52,8 +52,8 @@ extension ProxyConfiguration {
               http-request set-header X-Forwarded-For %[src] unless relayed
               http-request set-header X-Forwarded-Proto %[ssl_fc,iif(https,http)] unless relayed
               http-request del-header Forwarded
-            \(Self.routing(in: folder, repeatsIf: "METH_GET { fe_conn(attempt) lt 2000 }"))
-            \(Self.repetition(in: folder, user: user))
+            \(Self.routing(in: folder, retriesIf: "METH_GET { fe_conn(attempt) lt 2000 }"))
+            \(Self.retrySections(in: folder, user: user))
             backend successor
               option http-server-close
               server next unix@/relay
@@ -84,7 +84,7 @@ extension ProxyConfiguration {
     }
 
     /// The frontend rules that choose a request's pool, and hold the request while the pool has no server.
-    private static func routing(in folder: String, repeatsIf condition: String = "FALSE") -> String {
+    private static func routing(in folder: String, retriesIf condition: String = "FALSE") -> String {
         """
           log-format "%b %Tw %Tc %Tr %Ta"
           option idle-close-on-response
@@ -103,7 +103,7 @@ extension ProxyConfiguration {
     /// A backend has a single retry count for failed connections and empty responses. If a pool retried both, a request
     /// that crashes its server would crash six servers. So a GET passes through the proxy twice, with a separate retry
     /// count for each kind of failure. The number of such GETs is bounded, because each needs a second connection.
-    private static func repetition(in folder: String, user: String) -> String {
+    private static func retrySections(in folder: String, user: String) -> String {
         """
         backend repeat
           balance first
@@ -139,30 +139,30 @@ extension ProxyConfiguration {
 
     /// The runtime commands that update a running proxy's servers to this configuration, with additions before
     /// removals.
-    func commands(from present: [ServerStatistics]) -> [String] {
-        let byBackend = Dictionary(grouping: present, by: \.backend)
+    func commands(from currentServers: [ServerStatistics]) -> [String] {
+        let byBackend = Dictionary(grouping: currentServers, by: \.backend)
         var additions = [String]()
         var removals = [String]()
         for pool in pools {
-            var left = Dictionary((byBackend[pool.name] ?? []).map { ($0.name, $0) }) { first, _ in first }
+            var staleServers = Dictionary((byBackend[pool.name] ?? []).map { ($0.name, $0) }) { first, _ in first }
             for server in pool.servers {
                 let id = "\(pool.name)/\(server.name)"
-                let known = left.removeValue(forKey: server.name)
-                if known == nil {
+                let existing = staleServers.removeValue(forKey: server.name)
+                if existing == nil {
                     additions.append("add server \(id) \(pool.options(of: server))")
-                } else if known?.endpoint != server.endpoint {
+                } else if existing?.endpoint != server.endpoint {
                     additions.append("set server \(id) addr \(server.address) port \(server.port)")
                     // The container at the old address is gone, and a lost node closes none of its connections.
                     additions.append("shutdown sessions server \(id)")
                 }
-                guard server.isEnabled != (known?.isEnabled ?? false) else { continue }
+                guard server.isEnabled != (existing?.isEnabled ?? false) else { continue }
                 if server.isEnabled {
                     additions += ["enable health \(id)", "enable server \(id)"]
                 } else {
                     removals.append("disable server \(id)")
                 }
             }
-            for id in left.keys.sorted().map({ "\(pool.name)/\($0)" }) {
+            for id in staleServers.keys.sorted().map({ "\(pool.name)/\($0)" }) {
                 removals += ["disable server \(id)", "shutdown sessions server \(id)", "del server \(id)"]
             }
         }
@@ -170,8 +170,8 @@ extension ProxyConfiguration {
     }
 
     /// The commands that close an old worker's connections to servers that were removed or have changed address.
-    func shutdowns(in present: [ServerStatistics]) -> [String] {
-        present.filter { row in
+    func shutdowns(in currentServers: [ServerStatistics]) -> [String] {
+        currentServers.filter { row in
             guard row.inFlight > 0, let pool = pools.first(where: { $0.name == row.backend }) else { return false }
             return !pool.servers.contains { $0.name == row.name && $0.endpoint == row.endpoint }
         }.map { "shutdown sessions server \($0.backend)/\($0.name)" }

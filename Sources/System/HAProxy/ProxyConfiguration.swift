@@ -82,24 +82,25 @@ package struct ProxyConfiguration: Sendable, Equatable {
     ///
     /// This is a second line of defence after input validation.
     var sanitized: Self {
-        func isPlain(_ text: String, also marks: String) -> Bool {
+        func isSafe(_ text: String, also punctuation: String) -> Bool {
             (1...2000).contains(text.utf8.count) && text.utf8.first != UInt8(ascii: ".")
                 && text.utf8.allSatisfy {
-                    (48...57).contains($0) || (97...122).contains($0 | 32) && $0 >= 65 || marks.utf8.contains($0)
+                    // ASCII digits, letters of either case, or the allowed punctuation.
+                    (48...57).contains($0) || (97...122).contains($0 | 32) && $0 >= 65 || punctuation.utf8.contains($0)
                 }
         }
-        var clean = self
-        clean.pools.removeAll { !isPlain($0.serviceID, also: "-") || !(1...65535).contains($0.tcpPort ?? 1) }
-        for index in clean.pools.indices {
-            clean.pools[index].servers.removeAll { !isPlain($0.name, also: "-") || !(1...65535).contains($0.port) }
+        var result = self
+        result.pools.removeAll { !isSafe($0.serviceID, also: "-") || !(1...65535).contains($0.tcpPort ?? 1) }
+        for index in result.pools.indices {
+            result.pools[index].servers.removeAll { !isSafe($0.name, also: "-") || !(1...65535).contains($0.port) }
         }
-        let serviceIDs = Set(clean.pools.filter { $0.tcpPort == nil }.map(\.serviceID))
-        clean.routes.removeAll {
-            !isPlain($0.host, also: ".-") || !$0.path.hasPrefix("/") || !isPlain($0.path, also: "._~/-")
+        let serviceIDs = Set(result.pools.filter { $0.tcpPort == nil }.map(\.serviceID))
+        result.routes.removeAll {
+            !isSafe($0.host, also: ".-") || !$0.path.hasPrefix("/") || !isSafe($0.path, also: "._~/-")
                 || !serviceIDs.contains($0.serviceID)
         }
-        clean.certificates = certificates.filter { isPlain($0.key, also: ".-") }
-        return clean
+        result.certificates = certificates.filter { isSafe($0.key, also: ".-") }
+        return result
     }
 }
 

@@ -7,14 +7,14 @@ import Synchronization
 /// The proxy keeps the pipe open and drops lines when it is full, so it never waits for an agent that is down.
 final class ProxyLog: Sendable {
     private let pipe: OwnedDescriptor
-    private let closing: OwnedDescriptor
+    private let stopEvent: OwnedDescriptor
     private let latencies = Mutex<[String: [Int: Int]]>([:])
 
     /// Creates the pipe if it is missing; `notify` is called after new lines, with whether a request is being held.
     init(path: String, notify: @escaping @Sendable (Bool) -> Void) throws(SystemError) {
         guard unsafe mkfifo(path, 0o600) == 0 || errno == EEXIST else { throw .last("create the pipe", path) }
         pipe = try OwnedDescriptor(opening: path, O_RDWR | O_NONBLOCK)
-        closing = try OwnedDescriptor.event()
+        stopEvent = try OwnedDescriptor.event()
         // Discard the lines that were written while no agent ran.
         _ = try? pipe.read(upTo: 1 << 16)
         try SystemThread.start(name: "godwit-proxy") { self.read(notify) }
@@ -24,13 +24,13 @@ final class ProxyLog: Sendable {
     func takeLatencies() -> [String: [Int: Int]] { latencies.withLock { exchange(&$0, with: [:]) } }
 
     /// Ends the thread.
-    func close() { try? closing.write([1, 0, 0, 0, 0, 0, 0, 0]) }
+    func close() { try? stopEvent.write([1, 0, 0, 0, 0, 0, 0, 0]) }
 
     private func read(_ notify: (Bool) -> Void) {
         while true {
-            var watched = [pipe.rawValue, closing.rawValue].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
-            guard unsafe poll(&watched, 2, -1) > 0 else { continue }
-            guard watched[1].revents == 0 else { return }
+            var pollDescriptors = [pipe.rawValue, stopEvent.rawValue].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
+            guard unsafe poll(&pollDescriptors, 2, -1) > 0 else { continue }
+            guard pollDescriptors[1].revents == 0 else { return }
             // Lines are written atomically and this read drains the whole pipe, so no line is split.
             guard let bytes = try? pipe.read(upTo: 1 << 16) else { continue }
             let lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n").compactMap(ProxyLogLine.init)

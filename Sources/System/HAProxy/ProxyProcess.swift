@@ -29,12 +29,12 @@ package actor ProxyProcess {
     private let notify: @Sendable (Event) -> Void
     private let sockets: ProxySockets
     private var log: ProxyLog?
-    private var watching: (master: ProcessIdentity, task: Task<Void, any Error>)?
+    private var masterWatch: (master: ProcessIdentity, task: Task<Void, any Error>)?
     /// The ``ProxyConfiguration/structure`` that the current worker has loaded; nil if an earlier agent started it.
-    private var loaded: ProxyConfiguration?
+    private var loadedStructure: ProxyConfiguration?
     private var failure: (structure: ProxyConfiguration, message: String, count: Int, until: ContinuousClock.Instant)?
     /// The certificates that were tried, by host name, and whether HAProxy accepts them.
-    private var verdicts: [String: (pem: String, isUsable: Bool)] = [:]
+    private var certificateChecks: [String: (pem: String, isUsable: Bool)] = [:]
     private var counters = CounterHistory()
 
     package init(_ settings: ProxySettings, notify: @escaping @Sendable (Event) -> Void) {
@@ -58,18 +58,18 @@ package actor ProxyProcess {
     private var certificateFolder: String { folder + "/certificates" }
 
     /// Makes the proxy serve a configuration: servers change at run time, and anything else by a reload.
-    package func apply(_ wanted: ProxyConfiguration) async -> Outcome {
-        var configuration = wanted.sanitized
+    package func apply(_ desired: ProxyConfiguration) async -> Outcome {
+        var configuration = desired.sanitized
         var outcome = Outcome()
         do {
             try prepare()
             outcome.problems = try await dropUnusableCertificates(&configuration)
             // A single port in use would make the whole reload fail.
-            let taken = takenPorts(of: configuration)
-            configuration.pools.removeAll { $0.tcpPort.map(taken.contains) == true }
-            outcome.problems += taken.map { "TCP port \($0) is in use by another program, so its route is not served." }
-            outcome.isFullyApplied = taken.isEmpty
-            if master == nil || loaded != configuration.structure, let message = await load(configuration) {
+            let busyPorts = portsInUse(of: configuration)
+            configuration.pools.removeAll { $0.tcpPort.map(busyPorts.contains) == true }
+            outcome.problems += busyPorts.map { "TCP port \($0) is in use by another program, so its route is not served." }
+            outcome.isFullyApplied = busyPorts.isEmpty
+            if master == nil || loadedStructure != configuration.structure, let message = await load(configuration) {
                 outcome = Outcome(problems: outcome.problems + [message], isFullyApplied: false)
             }
             guard let master else { return outcome }
@@ -91,8 +91,8 @@ package actor ProxyProcess {
     /// Returns each service's traffic since the last sample; empty if no proxy runs, and nil if it does not respond.
     package func sample() async -> [String: PoolSample]? {
         guard master != nil else { return [:] }
-        let answers = try? await tryOnThread { [sockets] in try (sockets.allServers(), sockets.waiting()) }
-        guard let (tables, waiting) = answers else { return nil }
+        let statistics = try? await tryOnThread { [sockets] in try (sockets.allServers(), sockets.waiting()) }
+        guard let (tables, waiting) = statistics else { return nil }
         var samples = counters.sample(tables)
         for (serviceID, count) in waiting { samples[serviceID, default: PoolSample()].waiting = count }
         for (serviceID, counts) in log?.takeLatencies() ?? [:] { samples[serviceID, default: PoolSample()].latencies = counts }
@@ -110,9 +110,9 @@ package actor ProxyProcess {
     /// Stops watching the proxy, and leaves it running.
     package func detach() {
         log?.close()
-        watching?.task.cancel()
+        masterWatch?.task.cancel()
         log = nil
-        watching = nil
+        masterWatch = nil
     }
 
     /// Stops the proxy and its connections, even if an earlier agent started it, and removes its files.
@@ -120,32 +120,32 @@ package actor ProxyProcess {
         detach()
         if let master { bestEffort("stop HAProxy") { try Pidfd(of: master).signal(SIGTERM) } }
         bestEffort("delete HAProxy's files") { try FileSystem.removeAll(folder) }
-        loaded = nil
-        verdicts = [:]
+        loadedStructure = nil
+        certificateChecks = [:]
     }
 
     /// The master process, recognised by its arguments because its PID may have been reused.
     private var master: ProcessIdentity? {
-        if let master = watching?.master, master.isAlive { return master }
+        if let master = masterWatch?.master, master.isAlive { return master }
         guard let number = try? Int32(FileSystem.readLine(folder + "/pid")), let identity = ProcessIdentity(of: number),
-            let words = try? FileSystem.readText("/proc/\(number)/cmdline")
+            let commandLine = try? FileSystem.readText("/proc/\(number)/cmdline")
         else { return nil }
         // The master executes itself again after its start, and has no arguments for a moment.
-        guard !words.isEmpty else {
+        guard !commandLine.isEmpty else {
             let name = try? FileSystem.readLine("/proc/\(number)/comm")
             return name == "haproxy" && identity.isAlive ? identity : nil
         }
-        return words.split(separator: "\0").contains("\(folder)/haproxy.cfg") ? identity : nil
+        return commandLine.split(separator: "\0").contains("\(folder)/haproxy.cfg") ? identity : nil
     }
 
     private func watch(_ master: ProcessIdentity) {
-        guard watching?.master != master else { return }
-        watching?.task.cancel()
+        guard masterWatch?.master != master else { return }
+        masterWatch?.task.cancel()
         let task = Task(name: "proxy.watch") { [notify] in
             _ = try await ProcessWatcher().exit(of: master)
             notify(.ended)
         }
-        watching = (master, task)
+        masterWatch = (master, task)
     }
 
     private func prepare() throws {
@@ -163,12 +163,12 @@ package actor ProxyProcess {
         log = try ProxyLog(path: folder + "/log") { [notify] in notify($0 ? .waiting : .traffic) }
     }
 
-    private func takenPorts(of configuration: ProxyConfiguration) -> [Int] {
+    private func portsInUse(of configuration: ProxyConfiguration) -> [Int] {
         // The proxy's own ports are read from a file, because an earlier agent may have started it.
-        let own = master == nil ? [] : ((try? FileSystem.readText(folder + "/ports")) ?? "").split(separator: " ")
+        let ownPorts = master == nil ? [] : ((try? FileSystem.readText(folder + "/ports")) ?? "").split(separator: " ")
         return configuration.pools.compactMap(\.tcpPort).filter { port in
             [settings.httpPort, settings.httpsPort].contains(port)
-                || !own.contains("\(port)") && !ProxySockets.isFree(port, at: settings.address)
+                || !ownPorts.contains("\(port)") && !ProxySockets.isFree(port, at: settings.address)
         }
     }
 
@@ -177,11 +177,11 @@ package actor ProxyProcess {
     /// A host whose new certificate is rejected keeps its old one.
     private func dropUnusableCertificates(_ configuration: inout ProxyConfiguration) async throws -> [String] {
         if settings.httpsPort == 0 { configuration.certificates = [:] }
-        verdicts = verdicts.filter { configuration.certificates.keys.contains($0.key) }
+        certificateChecks = certificateChecks.filter { configuration.certificates.keys.contains($0.key) }
         var problems: [String] = []
         for (host, pem) in configuration.certificates.sorted(by: { $0.key < $1.key }) {
             let path = "\(certificateFolder)/\(host)"
-            if let pem, verdicts[host]?.pem != pem {
+            if let pem, certificateChecks[host]?.pem != pem {
                 let trial = folder + "/trial"
                 defer {
                     for file in [".pem", ".cfg"] {
@@ -195,9 +195,9 @@ package actor ProxyProcess {
                 )
                 let isUsable = try await run(["-c", "-f", trial + ".cfg"]).isSuccess
                 if isUsable { try FileSystem.move(trial + ".pem", to: path) }
-                verdicts[host] = (pem, isUsable)
+                certificateChecks[host] = (pem, isUsable)
             }
-            if verdicts[host]?.isUsable == false {
+            if certificateChecks[host]?.isUsable == false {
                 problems.append(
                     "HAProxy refuses the certificate of \(host): it needs the chain and the matching, unencrypted key in PEM."
                 )
@@ -227,7 +227,7 @@ package actor ProxyProcess {
             for host in try FileSystem.list(certificateFolder) where !configuration.certificates.keys.contains(host) {
                 try FileSystem.removeAll("\(certificateFolder)/\(host)")
             }
-            loaded = structure
+            loadedStructure = structure
             failure = nil
             return nil
         } catch {
@@ -263,7 +263,7 @@ package actor ProxyProcess {
     /// Runs HAProxy with the log's pipe as its descriptor 3.
     private func run(_ arguments: [String]) async throws -> ProgramResult {
         guard let program = Self.program else { throw ProxyFailure("There is no haproxy. \(Self.remedy)") }
-        let words = ["-c", #"exec "$@" 3<>"$0""#, folder + "/log", program] + arguments
-        return try await ProcessRunner.run(.tool(BundledPrograms.shell, words), timeout: .seconds(30))
+        let commandLine = ["-c", #"exec "$@" 3<>"$0""#, folder + "/log", program] + arguments
+        return try await ProcessRunner.run(.tool(BundledPrograms.shell, commandLine), timeout: .seconds(30))
     }
 }

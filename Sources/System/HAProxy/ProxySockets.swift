@@ -8,10 +8,10 @@ struct ProxySockets: Sendable {
 
     /// The workers, the current one first, and how many reloads have failed.
     func processes() throws -> (workers: [Int32], failedReloads: Int) {
-        // The master executes itself anew after each start and reload, and refuses connections meanwhile.
+        // The master re-executes itself after each start and reload, and refuses connections meanwhile.
         var text = ""
         for _ in 0..<100 {
-            do { text = try ask("show proc", at: "master") } catch {
+            do { text = try sendCommand("show proc", at: "master") } catch {
                 guard [ECONNREFUSED, ECONNRESET, ENOENT].contains(error.code) else { throw error }
             }
             guard text.isEmpty else { break }
@@ -27,7 +27,7 @@ struct ProxySockets: Sendable {
 
     /// The servers of the current worker.
     func servers() throws -> [ServerStatistics] {
-        guard let rows = ServerStatistics.parse(try ask(Self.showServers, at: "admin")) else {
+        guard let rows = ServerStatistics.parse(try sendCommand(Self.showServers, at: "admin")) else {
             throw ProxyFailure("HAProxy does not list its servers.")
         }
         return rows
@@ -40,15 +40,15 @@ struct ProxySockets: Sendable {
         // An old worker that does not answer has ended meanwhile.
         return try [(current, servers())]
             + workers.dropFirst().map {
-                ($0, ServerStatistics.parse(try ask("@!\($0) \(Self.showServers)", at: "master")) ?? [])
+                ($0, ServerStatistics.parse(try sendCommand("@!\($0) \(Self.showServers)", at: "master")) ?? [])
             }
     }
 
     /// The number of requests that are waiting for a server, by service.
     func waiting() throws -> [String: Int] {
-        try ask("show waiting", at: "admin").split(separator: "\n").reduce(into: [:]) { counts, line in
-            let words = line.split(separator: " ")
-            guard words.count == 2, let backend = BackendName(words[0]), let count = Int(words[1]), count > 0 else {
+        try sendCommand("show waiting", at: "admin").split(separator: "\n").reduce(into: [:]) { counts, line in
+            let fields = line.split(separator: " ")
+            guard fields.count == 2, let backend = BackendName(fields[0]), let count = Int(fields[1]), count > 0 else {
                 return
             }
             counts[backend.serviceID, default: 0] += count
@@ -59,23 +59,23 @@ struct ProxySockets: Sendable {
     func run(_ commands: [String]) throws {
         // A line must fit HAProxy's buffer.
         for start in stride(from: 0, to: commands.count, by: 30) {
-            _ = try ask(commands[start...].prefix(30).joined(separator: ";"), at: "admin")
+            _ = try sendCommand(commands[start...].prefix(30).joined(separator: ";"), at: "admin")
         }
     }
 
     /// Sends each old worker the commands that `commands` computes from that worker's servers.
     func runInOldWorkers(_ commands: ([ServerStatistics]) -> [String]) throws {
         for (worker, rows) in try allServers().dropFirst() {
-            for command in commands(rows) { _ = try ask("@!\(worker) \(command)", at: "master") }
+            for command in commands(rows) { _ = try sendCommand("@!\(worker) \(command)", at: "master") }
         }
     }
 
     /// Asks the master to reload the configuration files; returns false if it keeps the old worker or has died.
     func reload(_ master: ProcessIdentity) throws -> Bool {
         let before = try processes()
-        _ = try? ask("reload", at: "master")
-        let end = ContinuousClock.now + .seconds(20)
-        while .now < end, master.isAlive {
+        _ = try? sendCommand("reload", at: "master")
+        let deadline = ContinuousClock.now + .seconds(20)
+        while .now < deadline, master.isAlive {
             if let after = try? processes() {
                 if let worker = after.workers.first, !before.workers.contains(worker) { return true }
                 if after.failedReloads > before.failedReloads { return false }
@@ -87,7 +87,7 @@ struct ProxySockets: Sendable {
 
     private static let showServers = "show stat -1 4 -1"
 
-    private func ask(_ command: String, at name: String) throws(SystemError) -> String {
+    private func sendCommand(_ command: String, at name: String) throws(SystemError) -> String {
         let path = "\(folder)/\(name)"
         let socket = try openSocket(AF_UNIX)
         var timeout = timeval(tv_sec: 5, tv_usec: 0)
@@ -100,11 +100,11 @@ struct ProxySockets: Sendable {
         else { throw .last("send a command to", path) }
         // The master keeps the connection open until this side shuts it down.
         if name == "master" { shutdown(socket.rawValue, Int32(SHUT_WR)) }
-        var answer: [UInt8] = []
-        while answer.count < 64 << 20, case let bytes = try socket.read(upTo: 1 << 16), !bytes.isEmpty {
-            answer += bytes
+        var response: [UInt8] = []
+        while response.count < 64 << 20, case let bytes = try socket.read(upTo: 1 << 16), !bytes.isEmpty {
+            response += bytes
         }
-        return String(decoding: answer, as: UTF8.self)
+        return String(decoding: response, as: UTF8.self)
     }
 
     /// Whether a TCP port can be bound now.

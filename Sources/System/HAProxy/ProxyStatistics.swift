@@ -42,8 +42,8 @@ struct ServerStatistics: Equatable {
         let rows = text.utf8.split(separator: UInt8(ascii: "\n")).map {
             $0.split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false)
         }
-        guard text.hasPrefix("# pxname,svname,"), let head = rows.first else { return nil }
-        let columns = Dictionary(head.enumerated().map { (String(Substring($1)), $0) }) { first, _ in first }
+        guard text.hasPrefix("# pxname,svname,"), let header = rows.first else { return nil }
+        let columns = Dictionary(header.enumerated().map { (String(Substring($1)), $0) }) { first, _ in first }
         return rows.dropFirst().compactMap { row in
             func field(_ name: String) -> Substring {
                 columns[name].flatMap { $0 < row.count ? Substring(row[$0]) : nil } ?? ""
@@ -111,14 +111,14 @@ enum ProxyLogLine: Equatable {
     case ended(serviceID: String, milliseconds: Int?)
 
     init?(_ line: Substring) {
-        let words = line.split(separator: " ")
-        if words.count == 2, words[0] == "wait" {
+        let fields = line.split(separator: " ")
+        if fields.count == 2, fields[0] == "wait" {
             self = .waiting
             return
         }
-        guard let backend = words.first.flatMap(BackendName.init) else { return nil }
+        guard let backend = fields.first.flatMap(BackendName.init) else { return nil }
         // The queue, connect, response header and total times; -1 marks a step that failed.
-        let times = words.dropFirst().compactMap { Int($0) }
+        let times = fields.dropFirst().compactMap { Int($0) }
         var latency: Int?
         if times.count == 4, times[1] >= 0 { latency = times[2] < 0 ? times[3] : times[0] + times[1] + times[2] }
         self = .ended(serviceID: backend.serviceID, milliseconds: latency.map(Self.roundedUp))

@@ -11,7 +11,7 @@ package struct AWSKey: Sendable {
     package init?(variables: [String: String]) {
         guard let id = variables["AWS_ACCESS_KEY_ID"], !id.isEmpty,
             let secret = variables["AWS_SECRET_ACCESS_KEY"], !secret.isEmpty,
-            // The id becomes part of a header that libcurl does not check.
+            // Allow only visible ASCII, because the ID becomes part of a header that libcurl does not check.
             id.utf8.allSatisfy({ (33..<127).contains($0) })
         else { return nil }
         self.id = id

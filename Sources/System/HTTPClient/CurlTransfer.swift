@@ -6,10 +6,10 @@ internal import LinuxSystem
 final class CurlTransfer {
     private let limitBytes: Int
     private let isAbandoned: () -> Bool
-    private var answer = HTTPResponse(status: 0)
+    private var response = HTTPResponse(status: 0)
     private var receivedBytes = 0
     private var request: HTTPRequest?
-    private var refusal: String?
+    private var denialReason: String?
 
     init(limitBytes: Int, isAbandoned: @escaping () -> Bool) {
         self.limitBytes = limitBytes
@@ -32,22 +32,22 @@ final class CurlTransfer {
         for (name, value) in request.headers {
             let line = "\(name): \(value)"
             guard line.utf8.allSatisfy({ (32..<127).contains($0) }),
-                let longer = unsafe godwit_curl_append(headers, line)
+                let extendedList = unsafe godwit_curl_append(headers, line)
             else { throw HTTPError(.refused, "the header \(name) has characters that HTTP does not allow") }
-            unsafe headers = longer
+            unsafe headers = extendedList
         }
-        guard unsafe describe(request, within: time, to: handle), unsafe listen(to: handle),
+        guard unsafe setOptions(request, within: time, to: handle), unsafe setCallbacks(to: handle),
             unsafe godwit_curl_set_pointer(handle, CURLOPT_HTTPHEADER, headers) == CURLE_OK
-        else { throw HTTPError(.refused, "this libcurl lacks what is needed; install 7.85 or newer, with TLS") }
+        else { throw HTTPError(.refused, "this libcurl lacks required features; install 7.85 or newer, with TLS") }
         let code = unsafe godwit_curl_perform(handle)
-        if code == CURLE_COULDNT_CONNECT, let refusal { throw HTTPError(.refused, refusal) }
+        if code == CURLE_COULDNT_CONNECT, let denialReason { throw HTTPError(.refused, denialReason) }
         guard code == CURLE_OK else { throw failure(code, request) }
-        answer.status = unsafe godwit_curl_status(handle)
-        return answer
+        response.status = unsafe godwit_curl_status(handle)
+        return response
     }
 
-    private func describe(_ request: HTTPRequest, within time: Duration, to handle: UnsafeMutableRawPointer) -> Bool {
-        var numbers = [
+    private func setOptions(_ request: HTTPRequest, within time: Duration, to handle: UnsafeMutableRawPointer) -> Bool {
+        var numericOptions = [
             (CURLOPT_NOSIGNAL, 1), (CURLOPT_NOPROGRESS, 0), (CURLOPT_FOLLOWLOCATION, request.followsRedirects ? 1 : 0),
             (CURLOPT_MAXREDIRS, 10), (CURLOPT_SSL_VERIFYPEER, 1),
             (CURLOPT_SSL_VERIFYHOST, 2), (CURLOPT_CONNECTTIMEOUT_MS, 15_000),
@@ -55,29 +55,29 @@ final class CurlTransfer {
             // Large transfers have long timeouts, so a stalled one is aborted separately.
             (CURLOPT_LOW_SPEED_LIMIT, 1), (CURLOPT_LOW_SPEED_TIME, Int(request.stallTimeout.inSeconds)),
         ]
-        var texts: [(CURLoption, String?)] = [
+        var stringOptions: [(CURLoption, String?)] = [
             (CURLOPT_PROTOCOLS_STR, "http,https"), (CURLOPT_URL, request.url), (CURLOPT_CUSTOMREQUEST, request.method),
             (CURLOPT_USERAGENT, "godwit"),
             (CURLOPT_REDIR_PROTOCOLS_STR, request.url.hasPrefix("https") ? "https" : "http,https"),
         ]
-        if request.method == "HEAD" { numbers.append((CURLOPT_NOBODY, 1)) }
+        if request.method == "HEAD" { numericOptions.append((CURLOPT_NOBODY, 1)) }
         if let body = request.body {
-            numbers.append((CURLOPT_POSTFIELDSIZE, body.utf8.count))
-            texts.append((CURLOPT_COPYPOSTFIELDS, body))
+            numericOptions.append((CURLOPT_POSTFIELDSIZE, body.utf8.count))
+            stringOptions.append((CURLOPT_COPYPOSTFIELDS, body))
         }
         if let source = request.source {
-            numbers += [(CURLOPT_UPLOAD, 1), (CURLOPT_INFILESIZE_LARGE, Int(source.byteCount))]
+            numericOptions += [(CURLOPT_UPLOAD, 1), (CURLOPT_INFILESIZE_LARGE, Int(source.byteCount))]
         }
-        if let login = request.login { texts.append((CURLOPT_USERPWD, login)) }
+        if let login = request.login { stringOptions.append((CURLOPT_USERPWD, login)) }
         if let signature = request.signature {
-            texts.append((CURLOPT_AWS_SIGV4, "aws:amz:\(signature.scope)"))
-            texts += [(CURLOPT_USERNAME, signature.key), (CURLOPT_PASSWORD, signature.secret)]
+            stringOptions.append((CURLOPT_AWS_SIGV4, "aws:amz:\(signature.scope)"))
+            stringOptions += [(CURLOPT_USERNAME, signature.key), (CURLOPT_PASSWORD, signature.secret)]
         }
         if let file = request.caFile ?? BundledPrograms.certificates {
-            texts += [(CURLOPT_CAINFO, file), (CURLOPT_CAPATH, nil)]
+            stringOptions += [(CURLOPT_CAINFO, file), (CURLOPT_CAPATH, nil)]
         }
         if var text = request.caText {
-            texts += [(CURLOPT_CAINFO, nil), (CURLOPT_CAPATH, nil)]
+            stringOptions += [(CURLOPT_CAINFO, nil), (CURLOPT_CAPATH, nil)]
             let isSet = text.withUTF8 { bytes in
                 var blob = unsafe curl_blob(
                     data: .init(mutating: bytes.baseAddress),
@@ -88,13 +88,13 @@ final class CurlTransfer {
             }
             guard isSet else { return false }
         }
-        if request.isDirect { texts.append((CURLOPT_PROXY, "")) }
+        if request.isDirect { stringOptions.append((CURLOPT_PROXY, "")) }
         // Set the numeric options first, because CURLOPT_COPYPOSTFIELDS copies CURLOPT_POSTFIELDSIZE bytes.
-        return numbers.allSatisfy { unsafe godwit_curl_set_number(handle, $0.0, $0.1) == CURLE_OK }
-            && texts.allSatisfy { unsafe godwit_curl_set_text(handle, $0.0, $0.1) == CURLE_OK }
+        return numericOptions.allSatisfy { unsafe godwit_curl_set_number(handle, $0.0, $0.1) == CURLE_OK }
+            && stringOptions.allSatisfy { unsafe godwit_curl_set_text(handle, $0.0, $0.1) == CURLE_OK }
     }
 
-    private func listen(to handle: UnsafeMutableRawPointer) -> Bool {
+    private func setCallbacks(to handle: UnsafeMutableRawPointer) -> Bool {
         let context = unsafe Unmanaged.passUnretained(self).toOpaque()
         let body = unsafe godwit_curl_set_receiver(handle, CURLOPT_WRITEFUNCTION) { bytes, _, count, context in
             unsafe CurlTransfer.at(context)?.receive(
@@ -106,11 +106,11 @@ final class CurlTransfer {
             unsafe CurlTransfer.at(context)?.receive(UnsafeRawBufferPointer(start: bytes, count: count), isHeader: true)
                 ?? 0
         }
-        let source = unsafe godwit_curl_set_receiver(handle, CURLOPT_READFUNCTION) { room, _, count, context in
+        let source = unsafe godwit_curl_set_receiver(handle, CURLOPT_READFUNCTION) { destination, _, count, context in
             guard let bytes = unsafe CurlTransfer.at(context)?.request?.source?.read(count), bytes.count <= count else {
                 return Int(CURL_READFUNC_ABORT)
             }
-            unsafe UnsafeMutableRawBufferPointer(start: room, count: count).copyBytes(from: bytes)
+            unsafe UnsafeMutableRawBufferPointer(start: destination, count: count).copyBytes(from: bytes)
             return bytes.count
         }
         // Called at least once a second.
@@ -124,10 +124,10 @@ final class CurlTransfer {
                 let port = UInt16(exactly: unsafe godwit_curl_peer(peer, &host, UInt32(host.count)))
             else { return CURL_SOCKET_BAD }
             let address = String(decoding: host.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
-            let refusal = transfer.request?.addressCheck?(address, port)
+            let denialReason = transfer.request?.addressCheck?(address, port)
             // If a name has several addresses, the IPv4 refusal is kept because it names the remedy.
-            if transfer.refusal == nil || !address.contains(":") { transfer.refusal = refusal }
-            return refusal == nil ? unsafe godwit_curl_socket(peer) : CURL_SOCKET_BAD
+            if transfer.denialReason == nil || !address.contains(":") { transfer.denialReason = denialReason }
+            return denialReason == nil ? unsafe godwit_curl_socket(peer) : CURL_SOCKET_BAD
         }
         return [body, header, source, watcher, check].allSatisfy { $0 == CURLE_OK }
             && [CURLOPT_WRITEDATA, CURLOPT_HEADERDATA, CURLOPT_READDATA, CURLOPT_XFERINFODATA, CURLOPT_OPENSOCKETDATA]
@@ -146,18 +146,18 @@ final class CurlTransfer {
     /// A short count makes libcurl abort the transfer.
     private func receive(_ buffer: UnsafeRawBufferPointer, isHeader: Bool) -> Int {
         let bytes = unsafe [UInt8](buffer)
-        if !isHeader, answer.isSuccess, let sink = request?.sink { return sink(answer, bytes) ? bytes.count : 0 }
+        if !isHeader, response.isSuccess, let sink = request?.sink { return sink(response, bytes) ? bytes.count : 0 }
         receivedBytes += bytes.count
         guard receivedBytes <= limitBytes else { return 0 }
         if !isHeader {
-            answer.body += bytes
+            response.body += bytes
         } else if bytes.starts(with: "HTTP/".utf8) {
             // Each response in a chain of redirects begins with a status line.
             let status = bytes.drop { $0 != UInt8(ascii: " ") }.dropFirst().prefix(3)
-            answer = HTTPResponse(status: Int(String(decoding: status, as: UTF8.self)) ?? 0)
+            response = HTTPResponse(status: Int(String(decoding: status, as: UTF8.self)) ?? 0)
         } else if let colon = bytes.firstIndex(of: UInt8(ascii: ":")) {
             let name = String(decoding: bytes[..<colon], as: UTF8.self).lowercased()
-            answer.headers[name] = trimmed(String(decoding: bytes[(colon + 1)...], as: UTF8.self))
+            response.headers[name] = trimmed(String(decoding: bytes[(colon + 1)...], as: UTF8.self))
         }
         return bytes.count
     }
@@ -169,7 +169,7 @@ final class CurlTransfer {
         case CURLE_WRITE_ERROR: return HTTPError(.uncertain, "\(server) answers with more than \(limitBytes) bytes")
         // libcurl returns the same code for a server that does not speak HTTP.
         case CURLE_UNSUPPORTED_PROTOCOL where !request.url.hasPrefix("http"), CURLE_URL_MALFORMAT:
-            return HTTPError(.refused, "\(server) is no address with http or https")
+            return HTTPError(.refused, "\(server) is not an http or https URL")
         case CURLE_PEER_FAILED_VERIFICATION:
             let remedy =
                 request.sink == nil && request.source == nil
@@ -178,7 +178,7 @@ final class CurlTransfer {
             return HTTPError(.refused, "the certificate of \(server) is not trusted; \(remedy)")
         case CURLE_TOO_MANY_REDIRECTS,
             CURLE_UNSUPPORTED_PROTOCOL where request.followsRedirects:
-            return HTTPError(.refused, "\(server) redirects too often, from https to http, or speaks no HTTP")
+            return HTTPError(.refused, "\(server) redirects too often, redirects from https to http, or does not speak HTTP")
         case CURLE_SSL_CACERT_BADFILE:
             return HTTPError(.refused, "no certificates can be read from \(request.caFile ?? "the system's file")")
         default: return HTTPError(.uncertain, "\(server): \(unsafe String(cString: godwit_curl_reason(code)))")

@@ -26,7 +26,7 @@ private struct AddressCheckingClient: HTTPClient {
     }
 }
 
-/// Why a request got no answer.
+/// Why a request got no response.
 package struct HTTPError: Error, Sendable, Equatable, CustomStringConvertible {
     /// Whether a retry may help.
     package enum Kind: Sendable, Equatable {

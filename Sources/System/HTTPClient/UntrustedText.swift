@@ -4,11 +4,11 @@ internal import ClusterModel
 ///
 /// Servers quote requests, sometimes partly or percent-encoded, so every run of twelve bytes that occurs in a secret is
 /// hidden.
-package func printable(_ words: String, hiding secrets: [String] = []) -> String {
+package func printable(_ text: String, hiding secrets: [String] = []) -> String {
     let limit = 300
     let window = 12
     // Scan past the limit, so that a secret that straddles the cut is still recognised.
-    let bytes = Array(words.utf8.prefix(limit + window))
+    let bytes = Array(text.utf8.prefix(limit + window))
     var isHidden = [Bool](repeating: false, count: bytes.count)
     for secret in Set(secrets + secrets.map(percentEncoded)).map({ Array($0.utf8) }) {
         let width = min(window, secret.count)
@@ -18,15 +18,15 @@ package func printable(_ words: String, hiding secrets: [String] = []) -> String
             for index in start..<start + width { isHidden[index] = true }
         }
     }
-    var shown: [UInt8] = []
+    var redacted: [UInt8] = []
     for index in bytes.indices.prefix(limit) {
         if !isHidden[index] {
-            shown.append(bytes[index])
+            redacted.append(bytes[index])
         } else if index == 0 || !isHidden[index - 1] {
-            shown += "[hidden]".utf8
+            redacted += "[hidden]".utf8
         }
     }
-    let scalars = String(decoding: shown, as: UTF8.self).unicodeScalars.map { scalar -> Unicode.Scalar in
+    let scalars = String(decoding: redacted, as: UTF8.self).unicodeScalars.map { scalar -> Unicode.Scalar in
         scalar.isControl ? " " : scalar
     }
     let line = String(String.UnicodeScalarView(scalars)).split(whereSeparator: \.isWhitespace).joined(separator: " ")

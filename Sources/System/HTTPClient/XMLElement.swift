@@ -42,6 +42,7 @@ package struct XMLElement {
             },
             close: { context in unsafe Builder.at(context)?.close() }
         )
+        // Documents may be nested up to 32 levels deep.
         return unsafe godwit_expat_parse(bytes, count, 32, reader) ? builder.open.first?.children.first : nil
     }
 

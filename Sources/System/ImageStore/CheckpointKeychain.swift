@@ -28,10 +28,10 @@ package final class CheckpointKeychain: Sendable {
     }
 
     private struct State {
-        var common: [Key] = []
+        var clusterKeys: [Key] = []
         var withheld: Set<UInt64> = []
-        var loans: [UInt64: (job: JobID, key: Key)] = [:]
-        var lastLoan: UInt64 = 0
+        var temporaryKeys: [UInt64: (job: JobID, key: Key)] = [:]
+        var lastTemporaryID: UInt64 = 0
     }
 
     private let state = Mutex(State())
@@ -43,7 +43,7 @@ package final class CheckpointKeychain: Sendable {
     package func replace(with new: [UInt64: [UInt8]], withheld: Set<UInt64> = []) {
         let keys = new.map { Key(number: $0.key, bytes: $0.value, isPerJob: false) }
         state.withLock {
-            $0.common = keys
+            $0.clusterKeys = keys
             $0.withheld = withheld
         }
     }
@@ -51,12 +51,12 @@ package final class CheckpointKeychain: Sendable {
     /// Adds a key for one job while `body` runs; a checkpoint that was opened meanwhile stays readable.
     package func lending<Result>(_ key: Key, to job: JobID, _ body: () async throws -> Result) async rethrows -> Result
     {
-        let loan = state.withLock { state in
-            state.lastLoan += 1
-            state.loans[state.lastLoan] = (job, key)
-            return state.lastLoan
+        let temporaryID = state.withLock { state in
+            state.lastTemporaryID += 1
+            state.temporaryKeys[state.lastTemporaryID] = (job, key)
+            return state.lastTemporaryID
         }
-        defer { state.withLock { $0.loans[loan] = nil } }
+        defer { state.withLock { $0.temporaryKeys[temporaryID] = nil } }
         return try await body()
     }
 
@@ -68,6 +68,6 @@ package final class CheckpointKeychain: Sendable {
     func isWithheld(_ number: UInt64) -> Bool { state.withLock { $0.withheld.contains(number) } }
 
     private func keys(for job: JobID) -> [Key] {
-        state.withLock { $0.common + $0.loans.values.filter { $0.job == job }.map(\.key) }
+        state.withLock { $0.clusterKeys + $0.temporaryKeys.values.filter { $0.job == job }.map(\.key) }
     }
 }

@@ -98,7 +98,7 @@ package final class DumpReader: Sendable {
 
     /// Reads and encodes up to `count` regions, starting at index `first`.
     package func pieces(from first: Int, count: Int) async throws -> [DumpPiece] {
-        let wanted = Array(regions[min(first, regions.count)..<min(first + count, regions.count)])
+        let batch = Array(regions[min(first, regions.count)..<min(first + count, regions.count)])
         let sources = sources
         return try await WorkerThreads.run { _ in
             let codec = try RegionCodec()
@@ -106,33 +106,33 @@ package final class DumpReader: Sendable {
             var output = input
             return try unsafe input.withUnsafeMutableBytes { input in
                 try unsafe output.withUnsafeMutableBytes { output in
-                    try wanted.compactMap { try unsafe Self.piece($0, of: sources, codec, input, output) }
+                    try batch.compactMap { try unsafe Self.piece($0, of: sources, codec, input, output) }
                 }
             }
         }
     }
 
     private static func piece(
-        _ place: (file: Int, number: UInt64),
+        _ region: (file: Int, number: UInt64),
         of sources: [SourceFile],
         _ codec: RegionCodec,
         _ input: UnsafeMutableRawBufferPointer,
         _ output: UnsafeMutableRawBufferPointer
     ) throws -> DumpPiece? {
-        let file = sources[place.file]
-        let offset = place.number * SourceFile.regionBytes
+        let file = sources[region.file]
+        let offset = region.number * SourceFile.regionBytes
         let length = Int(min(SourceFile.regionBytes, file.size - offset))
         let raw = unsafe UnsafeMutableRawBufferPointer(rebasing: input[..<length])
-        let open = try PositionedFile(file.path, O_RDONLY)
-        guard try unsafe open.read(raw, at: offset) == length else {
+        let openFile = try PositionedFile(file.path, O_RDONLY)
+        guard try unsafe openFile.read(raw, at: offset) == length else {
             throw ImageStoreError(.unsuitable, "\(file.path) became shorter while it was being read.")
         }
         let encoded = unsafe codec.encode(UnsafeRawBufferPointer(raw), into: output)
-        return unsafe DumpPiece(file: place.file, encoded, at: offset, rawLength: length, in: output)
+        return unsafe DumpPiece(file: region.file, encoded, at: offset, rawLength: length, in: output)
     }
 }
 
-/// Writes a dump that comes piece by piece into folders from which it can be restored.
+/// Writes a streamed dump into folders from which it can be restored.
 package final class DumpWriter: Sendable {
     package let files: [DumpFile]
     private let paths: [String]
@@ -141,12 +141,12 @@ package final class DumpWriter: Sendable {
     package init(_ files: [DumpFile], imagesFolder: String, layerArchive: String) throws {
         self.files = files
         guard files.count <= 100_000, Set(files.map(\.name)).count == files.count else {
-            throw ImageStoreError(.damaged, "The source names the same file twice, or far too many.")
+            throw ImageStoreError(.damaged, "The source lists a file twice, or too many files.")
         }
         paths = try files.map { file in
             if file.kind == .layer { return layerArchive }
             guard ImageFile.isValidName(file.name) else {
-                throw ImageStoreError(.damaged, "The source names a file that an image cannot have.")
+                throw ImageStoreError(.damaged, "The source sent a file name that is invalid in a checkpoint.")
             }
             return "\(imagesFolder)/\(file.name)"
         }
@@ -165,9 +165,9 @@ package final class DumpWriter: Sendable {
             if file.kind == .folder {
                 try FileSystem.createFolder(path, mode: UInt32(file.mode))
             } else {
-                let open = try PositionedFile(path, O_WRONLY | O_CREAT | O_TRUNC, mode: UInt32(file.mode))
-                try open.setLength(file.size)
-                try open.setMode(UInt32(file.mode))
+                let openFile = try PositionedFile(path, O_WRONLY | O_CREAT | O_TRUNC, mode: UInt32(file.mode))
+                try openFile.setLength(file.size)
+                try openFile.setMode(UInt32(file.mode))
             }
         }
     }
@@ -181,17 +181,17 @@ package final class DumpWriter: Sendable {
             for piece in pieces {
                 let region = piece.region
                 guard files.indices.contains(piece.file), files[piece.file].kind != .folder,
-                    region.isPossible(inFileOf: files[piece.file].size)
+                    region.isValid(inFileOf: files[piece.file].size)
                 else { throw ImageStoreError(.damaged, "The source sent a chunk that belongs to none of its files.") }
-                let open = try PositionedFile(paths[piece.file], O_WRONLY)
+                let openFile = try PositionedFile(paths[piece.file], O_WRONLY)
                 try unsafe piece.stored.withUnsafeBytes { stored in
-                    guard let present = unsafe codec.decode(stored, of: region) else {
+                    guard let presentData = unsafe codec.decode(stored, of: region) else {
                         throw ImageStoreError(
                             .damaged,
-                            "A piece of \(files[piece.file].name) is not what the source read: its checksum differs."
+                            "A piece of \(files[piece.file].name) is corrupt: its checksum differs."
                         )
                     }
-                    try unsafe region.spread(present, over: open)
+                    try unsafe region.spread(presentData, over: openFile)
                 }
             }
         }

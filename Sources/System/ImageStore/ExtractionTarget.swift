@@ -8,7 +8,7 @@ final class ExtractionTarget: Sendable {
     private let index: ImageIndex
     private let imagesFolder: String
     private let layerArchive: String?
-    private let hadFolder: Bool
+    private let folderExisted: Bool
 
     init(
         _ index: ImageIndex,
@@ -19,14 +19,14 @@ final class ExtractionTarget: Sendable {
         self.index = index
         self.imagesFolder = imagesFolder
         self.layerArchive = layerArchive
-        hadFolder = FileSystem.exists(imagesFolder)
-        if hadFolder {
+        folderExisted = FileSystem.exists(imagesFolder)
+        if folderExisted {
             guard FileSystem.status(imagesFolder)?.kind == .folder, try FileSystem.list(imagesFolder).isEmpty else {
                 throw ImageStoreError(.unsuitable, "\(imagesFolder) is not an empty folder; nothing was extracted.")
             }
         }
         if let layerArchive, FileSystem.status(layerArchive) != nil {
-            throw ImageStoreError(.unsuitable, "There is something at \(layerArchive); nothing was extracted.")
+            throw ImageStoreError(.unsuitable, "\(layerArchive) already exists; nothing was extracted.")
         }
         try checkSpace(deferred)
     }
@@ -34,7 +34,7 @@ final class ExtractionTarget: Sendable {
     private func checkSpace(_ deferred: DeferredRegions) throws {
         let needed = index.files.reduce(UInt64(0)) { sum, file in
             guard file.kind != .layer || layerArchive != nil else { return sum }
-            return deferred.rest(of: file).lazy.flatMap { file.regions[$0] }.reduce(sum) {
+            return deferred.immediateRegions(of: file).lazy.flatMap { file.regions[$0] }.reduce(sum) {
                 $0
                     + ImageRegion.presentBytes(
                         pages: $1.pages,
@@ -42,14 +42,14 @@ final class ExtractionTarget: Sendable {
                     )
             }
         }
-        let nearest = hadFolder ? imagesFolder : FileSystem.parent(of: imagesFolder)
-        guard let space = try? FileSystem.space(at: nearest), UInt64(clamping: space.available.rawValue) < needed else {
+        let existingFolder = folderExisted ? imagesFolder : FileSystem.parent(of: imagesFolder)
+        guard let space = try? FileSystem.space(at: existingFolder), UInt64(clamping: space.available.rawValue) < needed else {
             return
         }
         throw ImageStoreError(
             .noSpace,
             "Extracting checkpoint \(index.generation) of job \(index.job) needs \(ByteCount.bytes(Int64(clamping: needed))) "
-                + "in \(nearest), but \(space.available) are free there"
+                + "in \(existingFolder), but \(space.available) are free there"
                 + (space.isMemory ? ", in memory. Stop something on this node, or restore on another." : ".")
         )
     }
@@ -71,7 +71,7 @@ final class ExtractionTarget: Sendable {
             )
             try finish()
         } catch {
-            undo()
+            removeExtractedFiles()
             guard let error = error as? SystemError else { throw error }
             throw ImageStoreError.system(
                 error,
@@ -91,8 +91,8 @@ final class ExtractionTarget: Sendable {
             if file.kind == .folder {
                 try FileSystem.createFolder(path, mode: 0o700)
             } else {
-                let made = try PositionedFile(path, O_WRONLY | O_CREAT | O_EXCL)
-                try made.setLength(file.size)
+                let newFile = try PositionedFile(path, O_WRONLY | O_CREAT | O_EXCL)
+                try newFile.setLength(file.size)
             }
         }
     }
@@ -112,8 +112,8 @@ final class ExtractionTarget: Sendable {
     }
 
     /// Removes what `create` made.
-    private func undo() {
-        if hadFolder {
+    private func removeExtractedFiles() {
+        if folderExisted {
             for name in (try? FileSystem.list(imagesFolder)) ?? [] {
                 bestEffort("remove a partial extraction", of: index.job) {
                     try FileSystem.removeAll("\(imagesFolder)/\(name)")

@@ -6,13 +6,13 @@ extension ImageStore {
     ///
     /// Unencrypted checkpoints have no reader, because they never leave their node.
     package func growing(_ job: JobID, _ generation: CheckpointGeneration) -> GrowingImage? {
-        guard let place = try? place(job, generation) else { return nil }
-        return growing.withLock { $0[place] }
+        guard let location = try? location(job, generation) else { return nil }
+        return growing.withLock { $0[location] }
     }
 
     /// Tells the readers of a growing checkpoint whether it was completed.
-    func endGrowing(_ place: CheckpointLocation, isWhole: Bool) {
-        growing.withLock { $0.removeValue(forKey: place) }?.end(isWhole: isWhole)
+    func endGrowing(_ location: CheckpointLocation, isComplete: Bool) {
+        growing.withLock { $0.removeValue(forKey: location) }?.end(isComplete: isComplete)
     }
 }
 
@@ -24,11 +24,11 @@ package final class GrowingImage: Sendable {
         /// The length of the prefix without gaps.
         var written: UInt64 = 0
         /// The ranges written after a gap, as a map from start to end.
-        var beyond: [UInt64: UInt64] = [:]
+        var pendingRanges: [UInt64: UInt64] = [:]
         /// Whether the checkpoint was completed; nil while it is being written.
-        var isWhole: Bool?
-        var waiting: [UInt64: AsyncStream<Void>.Continuation] = [:]
-        var lastWaiter: UInt64 = 0
+        var isComplete: Bool?
+        var waiters: [UInt64: AsyncStream<Void>.Continuation] = [:]
+        var lastWaiterID: UInt64 = 0
     }
 
     private let file: PositionedFile
@@ -37,45 +37,45 @@ package final class GrowingImage: Sendable {
     init(_ file: PositionedFile) { self.file = file }
 
     /// Records a written range, and wakes the readers if the prefix has grown.
-    func wrote(_ range: Range<UInt64>) {
-        let waiting = state.withLock { state -> [AsyncStream<Void>.Continuation] in
-            state.beyond[range.lowerBound] = range.upperBound
+    func didWrite(_ range: Range<UInt64>) {
+        let waiters = state.withLock { state -> [AsyncStream<Void>.Continuation] in
+            state.pendingRanges[range.lowerBound] = range.upperBound
             let before = state.written
-            while let end = state.beyond.removeValue(forKey: state.written) { state.written = end }
-            return state.written > before ? Self.takeWaiting(&state) : []
+            while let end = state.pendingRanges.removeValue(forKey: state.written) { state.written = end }
+            return state.written > before ? Self.takeWaiters(&state) : []
         }
-        for continuation in waiting { continuation.finish() }
+        for continuation in waiters { continuation.finish() }
     }
 
-    func end(isWhole: Bool) {
-        let waiting = state.withLock { state in
-            state.isWhole = isWhole
-            return Self.takeWaiting(&state)
+    func end(isComplete: Bool) {
+        let waiters = state.withLock { state in
+            state.isComplete = isComplete
+            return Self.takeWaiters(&state)
         }
-        for continuation in waiting { continuation.finish() }
+        for continuation in waiters { continuation.finish() }
     }
 
-    private static func takeWaiting(_ state: inout State) -> [AsyncStream<Void>.Continuation] {
-        defer { state.waiting = [:] }
-        return Array(state.waiting.values)
+    private static func takeWaiters(_ state: inout State) -> [AsyncStream<Void>.Continuation] {
+        defer { state.waiters = [:] }
+        return Array(state.waiters.values)
     }
 
     /// Waits for data at `offset`, and returns up to `limit` bytes.
     ///
     /// The result is empty once the checkpoint is complete; the rest must then be read as an ordinary copy.
     ///
-    /// - Throws: `ImageStoreError` with code `notFound` when no checkpoint comes of it; `CancellationError`.
+    /// - Throws: `ImageStoreError` with code `notFound` if storing the checkpoint fails; `CancellationError`.
     package func read(from offset: UInt64, limit: Int) async throws -> [UInt8] {
         while true {
             try Task.checkCancellation()
-            let (wakes, waker) = AsyncStream<Void>.makeStream()
-            let (written, isWhole, number) = state.withLock { state -> (UInt64, Bool?, UInt64) in
-                state.lastWaiter += 1
-                if state.written <= offset, state.isWhole == nil { state.waiting[state.lastWaiter] = waker }
-                return (state.written, state.isWhole, state.lastWaiter)
+            let (wakeUps, waker) = AsyncStream<Void>.makeStream()
+            let (written, isComplete, waiterID) = state.withLock { state -> (UInt64, Bool?, UInt64) in
+                state.lastWaiterID += 1
+                if state.written <= offset, state.isComplete == nil { state.waiters[state.lastWaiterID] = waker }
+                return (state.written, state.isComplete, state.lastWaiterID)
             }
-            if isWhole == true { return [] }
-            if isWhole == false { throw ImageStoreError(.notFound, "That checkpoint was not stored.") }
+            if isComplete == true { return [] }
+            if isComplete == false { throw ImageStoreError(.notFound, "That checkpoint was not stored.") }
             guard written <= offset else {
                 let count = Int(min(UInt64(limit), written - offset))
                 return try await WorkerThreads.run { [file] _ in
@@ -84,8 +84,8 @@ package final class GrowingImage: Sendable {
                     }
                 }
             }
-            for await _ in wakes {}
-            state.withLock { $0.waiting[number] = nil }
+            for await _ in wakeUps {}
+            state.withLock { $0.waiters[waiterID] = nil }
         }
     }
 }

@@ -20,9 +20,9 @@ final class ImageReader: Sendable {
         fileprivate let stored: UnsafeMutableRawBufferPointer
         fileprivate let composed: UnsafeMutableRawBufferPointer
 
-        fileprivate init(_ sealings: [CheckpointEncryption?]) throws {
+        fileprivate init(_ encryptions: [CheckpointEncryption?]) throws {
             codec = try RegionCodec()
-            ciphers = try sealings.map { try $0?.cipher() }
+            ciphers = try encryptions.map { try $0?.cipher() }
             unsafe stored = .allocate(byteCount: ImageIndex.regionBytes + ImageIndex.sealBytes, alignment: 4096)
             unsafe composed = .allocate(byteCount: ImageIndex.regionBytes, alignment: 4096)
         }
@@ -48,11 +48,11 @@ final class ImageReader: Sendable {
     /// The key number and index digest; nil for an unencrypted checkpoint.
     let seal: ImageSeal?
     /// The encryption of the checkpoint's own data; nil if it is unencrypted, or only its outline is readable.
-    let sealing: CheckpointEncryption?
-    let place: CheckpointLocation
+    let encryption: CheckpointEncryption?
+    let location: CheckpointLocation
     /// The checkpoint's own data file, followed by the files that it shares with earlier generations.
     private let data: [PositionedFile]
-    private let sealings: [CheckpointEncryption?]
+    private let encryptions: [CheckpointEncryption?]
 
     /// The largest accepted index; 2 GiB would describe terabytes of images.
     private static let indexByteLimit = 1 << 31
@@ -61,79 +61,79 @@ final class ImageReader: Sendable {
     ///
     /// With `orOutline`, a checkpoint whose key is missing is opened through the unencrypted outline of its index,
     /// which allows only verification.
-    init(_ place: CheckpointLocation, keychain: CheckpointKeychain, orOutline: Bool = false) throws {
-        self.place = place
+    init(_ location: CheckpointLocation, keychain: CheckpointKeychain, orOutline: Bool = false) throws {
+        self.location = location
         var bytes: [UInt8]
         do throws(SystemError) {
-            bytes = try FileSystem.read(place.indexPath, limit: Self.indexByteLimit)
+            bytes = try FileSystem.read(location.indexPath, limit: Self.indexByteLimit)
         } catch {
-            throw Self.unreadable(place, error)
+            throw Self.unreadable(location, error)
         }
         if CheckpointEncryption.isSealed(bytes) {
             let digest = try CheckpointEncryption.digest(of: bytes)
-            let opened = try CheckpointEncryption.open(index: bytes, of: place, keychain: keychain, orOutline: orOutline)
-            sealing = opened.sealing
+            let opened = try CheckpointEncryption.open(index: bytes, of: location, keychain: keychain, orOutline: orOutline)
+            encryption = opened.encryption
             bytes = opened.index
             seal = ImageSeal(key: opened.key, digest: digest)
         } else {
-            sealing = nil
+            encryption = nil
             seal = nil
         }
         do throws(ImageIndexError) { index = try ImageIndex.decode(bytes.span) } catch {
-            throw ImageStoreError.undecodable(place, error)
+            throw ImageStoreError.undecodable(location, error)
         }
         guard index.isSealed == (seal != nil) else {
-            throw ImageStoreError.damaged(place, "only one of its index and its data is encrypted")
+            throw ImageStoreError.damaged(location, "only one of its index and its data is encrypted")
         }
-        guard index.job == place.job, index.generation == place.generation else {
+        guard index.job == location.job, index.generation == location.generation else {
             throw ImageStoreError.damaged(
-                place,
+                location,
                 "its index belongs to checkpoint \(index.generation) of job \(index.job)"
             )
         }
         var files: [PositionedFile] = []
-        var seals: [CheckpointEncryption?] = [sealing]
+        var sourceEncryptions: [CheckpointEncryption?] = [encryption]
         do throws(SystemError) {
-            files.append(try PositionedFile(place.dataPath, O_RDONLY))
+            files.append(try PositionedFile(location.dataPath, O_RDONLY))
             for source in index.sources {
-                files.append(try PositionedFile(place.dataPath(of: source.generation), O_RDONLY))
+                files.append(try PositionedFile(location.dataPath(of: source.generation), O_RDONLY))
             }
         } catch {
-            throw Self.unreadable(place, error)
+            throw Self.unreadable(location, error)
         }
         for source in index.sources {
             // Reuse the index's key if possible, because a temporary per-job key may have left the keychain by now.
-            let isAlike = sealing == nil || source.key == sealing?.key
-            seals.append(try isAlike ? sealing?.sealing(of: source) : Self.sealing(of: source, place, keychain))
+            let usesSameKey = encryption == nil || source.key == encryption?.key
+            sourceEncryptions.append(try usesSameKey ? encryption?.encryption(of: source) : Self.encryption(of: source, location, keychain))
         }
         data = files
-        sealings = seals
+        encryptions = sourceEncryptions
         try checkData(data[0], DataFileHeader(of: index), length: index.dataLength)
         for (file, source) in zip(data.dropFirst(), index.sources) {
             try checkData(file, DataFileHeader(of: source, job: index.job), length: source.dataLength)
         }
     }
 
-    private static func unreadable(_ place: CheckpointLocation, _ error: SystemError) -> ImageStoreError {
+    private static func unreadable(_ location: CheckpointLocation, _ error: SystemError) -> ImageStoreError {
         guard error.isAbsent || error.code == EIO else {
             return ImageStoreError.system(
                 error,
-                doing: "Checkpoint \(place.generation) of job \(place.job) was not read"
+                doing: "Checkpoint \(location.generation) of job \(location.job) was not read"
             )
         }
-        return ImageStoreError.damaged(place, "\(error)")
+        return ImageStoreError.damaged(location, "\(error)")
     }
 
     /// The encryption of an earlier generation's data; nil if it is unencrypted.
-    private static func sealing(
+    private static func encryption(
         of source: DataSource,
-        _ place: CheckpointLocation,
+        _ location: CheckpointLocation,
         _ keychain: CheckpointKeychain
     ) throws -> CheckpointEncryption? {
         guard source.key != 0 else { return nil }
-        guard let key = keychain.bytes(source.key, for: place.job) else {
+        guard let key = keychain.bytes(source.key, for: location.job) else {
             throw ImageStoreError.damaged(
-                place,
+                location,
                 "data that it shares with generation \(source.generation) is encrypted with checkpoint key "
                     + "\(source.key), which this cluster does not have"
             )
@@ -144,22 +144,22 @@ final class ImageReader: Sendable {
     private func checkData(_ data: PositionedFile, _ expected: DataFileHeader, length expectedLength: UInt64) throws {
         var header = [UInt8](repeating: 0, count: DataFileHeader.length)
         let count = try unsafe header.withUnsafeMutableBytes { buffer in
-            try readDamage("the header") { () throws(SystemError) in try unsafe data.read(buffer, at: 0) }
+            try reportingIOErrors("the header") { () throws(SystemError) in try unsafe data.read(buffer, at: 0) }
         }
         let owner: DataFileHeader
         do throws(ImageIndexError) { owner = try DataFileHeader.decode(header.span.extracting(first: count)) } catch {
-            throw ImageStoreError.undecodable(place, error)
+            throw ImageStoreError.undecodable(location, error)
         }
         guard owner == expected else {
             throw ImageStoreError.damaged(
-                place,
+                location,
                 "its data file belongs to checkpoint \(owner.generation) of job \(owner.job), taken \(owner.taken)"
             )
         }
         let length = try data.length()
         guard length == expectedLength else {
             throw ImageStoreError.damaged(
-                place,
+                location,
                 "its data file has \(length) bytes instead of \(expectedLength)"
             )
         }
@@ -210,11 +210,11 @@ final class ImageReader: Sendable {
                     )
                     found.withLock { $0.append(damaged) }
                 }
-                let now = checked.withLock { checked in
+                let checkedBytes = checked.withLock { checked in
                     checked += UInt64(region.readBytes)
                     return checked
                 }
-                progress(VerificationProgress(checked: now, total: total))
+                progress(VerificationProgress(checked: checkedBytes, total: total))
             }
         }
         let damaged = found.withLock { $0 }.sorted { ($0.file, $0.region) < ($1.file, $1.region) }
@@ -224,8 +224,8 @@ final class ImageReader: Sendable {
             damaged: Array(damaged.prefix(ImageVerification.listed)),
             damagedCount: damaged.count,
             problem: ImageStoreError.damaged(
-                place,
-                "region \(first.region) of \(first.file)\(rest) \(damaged.count > 1 ? "are" : "is") not what was written"
+                location,
+                "region \(first.region) of \(first.file)\(rest) \(damaged.count > 1 ? "are" : "is") corrupt"
             ).description
         )
     }
@@ -239,7 +239,7 @@ final class ImageReader: Sendable {
     ) throws {
         let rate = Mutex(ByteRate(bytesPerSecond: bytesPerSecond))
         let chunks = index.files.indices.flatMap { file in
-            deferred.rest(of: index.files[file]).flatMap { run in
+            deferred.immediateRegions(of: index.files[file]).flatMap { run in
                 stride(from: run.lowerBound, to: run.upperBound, by: 8).map { first in
                     Chunk(file: file, regions: first..<min(first + 8, run.upperBound))
                 }
@@ -261,7 +261,7 @@ final class ImageReader: Sendable {
 
     /// Verifies a region by decoding it or, without the key, by its checksums.
     private func check(_ number: Int, in file: ImageFile, with buffers: ThreadBuffers) throws {
-        if seal != nil, sealing == nil {
+        if seal != nil, encryption == nil {
             for extent in file.regions[number].extents {
                 _ = try unsafe packed(extent, of: (number, file), with: buffers)
             }
@@ -270,28 +270,28 @@ final class ImageReader: Sendable {
         }
     }
 
-    func makeBuffers() throws -> ThreadBuffers { try ThreadBuffers(sealings) }
+    func makeBuffers() throws -> ThreadBuffers { try ThreadBuffers(encryptions) }
 
     /// Reads and verifies a nonzero region, and returns its nonzero pages back to back.
     ///
     /// The result is valid until the next use of `buffers`.
     ///
-    /// - Throws: `ImageStoreError` with code `damaged` when they are not what was written.
+    /// - Throws: `ImageStoreError` with code `damaged` if the pages are corrupt.
     func content(of number: Int, in file: ImageFile, with buffers: ThreadBuffers) throws -> UnsafeRawBufferPointer {
         let region = file.regions[number]
         if let extent = region.extent { return try unsafe content(of: extent, in: (number, file), with: buffers) }
         for part in region.parts {
             let pages = try unsafe content(of: part.extent, in: (number, file), with: buffers)
-            var taken = part.taken
-            var given = part.pages
-            while given != 0 {
-                let from = taken.trailingZeroBitCount * ImageIndex.pageBytes
-                let before = region.pages & ((1 << UInt64(given.trailingZeroBitCount)) - 1)
+            var sourcePages = part.taken
+            var targetPages = part.pages
+            while targetPages != 0 {
+                let from = sourcePages.trailingZeroBitCount * ImageIndex.pageBytes
+                let before = region.pages & ((1 << UInt64(targetPages.trailingZeroBitCount)) - 1)
                 let target = before.nonzeroBitCount * ImageIndex.pageBytes
                 unsafe UnsafeMutableRawBufferPointer(rebasing: buffers.composed[target..<target + ImageIndex.pageBytes])
                     .copyMemory(from: UnsafeRawBufferPointer(rebasing: pages[from..<from + ImageIndex.pageBytes]))
-                taken &= taken - 1
-                given &= given - 1
+                sourcePages &= sourcePages - 1
+                targetPages &= targetPages - 1
             }
         }
         let length = region.pages.nonzeroBitCount * ImageIndex.pageBytes
@@ -307,10 +307,10 @@ final class ImageReader: Sendable {
         with buffers: ThreadBuffers
     ) throws -> UnsafeRawBufferPointer {
         let packed = try unsafe packed(extent, of: region, with: buffers)
-        guard let present = unsafe buffers.codec.unpack(packed, of: extent) else {
-            throw notAsWritten(extent, of: region)
+        guard let presentData = unsafe buffers.codec.unpack(packed, of: extent) else {
+            throw corruptionError(extent, of: region)
         }
-        return unsafe present
+        return unsafe presentData
     }
 
     /// Reads, verifies and decrypts one extent, without decompressing it.
@@ -320,21 +320,21 @@ final class ImageReader: Sendable {
         with buffers: ThreadBuffers
     ) throws -> UnsafeRawBufferPointer {
         let stored = unsafe UnsafeMutableRawBufferPointer(rebasing: buffers.stored[..<Int(extent.length)])
-        let count = try readDamage("region \(region.number) of \(region.file.name)") { () throws(SystemError) in
+        let count = try reportingIOErrors("region \(region.number) of \(region.file.name)") { () throws(SystemError) in
             try unsafe data[Int(extent.source)].read(stored, at: extent.offset)
         }
         guard count == stored.count, let packed = unsafe buffers.packed(stored, of: extent) else {
-            throw notAsWritten(extent, of: region)
+            throw corruptionError(extent, of: region)
         }
         return unsafe packed
     }
 
-    private func notAsWritten(_ extent: StoredExtent, of region: (number: Int, file: ImageFile)) -> ImageStoreError {
+    private func corruptionError(_ extent: StoredExtent, of region: (number: Int, file: ImageFile)) -> ImageStoreError {
         let owner = extent.source == 0 ? "" : " of generation \(index.sources[Int(extent.source) - 1].generation)"
         return ImageStoreError.damaged(
-            place,
-            "region \(region.number) of \(region.file.name), \(extent.length) bytes from byte \(extent.offset) "
-                + "of the data file\(owner) on, is not what was written"
+            location,
+            "region \(region.number) of \(region.file.name), \(extent.length) bytes at offset \(extent.offset) "
+                + "of the data file\(owner), is corrupt"
         )
     }
 
@@ -349,16 +349,16 @@ final class ImageReader: Sendable {
                 try check(number, in: file, with: buffers)
                 continue
             }
-            let present = try unsafe content(of: number, in: file, with: buffers)
-            try unsafe region.spread(present, over: output)
+            let presentData = try unsafe content(of: number, in: file, with: buffers)
+            try unsafe region.spread(presentData, over: output)
         }
     }
 
     /// Runs a read, and reports EIO as damage to the checkpoint; other errors pass through.
-    private func readDamage(_ what: String, _ body: () throws(SystemError) -> Int) throws -> Int {
+    private func reportingIOErrors(_ what: String, _ body: () throws(SystemError) -> Int) throws -> Int {
         do throws(SystemError) { return try body() } catch {
             guard error.code == EIO else { throw error }
-            throw ImageStoreError.damaged(place, "\(what) cannot be read: \(error)")
+            throw ImageStoreError.damaged(location, "\(what) cannot be read: \(error)")
         }
     }
 }

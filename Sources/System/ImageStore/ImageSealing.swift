@@ -1,7 +1,7 @@
 internal import COpenSSL
 internal import Checkpointing
 
-/// The authenticated encryption (sealing) of one checkpoint, under a key that no other checkpoint has.
+/// The authenticated encryption of one checkpoint, under a key that no other checkpoint has.
 ///
 /// The key is derived from a cluster key and a random salt (HKDF-Expand with SHA-256, RFC 5869 section 2.3). A region's
 /// offset in the data file can therefore be its nonce: it is unique, and a region that was moved or taken from another
@@ -11,16 +11,17 @@ struct CheckpointEncryption: Sendable {
     /// The number of the cluster's key.
     let key: UInt64
     let salt: [UInt8]
-    private let imageKey: [UInt8]
+    private let derivedKey: [UInt8]
     /// The cluster key, from which the keys of shared data are derived too.
-    private let parent: [UInt8]
+    private let clusterKey: [UInt8]
+    /// Whether the index file includes an outline: an unencrypted copy of the index without its content hashes.
     private var hasOutline = false
 
-    /// Bytes before the sealed index in its file.
+    /// Bytes before the encrypted index in its file.
     static let prefixByteCount = 56
     private static let saltByteCount = 32
     static let magic = Array("GODWITSX".utf8)
-    private static let forms: (bare: UInt8, outlined: UInt8) = (1, 2)
+    private static let formats: (bare: UInt8, outlined: UInt8) = (1, 2)
     /// The index's nonce, which no offset can produce.
     private static let indexNonce = [UInt8](repeating: 0xFF, count: ImageCipher.nonceByteCount)
 
@@ -28,7 +29,7 @@ struct CheckpointEncryption: Sendable {
     init(_ key: CheckpointKeychain.Key) throws {
         var salt = [UInt8](repeating: 0, count: Self.saltByteCount)
         guard unsafe RAND_bytes(&salt, Int32(Self.saltByteCount)) == 1 else {
-            throw ImageStoreError(.system, "The kernel gives no random bytes to encrypt a checkpoint with.")
+            throw ImageStoreError(.system, "libcrypto could not generate a random salt for a checkpoint.")
         }
         try self.init(key: key.number, salt: salt, key.bytes)
         hasOutline = key.isPerJob
@@ -38,11 +39,11 @@ struct CheckpointEncryption: Sendable {
     init(key: UInt64, salt: [UInt8], _ bytes: [UInt8]) throws {
         self.key = key
         self.salt = salt
-        parent = bytes
+        clusterKey = bytes
         let info = Array("godwit image".utf8) + salt + [1]
         var derived = [UInt8](repeating: 0, count: CheckpointKeychain.keyByteCount)
         var count = 0
-        let isDone = unsafe EVP_Q_mac(
+        let succeeded = unsafe EVP_Q_mac(
             nil,
             "HMAC",
             nil,
@@ -56,19 +57,19 @@ struct CheckpointEncryption: Sendable {
             derived.count,
             &count
         )
-        guard unsafe isDone != nil, count == derived.count else {
+        guard unsafe succeeded != nil, count == derived.count else {
             throw ImageStoreError(.system, "libcrypto could not derive the key of a checkpoint.")
         }
-        imageKey = derived
+        derivedKey = derived
     }
 
     /// The encryption of an earlier generation whose data this checkpoint shares.
-    func sealing(of source: DataSource) throws -> CheckpointEncryption {
-        try CheckpointEncryption(key: key, salt: source.salt, parent)
+    func encryption(of source: DataSource) throws -> CheckpointEncryption {
+        try CheckpointEncryption(key: key, salt: source.salt, clusterKey)
     }
 
     /// A cipher for one thread.
-    func cipher() throws -> ImageCipher { try ImageCipher(key: imageKey) }
+    func cipher() throws -> ImageCipher { try ImageCipher(key: derivedKey) }
 
     /// The nonce of the region that begins at this byte of the data file.
     static func nonce(at offset: UInt64) -> [UInt8] {
@@ -79,14 +80,14 @@ struct CheckpointEncryption: Sendable {
 
     // MARK: The index
 
-    /// The index file: magic, form (2), zero (6), the key's number (8), the salt (32), all little-endian; then the
-    /// sealed index and its tag.
+    /// The index file: magic, format (2), zero (6), the key's number (8), the salt (32), all little-endian; then the
+    /// encrypted index and its tag.
     ///
-    /// Form 2 adds the unencrypted outline, preceded by its length (8), before the sealed index. It ends with an XXH64
-    /// of all preceding bytes (8). Sizes are in bytes.
-    func sealed(index: ImageIndex) throws -> [UInt8] {
+    /// Format 2 adds the unencrypted outline, preceded by its length (8), before the encrypted index. It ends with an
+    /// XXH64 of all preceding bytes (8). Sizes are in bytes.
+    func encrypted(index: ImageIndex) throws -> [UInt8] {
         var bytes = Self.magic
-        bytes += Self.bytes(of: UInt64(hasOutline ? Self.forms.outlined : Self.forms.bare))
+        bytes += Self.bytes(of: UInt64(hasOutline ? Self.formats.outlined : Self.formats.bare))
         bytes += Self.bytes(of: key) + salt
         if hasOutline {
             let outline = index.outline.encoded()
@@ -97,8 +98,8 @@ struct CheckpointEncryption: Sendable {
         bytes += [UInt8](repeating: 0, count: ImageCipher.tagByteCount)
         let cipher = try cipher()
         try unsafe bytes.withUnsafeMutableBytes { buffer in
-            let sealed = unsafe UnsafeMutableRawBufferPointer(rebasing: buffer[prefix.count...])
-            try unsafe cipher.seal(sealed, nonce: Self.indexNonce, additional: prefix)
+            let encrypted = unsafe UnsafeMutableRawBufferPointer(rebasing: buffer[prefix.count...])
+            try unsafe cipher.seal(encrypted, nonce: Self.indexNonce, additional: prefix)
         }
         return hasOutline ? bytes + Self.bytes(of: XXHash64.hash(bytes.span)) : bytes
     }
@@ -116,64 +117,64 @@ struct CheckpointEncryption: Sendable {
 
     /// Decrypts an index file; with `orOutline` and a missing key, returns the unencrypted outline instead.
     ///
-    /// - Throws: `ImageStoreError` with code `damaged` when it is not one that this cluster sealed.
+    /// - Throws: `ImageStoreError` with code `damaged` if the index was modified, or encrypted by another cluster.
     static func open(
         index file: [UInt8],
-        of place: CheckpointLocation,
+        of location: CheckpointLocation,
         keychain: CheckpointKeychain,
         orOutline: Bool
-    ) throws -> (key: UInt64, sealing: CheckpointEncryption?, index: [UInt8]) {
-        func refuse(_ what: String) -> ImageStoreError { .damaged(place, what) }
-        let (outline, sealed) = try parts(of: file, at: place)
+    ) throws -> (key: UInt64, encryption: CheckpointEncryption?, index: [UInt8]) {
+        func damageError(_ what: String) -> ImageStoreError { .damaged(location, what) }
+        let (outline, encrypted) = try parts(of: file, at: location)
         let number = number(in: file[16..<24])
-        guard let key = keychain.bytes(number, for: place.job) else {
+        guard let key = keychain.bytes(number, for: location.job) else {
             if orOutline, let outline { return (number, nil, Array(file[outline])) }
             if keychain.isWithheld(number) {
                 throw ImageStoreError(
                     .unsuitable,
-                    "This node was not given the key of checkpoint \(place.generation) of job \(place.job)."
+                    "This node was not given the key of checkpoint \(location.generation) of job \(location.job)."
                 )
             }
-            throw refuse(
+            throw damageError(
                 "it is encrypted with checkpoint key \(number), which this cluster does not have, so it comes "
                     + "from another cluster"
             )
         }
-        let sealing = try CheckpointEncryption(key: number, salt: Array(file[24..<prefixByteCount]), key)
-        let cipher = try sealing.cipher()
-        var body = Array(file[sealed])
-        let isGood = unsafe body.withUnsafeMutableBytes {
-            unsafe cipher.open($0, nonce: indexNonce, additional: Array(file[..<sealed.lowerBound]))
+        let encryption = try CheckpointEncryption(key: number, salt: Array(file[24..<prefixByteCount]), key)
+        let cipher = try encryption.cipher()
+        var body = Array(file[encrypted])
+        let isAuthentic = unsafe body.withUnsafeMutableBytes {
+            unsafe cipher.open($0, nonce: indexNonce, additional: Array(file[..<encrypted.lowerBound]))
         }
-        guard isGood else {
-            throw refuse(
+        guard isAuthentic else {
+            throw damageError(
                 "its index cannot be decrypted with checkpoint key \(number): it was changed, or comes from "
                     + "another cluster"
             )
         }
         body.removeLast(ImageCipher.tagByteCount)
-        return (number, sealing, body)
+        return (number, encryption, body)
     }
 
-    /// Where the outline and the sealed index lie in an index file.
+    /// Where the outline and the encrypted index lie in an index file.
     private static func parts(
         of file: [UInt8],
-        at place: CheckpointLocation
-    ) throws -> (outline: Range<Int>?, sealed: Range<Int>) {
-        func refuse(_ what: String) -> ImageStoreError { .damaged(place, what) }
-        guard file.count > prefixByteCount + ImageCipher.tagByteCount else { throw refuse("its index is cut off") }
-        let form = number(in: file[8..<10])
-        if form == forms.bare { return (nil, prefixByteCount..<file.count) }
-        guard form == forms.outlined else {
-            throw refuse(
-                "its index is encrypted in format \(form), which this release does not know; upgrade this node's agent"
+        at location: CheckpointLocation
+    ) throws -> (outline: Range<Int>?, encrypted: Range<Int>) {
+        func damageError(_ what: String) -> ImageStoreError { .damaged(location, what) }
+        guard file.count > prefixByteCount + ImageCipher.tagByteCount else { throw damageError("its index is cut off") }
+        let format = number(in: file[8..<10])
+        if format == formats.bare { return (nil, prefixByteCount..<file.count) }
+        guard format == formats.outlined else {
+            throw damageError(
+                "its index is encrypted in format \(format), which this release does not know; upgrade this node's agent"
             )
         }
         let start = prefixByteCount + 8
         let end = file.count - 8
         let length = number(in: file[prefixByteCount..<start])
         guard length <= end - start, number(in: file[end...]) == XXHash64.hash(file.span.extracting(first: end)) else {
-            throw refuse("its index cannot be decrypted: it was changed, or is cut off")
+            throw damageError("its index cannot be decrypted: it was changed, or is cut off")
         }
         return (start..<start + Int(length), start + Int(length)..<end)
     }
@@ -194,49 +195,49 @@ struct CheckpointEncryption: Sendable {
 @safe final class ImageCipher {
     static let nonceByteCount = 12
     static let tagByteCount = ImageIndex.sealBytes
-    private let sealing: OpaquePointer
-    private let opening: OpaquePointer
+    private let encryptContext: OpaquePointer
+    private let decryptContext: OpaquePointer
 
     init(key: [UInt8]) throws {
         let failure = ImageStoreError(.system, "libcrypto has no memory for a cipher.")
-        guard let sealing = unsafe EVP_CIPHER_CTX_new() else { throw failure }
-        guard let opening = unsafe EVP_CIPHER_CTX_new() else {
-            unsafe EVP_CIPHER_CTX_free(sealing)
+        guard let encryptContext = unsafe EVP_CIPHER_CTX_new() else { throw failure }
+        guard let decryptContext = unsafe EVP_CIPHER_CTX_new() else {
+            unsafe EVP_CIPHER_CTX_free(encryptContext)
             throw failure
         }
-        unsafe self.sealing = sealing
-        unsafe self.opening = opening
-        guard unsafe EVP_EncryptInit_ex(sealing, EVP_aes_256_gcm(), nil, key, nil) == 1,
-            unsafe EVP_DecryptInit_ex(opening, EVP_aes_256_gcm(), nil, key, nil) == 1
+        unsafe self.encryptContext = encryptContext
+        unsafe self.decryptContext = decryptContext
+        guard unsafe EVP_EncryptInit_ex(encryptContext, EVP_aes_256_gcm(), nil, key, nil) == 1,
+            unsafe EVP_DecryptInit_ex(decryptContext, EVP_aes_256_gcm(), nil, key, nil) == 1
         else { throw failure }
     }
 
     deinit {
         // Freeing a context also erases its key.
-        unsafe EVP_CIPHER_CTX_free(sealing)
-        unsafe EVP_CIPHER_CTX_free(opening)
+        unsafe EVP_CIPHER_CTX_free(encryptContext)
+        unsafe EVP_CIPHER_CTX_free(decryptContext)
     }
 
     /// Encrypts all but the last `tagByteCount` bytes and writes the tag there.
     func seal(_ bytes: UnsafeMutableRawBufferPointer, nonce: [UInt8], additional: [UInt8] = []) throws {
         let count = bytes.count - Self.tagByteCount
         precondition(count >= 0 && nonce.count == Self.nonceByteCount)
-        let text = unsafe bytes.baseAddress?.assumingMemoryBound(to: UInt8.self)
+        let data = unsafe bytes.baseAddress?.assumingMemoryBound(to: UInt8.self)
         var written: Int32 = 0
-        let isDone =
-            unsafe EVP_EncryptInit_ex(sealing, nil, nil, nil, nonce) == 1
+        let succeeded =
+            unsafe EVP_EncryptInit_ex(encryptContext, nil, nil, nil, nonce) == 1
             && (additional.isEmpty
-                || EVP_EncryptUpdate(sealing, nil, &written, additional, Int32(additional.count)) == 1)
-            && EVP_EncryptUpdate(sealing, text, &written, text, Int32(count)) == 1
-            && EVP_EncryptFinal_ex(sealing, text.map { unsafe $0 + count }, &written) == 1
+                || EVP_EncryptUpdate(encryptContext, nil, &written, additional, Int32(additional.count)) == 1)
+            && EVP_EncryptUpdate(encryptContext, data, &written, data, Int32(count)) == 1
+            && EVP_EncryptFinal_ex(encryptContext, data.map { unsafe $0 + count }, &written) == 1
             && EVP_CIPHER_CTX_ctrl(
-                sealing,
+                encryptContext,
                 EVP_CTRL_AEAD_GET_TAG,
                 Int32(Self.tagByteCount),
-                text.map { unsafe $0 + count }
+                data.map { unsafe $0 + count }
             )
                 == 1
-        guard isDone else { throw ImageStoreError(.system, "libcrypto could not encrypt a checkpoint.") }
+        guard succeeded else { throw ImageStoreError(.system, "libcrypto could not encrypt a checkpoint.") }
     }
 
     /// Decrypts all but the last `tagByteCount` bytes, and returns whether the tag is valid.
@@ -245,23 +246,23 @@ struct CheckpointEncryption: Sendable {
     func open(_ bytes: UnsafeMutableRawBufferPointer, nonce: [UInt8], additional: [UInt8] = []) -> Bool {
         let count = bytes.count - Self.tagByteCount
         guard count >= 0, nonce.count == Self.nonceByteCount else { return false }
-        let text = unsafe bytes.baseAddress?.assumingMemoryBound(to: UInt8.self)
+        let data = unsafe bytes.baseAddress?.assumingMemoryBound(to: UInt8.self)
         var written: Int32 = 0
-        let isGood =
-            unsafe EVP_DecryptInit_ex(opening, nil, nil, nil, nonce) == 1
+        let isAuthentic =
+            unsafe EVP_DecryptInit_ex(decryptContext, nil, nil, nil, nonce) == 1
             && (additional.isEmpty
-                || EVP_DecryptUpdate(opening, nil, &written, additional, Int32(additional.count)) == 1)
-            && EVP_DecryptUpdate(opening, text, &written, text, Int32(count)) == 1
+                || EVP_DecryptUpdate(decryptContext, nil, &written, additional, Int32(additional.count)) == 1)
+            && EVP_DecryptUpdate(decryptContext, data, &written, data, Int32(count)) == 1
             && EVP_CIPHER_CTX_ctrl(
-                opening,
+                decryptContext,
                 EVP_CTRL_AEAD_SET_TAG,
                 Int32(Self.tagByteCount),
-                text.map { unsafe $0 + count }
+                data.map { unsafe $0 + count }
             )
                 == 1
-            && EVP_DecryptFinal_ex(opening, text.map { unsafe $0 + count }, &written) == 1
-        if !isGood { ERR_clear_error() }
-        return isGood
+            && EVP_DecryptFinal_ex(decryptContext, data.map { unsafe $0 + count }, &written) == 1
+        if !isAuthentic { ERR_clear_error() }
+        return isAuthentic
     }
 }
 

@@ -103,7 +103,7 @@ struct SourceFile: Sendable {
             let path = "\(folder)/\(part)"
             let name = prefix + part
             guard name != layerName, ImageFile.isValidName(name) else {
-                throw ImageStoreError(.unsuitable, "\(path) has a name that an image cannot have.")
+                throw ImageStoreError(.unsuitable, "\(path) has a name that is invalid in a checkpoint.")
             }
             guard let status = FileSystem.status(path) else {
                 throw ImageStoreError(.unsuitable, "\(path) vanished while it was being stored.")
@@ -145,9 +145,9 @@ struct SourceFile: Sendable {
             file.regions = file.size == 0 ? [] : [0..<1]
             return file
         }
-        let open = try PositionedFile(path, O_RDONLY)
-        var at: UInt64 = 0
-        while at < file.size, let data = try open.data(from: at) {
+        let openFile = try PositionedFile(path, O_RDONLY)
+        var offset: UInt64 = 0
+        while offset < file.size, let data = try openFile.data(from: offset) {
             let end = (min(data.upperBound, file.size) + regionBytes - 1) / regionBytes
             let begin = max(data.lowerBound / regionBytes, file.regions.last?.upperBound ?? 0)
             if begin < end {
@@ -157,7 +157,7 @@ struct SourceFile: Sendable {
                     file.regions.append(begin..<end)
                 }
             }
-            at = max(data.upperBound, end * regionBytes)
+            offset = max(data.upperBound, end * regionBytes)
         }
         return file
     }

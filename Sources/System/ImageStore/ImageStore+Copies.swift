@@ -11,17 +11,17 @@ extension ImageStore {
     ///
     /// Data that it shares with earlier generations is sent too, unless the receiver holds it already.
     ///
-    /// - Throws: `ImageStoreError` with code `unsuitable` for one that is not sealed.
+    /// - Throws: `ImageStoreError` with code `unsuitable` if the checkpoint is not encrypted.
     package func outgoing(
         _ job: JobID,
         _ generation: CheckpointGeneration,
         held: [CheckpointGeneration] = []
     ) async throws -> OutgoingImage {
-        let place = try place(job, generation)
+        let location = try location(job, generation)
         return try await WorkerThreads.run { _ in
-            try self.beginReading(place)
-            do { return try OutgoingImage(self, place, held: Set(held)) } catch {
-                self.endReading(place)
+            try self.beginReading(location)
+            do { return try OutgoingImage(self, location, held: Set(held)) } catch {
+                self.endReading(location)
                 throw error
             }
         }
@@ -37,11 +37,11 @@ extension ImageStore {
         sharing: Bool = true,
         spaceLimit: ByteCount? = nil
     ) async throws -> IncomingImage {
-        let place = try place(job, generation)
+        let location = try location(job, generation)
         return try await WorkerThreads.run { _ in
-            try self.beginChanging(place)
-            do { return try IncomingImage(self, place, sharing: sharing, spaceLimit: spaceLimit) } catch {
-                self.endChanging(place)
+            try self.beginWriting(location)
+            do { return try IncomingImage(self, location, sharing: sharing, spaceLimit: spaceLimit) } catch {
+                self.endWriting(location)
                 throw error
             }
         }
@@ -57,38 +57,38 @@ package final class OutgoingImage: Sendable {
     /// The total length of the data files, which are sent concatenated.
     package let dataLength: UInt64
     private let store: ImageStore
-    private let place: CheckpointLocation
+    private let location: CheckpointLocation
     private let data: [(file: PositionedFile, range: Range<UInt64>)]
 
-    fileprivate init(_ store: ImageStore, _ place: CheckpointLocation, held: Set<CheckpointGeneration>) throws {
-        let reader = try ImageReader(place, keychain: store.keychain, orOutline: true)
+    fileprivate init(_ store: ImageStore, _ location: CheckpointLocation, held: Set<CheckpointGeneration>) throws {
+        let reader = try ImageReader(location, keychain: store.keychain, orOutline: true)
         guard let seal = reader.seal else {
             throw ImageStoreError(
                 .unsuitable,
-                "Checkpoint \(place.generation) of job \(place.job) is not encrypted, so it stays on its node; "
+                "Checkpoint \(location.generation) of job \(location.job) is not encrypted, so it stays on its node; "
                     + "the next one will be."
             )
         }
-        guard !FileSystem.exists(place.damagePath) else {
-            throw ImageStoreError(.damaged, (try? FileSystem.readText(place.damagePath)) ?? "It was marked as damaged.")
+        guard !FileSystem.exists(location.damagePath) else {
+            throw ImageStoreError(.damaged, (try? FileSystem.readText(location.damagePath)) ?? "It was marked as damaged.")
         }
-        index = try FileSystem.read(place.indexPath, limit: 1 << 31)
+        index = try FileSystem.read(location.indexPath, limit: 1 << 31)
         var files: [(file: PositionedFile, range: Range<UInt64>)] = []
         var end: UInt64 = 0
         for source in reader.index.sources where !held.contains(source.generation) {
-            let file = try PositionedFile(place.dataPath(of: source.generation), O_RDONLY)
+            let file = try PositionedFile(location.dataPath(of: source.generation), O_RDONLY)
             files.append((file, end..<end + source.dataLength))
             end += source.dataLength
         }
-        files.append((try PositionedFile(place.dataPath, O_RDONLY), end..<end + reader.index.dataLength))
+        files.append((try PositionedFile(location.dataPath, O_RDONLY), end..<end + reader.index.dataLength))
         data = files
         dataLength = end + reader.index.dataLength
         self.store = store
-        self.place = place
+        self.location = location
         self.seal = seal
     }
 
-    deinit { store.endReading(place) }
+    deinit { store.endReading(location) }
 
     /// Reads up to `limit` bytes of the concatenated data files at `offset`; empty at the end.
     package func read(from offset: UInt64, limit: Int) async throws -> [UInt8] {
@@ -116,14 +116,14 @@ package final class IncomingImage: Sendable {
         var dataLength: UInt64 { parts.last?.range.upperBound ?? 0 }
         var reusedBytes: UInt64 = 0
         /// The bytes of the checkpoint's own data that arrived before the index.
-        var early: UInt64 = 0
+        var bytesBeforeIndex: UInt64 = 0
         var kept: UInt64 = 0
-        /// This copy's share of `ImageStore.arriving`.
-        var counted: UInt64 = 0
-        var isOver = false
+        /// This copy's share of `ImageStore.incomingBytes`.
+        var reservedBytes: UInt64 = 0
+        var isFinished = false
     }
     private let store: ImageStore
-    private let place: CheckpointLocation
+    private let location: CheckpointLocation
     private let spaceLimit: ByteCount?
     private let data: PositionedFile
     private let state = Mutex(State())
@@ -134,61 +134,60 @@ package final class IncomingImage: Sendable {
     /// The generations whose data is already on this node.
     package let held: [CheckpointGeneration]
 
-    fileprivate init(_ store: ImageStore, _ place: CheckpointLocation, sharing: Bool, spaceLimit: ByteCount?) throws {
+    fileprivate init(_ store: ImageStore, _ location: CheckpointLocation, sharing: Bool, spaceLimit: ByteCount?) throws {
         self.store = store
-        self.place = place
+        self.location = location
         self.spaceLimit = spaceLimit
-        guard !FileSystem.exists(place.path) else {
+        guard !FileSystem.exists(location.path) else {
             throw ImageStoreError(
                 .alreadyExists,
-                "Job \(place.job) already has a checkpoint \(place.generation); generations are never written twice."
+                "Job \(location.job) already has a checkpoint \(location.generation); generations are never written twice."
             )
         }
         do {
-            try FileSystem.removeAll(place.partialPath)
-            try store.makeFolders(for: place)
-            data = try PositionedFile("\(place.partialPath)/data", O_RDWR | O_CREAT | O_EXCL)
+            try FileSystem.removeAll(location.partialPath)
+            try store.makeFolders(for: location)
+            data = try PositionedFile("\(location.partialPath)/data", O_RDWR | O_CREAT | O_EXCL)
             try data.setMode(0o600)
-            held = sharing ? try store.linkKnownData(to: place) : []
+            held = sharing ? try store.linkKnownData(to: location) : []
         } catch {
-            store.discardPartial(place)
+            store.discardPartial(location)
             guard let error = error as? SystemError else { throw error }
-            throw ImageStoreError.system(error, doing: Self.task(place))
+            throw ImageStoreError.system(error, doing: Self.failureContext(location))
         }
     }
 
     deinit { end() }
 
-    private static func task(_ place: CheckpointLocation) -> String {
-        "The copy of checkpoint \(place.generation) of job \(place.job) was not stored"
+    private static func failureContext(_ location: CheckpointLocation) -> String {
+        "The copy of checkpoint \(location.generation) of job \(location.job) was not stored"
     }
 
     /// Verifies the index against the catalog's digest, checks the free space, and returns the length of the data.
     ///
-    /// - Throws: `ImageStoreError`: `damaged` when whoever sent it has another one, `noSpace` when the disk is too
-    ///   full.
+    /// - Throws: `ImageStoreError`: `damaged` if the index does not match, `noSpace` if the disk is too full.
     package func begin(index bytes: [UInt8], seal: ImageSeal) async throws -> UInt64 {
         try await WorkerThreads.run { [self] _ in
             guard try CheckpointEncryption.digest(of: bytes) == seal.digest else {
-                throw ImageStoreError.damaged(place, "its index is not the one that the catalog knows")
+                throw ImageStoreError.damaged(location, "its index does not match the digest in the catalog")
             }
-            let opened = try CheckpointEncryption.open(index: bytes, of: place, keychain: store.keychain, orOutline: true)
+            let opened = try CheckpointEncryption.open(index: bytes, of: location, keychain: store.keychain, orOutline: true)
             let index: ImageIndex
             do throws(ImageIndexError) { index = try ImageIndex.decode(opened.index.span) } catch {
-                throw ImageStoreError.undecodable(place, error)
+                throw ImageStoreError.undecodable(location, error)
             }
-            guard index.job == place.job, index.generation == place.generation else {
+            guard index.job == location.job, index.generation == location.generation else {
                 throw ImageStoreError.damaged(
-                    place,
+                    location,
                     "its index belongs to checkpoint \(index.generation) of job \(index.job)"
                 )
             }
-            guard state.withLock({ $0.early }) <= index.dataLength else {
-                throw ImageStoreError.damaged(place, "more data came before its index than that says")
+            guard state.withLock({ $0.bytesBeforeIndex }) <= index.dataLength else {
+                throw ImageStoreError.damaged(location, "the data received before its index is longer than the index states")
             }
             let needed = Set(index.sources.map(\.generation))
             for generation in held where !needed.contains(generation) {
-                try FileSystem.removeAll(place.partial.dataPath(of: generation))
+                try FileSystem.removeAll(location.partial.dataPath(of: generation))
             }
             var parts: [(file: PositionedFile, range: Range<UInt64>)] = []
             var end: UInt64 = 0
@@ -196,7 +195,7 @@ package final class IncomingImage: Sendable {
             try checkSpace(for: missing.reduce(index.dataLength) { $0 + $1.dataLength })
             for source in missing {
                 // An existing part is kept, because every node sends identical bytes.
-                let file = try PositionedFile(place.partial.dataPath(of: source.generation), O_RDWR | O_CREAT)
+                let file = try PositionedFile(location.partial.dataPath(of: source.generation), O_RDWR | O_CREAT)
                 try file.setMode(0o600)
                 parts.append((file, end..<end + source.dataLength))
                 end += source.dataLength
@@ -209,9 +208,9 @@ package final class IncomingImage: Sendable {
                 state.reusedBytes = reusedBytes
                 // Missing data of earlier generations is sent first, so the early bytes are a prefix only if there is
                 // none.
-                state.kept = missing.isEmpty ? state.early : 0
-                store.arriving.withLock { $0 = $0 - state.counted + end + index.dataLength }
-                state.counted = end + index.dataLength
+                state.kept = missing.isEmpty ? state.bytesBeforeIndex : 0
+                store.incomingBytes.withLock { $0 = $0 - state.reservedBytes + end + index.dataLength }
+                state.reservedBytes = end + index.dataLength
             }
             return end + index.dataLength
         }
@@ -223,7 +222,7 @@ package final class IncomingImage: Sendable {
         guard available < needed + store.configuration.reserve else { return }
         throw ImageStoreError(
             .noSpace,
-            "A copy of checkpoint \(place.generation) of job \(place.job) needs \(needed) in \(store.folder), "
+            "A copy of checkpoint \(location.generation) of job \(location.job) needs \(needed) in \(store.folder), "
                 + "but \(available) are free and \(store.configuration.reserve) of them are reserved."
         )
     }
@@ -234,85 +233,84 @@ package final class IncomingImage: Sendable {
     package func write(_ bytes: [UInt8], at offset: UInt64) async throws {
         try await WorkerThreads.run { [self] _ in
             let (hasBegun, parts, length) = state.withLock { ($0.index != nil, $0.parts, $0.dataLength) }
-            guard hasBegun else { return try writeEarly(bytes, at: offset) }
+            guard hasBegun else { return try writeBeforeIndex(bytes, at: offset) }
             guard offset <= length, UInt64(bytes.count) <= length - offset else {
-                throw ImageStoreError.damaged(place, "more data came than its index says")
+                throw ImageStoreError.damaged(location, "the received data is longer than its index states")
             }
             do {
                 for (file, range) in parts {
-                    let here = range.clamped(to: offset..<offset + UInt64(bytes.count))
-                    guard !here.isEmpty else { continue }
-                    let piece = Int(here.lowerBound - offset)..<Int(here.upperBound - offset)
+                    let overlap = range.clamped(to: offset..<offset + UInt64(bytes.count))
+                    guard !overlap.isEmpty else { continue }
+                    let piece = Int(overlap.lowerBound - offset)..<Int(overlap.upperBound - offset)
                     try unsafe bytes.withUnsafeBytes {
                         try unsafe file.write(
                             UnsafeRawBufferPointer(rebasing: $0[piece]),
-                            at: here.lowerBound - range.lowerBound
+                            at: overlap.lowerBound - range.lowerBound
                         )
                     }
                 }
             } catch let error as SystemError {
-                throw ImageStoreError.system(error, doing: Self.task(place))
+                throw ImageStoreError.system(error, doing: Self.failureContext(location))
             }
         }
     }
 
     /// Charges bytes that arrive before the index against the space limit.
-    private func count(_ byteCount: Int) throws {
-        let fits = store.arriving.withLock { arriving in
-            if let spaceLimit, arriving + UInt64(byteCount) > UInt64(clamping: spaceLimit.rawValue) { return false }
-            arriving += UInt64(byteCount)
+    private func reserveSpace(_ byteCount: Int) throws {
+        let fits = store.incomingBytes.withLock { incomingBytes in
+            if let spaceLimit, incomingBytes + UInt64(byteCount) > UInt64(clamping: spaceLimit.rawValue) { return false }
+            incomingBytes += UInt64(byteCount)
             return true
         }
         guard fits else {
             throw ImageStoreError(
                 .noSpace,
-                "The streamed copy of checkpoint \(place.generation) of job \(place.job) exceeds the "
+                "The streamed copy of checkpoint \(location.generation) of job \(location.job) exceeds the "
                     + "\(spaceLimit ?? .zero) that is left for copies."
             )
         }
-        state.withLock { $0.counted += UInt64(byteCount) }
+        state.withLock { $0.reservedBytes += UInt64(byteCount) }
     }
 
-    private func writeEarly(_ bytes: [UInt8], at offset: UInt64) throws {
-        guard state.withLock({ $0.early }) == offset else {
-            throw ImageStoreError.damaged(place, "data came out of order before its index")
+    private func writeBeforeIndex(_ bytes: [UInt8], at offset: UInt64) throws {
+        guard state.withLock({ $0.bytesBeforeIndex }) == offset else {
+            throw ImageStoreError.damaged(location, "data came out of order before its index")
         }
         // The total length is unknown, so check the space for each write.
         try checkSpace(for: UInt64(bytes.count))
-        try count(bytes.count)
+        try reserveSpace(bytes.count)
         do { try unsafe bytes.withUnsafeBytes { try unsafe data.write($0, at: offset) } } catch let error as SystemError
         {
-            throw ImageStoreError.system(error, doing: Self.task(place))
+            throw ImageStoreError.system(error, doing: Self.failureContext(location))
         }
-        state.withLock { $0.early += UInt64(bytes.count) }
+        state.withLock { $0.bytesBeforeIndex += UInt64(bytes.count) }
     }
 
     /// Verifies every region, flushes the copy, and publishes it.
     ///
-    /// - Throws: `ImageStoreError` with code `damaged` when some byte is not as it was sealed; then the bytes are of no
-    ///   use.
+    /// - Throws: `ImageStoreError` with code `damaged` if the received data is corrupt.
     package func finish() async throws -> CheckpointRecord {
         try await WorkerThreads.run { [self] cancellation in
             guard let index = state.withLock({ $0.index }) else {
                 throw ImageStoreError(.unsuitable, "The copy's index has not arrived.")
             }
             do {
-                let file = try PositionedFile("\(place.partialPath)/index", O_WRONLY | O_CREAT | O_TRUNC)
+                let file = try PositionedFile("\(location.partialPath)/index", O_WRONLY | O_CREAT | O_TRUNC)
                 try file.setMode(0o600)
                 try unsafe index.withUnsafeBytes { try unsafe file.write($0, at: 0) }
-                let reader = try ImageReader(place.partial, keychain: store.keychain, orOutline: true)
+                let reader = try ImageReader(location.partial, keychain: store.keychain, orOutline: true)
                 try reader.decodeAll(into: nil, configuration: store.configuration, cancellation: cancellation)
                 for (part, _) in state.withLock({ $0.parts }) { try part.synchronize() }
                 try file.synchronize()
                 try FileSystem.synchronizeFolder(of: file.path)
-                try store.publish(place)
+                try store.publish(location)
                 end()
                 var record = CheckpointRecord(reader.index)
                 record.storedBytes = record.storedBytes + .bytes(Int64(index.count))
                 record.seal = reader.seal
                 return record
             } catch let error as SystemError {
-                throw ImageStoreError.system(error, doing: Self.task(place))
+                throw ImageStoreError.system(error, doing: Self.failureContext(location))
             }
         }
     }
@@ -321,14 +319,14 @@ package final class IncomingImage: Sendable {
     private func end() {
         let wasOpen = state.withLock { state in
             defer {
-                state.isOver = true
-                state.counted = 0
+                state.isFinished = true
+                state.reservedBytes = 0
             }
-            store.arriving.withLock { $0 -= state.counted }
-            return !state.isOver
+            store.incomingBytes.withLock { $0 -= state.reservedBytes }
+            return !state.isFinished
         }
         guard wasOpen else { return }
-        store.discardPartial(place)
-        store.endChanging(place)
+        store.discardPartial(location)
+        store.endWriting(location)
     }
 }

@@ -15,13 +15,13 @@ extension ImageStore {
         description: [UInt8],
         document: [UInt8]
     ) async throws -> ExportedImage {
-        let place = try place(job, generation)
+        let location = try location(job, generation)
         return try await WorkerThreads.run { _ in
-            try self.beginReading(place)
+            try self.beginReading(location)
             do {
-                return try ExportedImage(self, place, description: description, document: document)
+                return try ExportedImage(self, location, description: description, document: document)
             } catch {
-                self.endReading(place)
+                self.endReading(location)
                 throw error
             }
         }
@@ -32,11 +32,11 @@ extension ImageStore {
 package final class ExportedImage: Sendable {
     private struct State {
         var pending: [UInt8] = []
-        var stage = 0
+        var entryIndex = 0
         var pieces: ArraySlice<Piece>
         var index: ImageIndex
         /// Maps each stored extent to its location in the tar's data file; the checksum is set when it is read.
-        var places: [StoredExtent: StoredExtent]
+        var relocations: [StoredExtent: StoredExtent]
         var hasBegunData = false
         var digest: RunningDigest
         var sums = ""
@@ -54,7 +54,7 @@ package final class ExportedImage: Sendable {
     private let description: [UInt8]
     private let document: [UInt8]
     private let store: ImageStore
-    private let place: CheckpointLocation
+    private let location: CheckpointLocation
     private let reader: ImageReader
     private let dataLength: UInt64
     private let indexLength: UInt64
@@ -65,24 +65,24 @@ package final class ExportedImage: Sendable {
 
     fileprivate init(
         _ store: ImageStore,
-        _ place: CheckpointLocation,
+        _ location: CheckpointLocation,
         description: [UInt8],
         document: [UInt8]
     ) throws {
-        let reader = try ImageReader(place, keychain: store.keychain)
+        let reader = try ImageReader(location, keychain: store.keychain)
         var pieces: [Piece] = []
-        var places: [StoredExtent: StoredExtent] = [:]
+        var relocations: [StoredExtent: StoredExtent] = [:]
         var index = reader.index
         var length = UInt64(DataFileHeader.length)
         let sealBytes = index.isSealed ? UInt32(ImageIndex.sealBytes) : 0
         for file in index.files.indices {
             for region in index.files[file].regions.indices {
-                for extent in index.files[file].regions[region].extents where places[extent] == nil {
+                for extent in index.files[file].regions[region].extents where relocations[extent] == nil {
                     var new = extent
                     new.source = 0
                     new.offset = length
                     new.length = extent.length - sealBytes
-                    places[extent] = new
+                    relocations[extent] = new
                     pieces.append(Piece(extent: extent, file: file, region: region))
                     length += UInt64(new.length)
                 }
@@ -91,10 +91,10 @@ package final class ExportedImage: Sendable {
         index.isSealed = false
         index.dataLength = length
         dataLength = length
-        indexLength = UInt64(Self.selfContained(index, places).encoded().count)
+        indexLength = UInt64(Self.selfContained(index, relocations).encoded().count)
         modified = UInt64(max(0, reader.index.taken.seconds))
         self.store = store
-        self.place = place
+        self.location = location
         self.reader = reader
         self.description = description
         self.document = document
@@ -102,7 +102,7 @@ package final class ExportedImage: Sendable {
             State(
                 pieces: pieces[...],
                 index: index,
-                places: places,
+                relocations: relocations,
                 digest: try RunningDigest(),
                 buffers: try reader.makeBuffers()
             )
@@ -115,15 +115,15 @@ package final class ExportedImage: Sendable {
         byteCount = total
     }
 
-    deinit { store.endReading(place) }
+    deinit { store.endReading(location) }
 
     /// Returns the next 256 KiB or less of the tar; empty at the end.
     ///
-    /// - Throws: `ImageStoreError` with code `damaged` when a region is not what was written.
+    /// - Throws: `ImageStoreError` with code `damaged` if a region is corrupt.
     package func next() async throws -> [UInt8] {
         try await WorkerThreads.run { [self] cancellation in
             try state.withLock { state in
-                while state.pending.count < Self.pieceBytes, state.stage <= ArchiveEntry.allCases.count {
+                while state.pending.count < Self.pieceBytes, state.entryIndex <= ArchiveEntry.allCases.count {
                     try cancellation.check()
                     try advance(&state)
                 }
@@ -135,17 +135,17 @@ package final class ExportedImage: Sendable {
     }
 
     private func advance(_ state: inout State) throws {
-        guard state.stage < ArchiveEntry.allCases.count else {
+        guard state.entryIndex < ArchiveEntry.allCases.count else {
             state.pending += TarHeader.end
-            state.stage += 1
+            state.entryIndex += 1
             return
         }
-        let entry = ArchiveEntry.allCases[state.stage]
+        let entry = ArchiveEntry.allCases[state.entryIndex]
         switch entry {
         case .description: try add(entry, description, &state)
         case .job: try add(entry, document, &state)
         case .data: try addData(&state)
-        case .index: try add(entry, Self.selfContained(state.index, state.places).encoded(), &state)
+        case .index: try add(entry, Self.selfContained(state.index, state.relocations).encoded(), &state)
         case .sums: try add(entry, Array(state.sums.utf8), &state)
         }
     }
@@ -161,23 +161,23 @@ package final class ExportedImage: Sendable {
         if !state.hasBegunData {
             state.hasBegunData = true
             state.pending += header(.data, dataLength)
-            let own = DataFileHeader(of: state.index).encoded()
-            state.digest.update(own)
-            state.pending += own
+            let dataHeader = DataFileHeader(of: state.index).encoded()
+            state.digest.update(dataHeader)
+            state.pending += dataHeader
         }
         guard let next = state.pieces.popFirst() else { return try end(.data, size: dataLength, &state) }
         let region = (next.region, reader.index.files[next.file])
         let packed = unsafe Array(try reader.packed(next.extent, of: region, with: state.buffers))
         state.digest.update(packed)
         state.pending += packed
-        state.places[next.extent]?.checksum = XXHash64.hash(packed.span)
+        state.relocations[next.extent]?.checksum = XXHash64.hash(packed.span)
     }
 
     /// Rewrites an index so that it refers only to the tar's own data file.
-    private static func selfContained(_ index: ImageIndex, _ places: [StoredExtent: StoredExtent]) -> ImageIndex {
+    private static func selfContained(_ index: ImageIndex, _ relocations: [StoredExtent: StoredExtent]) -> ImageIndex {
         var index = index
         for file in index.files.indices {
-            index.files[file].regions = index.files[file].regions.map { $0.relocated { places[$0] } ?? $0 }
+            index.files[file].regions = index.files[file].regions.map { $0.relocated { relocations[$0] } ?? $0 }
         }
         index.sources = []
         return index
@@ -191,6 +191,6 @@ package final class ExportedImage: Sendable {
         state.pending += [UInt8](repeating: 0, count: TarHeader.padding(after: size))
         state.sums += "\(state.digest.text())  \(entry.rawValue)\n"
         state.digest = try RunningDigest()
-        state.stage += 1
+        state.entryIndex += 1
     }
 }

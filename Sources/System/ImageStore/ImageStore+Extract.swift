@@ -12,10 +12,10 @@ extension ImageStore {
         _ generation: CheckpointGeneration,
         bytesPerSecond: Int64 = 0
     ) async throws -> ImageIndex {
-        let place = try place(job, generation)
+        let location = try location(job, generation)
         return try await WorkerThreads.run { cancellation in
-            try self.reading(place) {
-                let reader = try ImageReader(place, keychain: self.keychain, orOutline: true)
+            try self.withReadLock(location) {
+                let reader = try ImageReader(location, keychain: self.keychain, orOutline: true)
                 var configuration = self.configuration
                 if bytesPerSecond > 0 { configuration.workerThreads = 1 }
                 try reader.decodeAll(
@@ -38,11 +38,11 @@ extension ImageStore {
         bytesPerSecond: Int64 = 0,
         progress: @escaping @Sendable (VerificationProgress) -> Void = { _ in }
     ) async throws -> ImageVerification {
-        let place = try place(job, generation)
+        let location = try location(job, generation)
         return try await WorkerThreads.run { cancellation in
-            try self.reading(place) {
+            try self.withReadLock(location) {
                 do {
-                    let reader = try ImageReader(place, keychain: self.keychain, orOutline: true)
+                    let reader = try ImageReader(location, keychain: self.keychain, orOutline: true)
                     var configuration = self.configuration
                     if bytesPerSecond > 0 { configuration.workerThreads = 1 }
                     return try reader.examine(
@@ -70,10 +70,10 @@ extension ImageStore {
         to imagesFolder: String,
         layerArchive: String?
     ) async throws -> ImageIndex {
-        let place = try place(job, generation)
+        let location = try location(job, generation)
         return try await WorkerThreads.run { cancellation in
-            try self.reading(place) {
-                let reader = try ImageReader(place, keychain: self.keychain)
+            try self.withReadLock(location) {
+                let reader = try ImageReader(location, keychain: self.keychain)
                 let target = try ExtractionTarget(reader.index, imagesFolder: imagesFolder, layerArchive: layerArchive)
                 try target.fill(from: reader, configuration: self.configuration, cancellation: cancellation)
                 return reader.index

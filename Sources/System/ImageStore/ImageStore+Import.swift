@@ -19,10 +19,10 @@ extension ImageStore {
 package final class ArchivedImage: Sendable {
     private struct State {
         /// The partial header block, or the partial content of a small file.
-        var gathered: [UInt8] = []
+        var buffer: [UInt8] = []
         var entry: ArchiveEntry?
         /// The remaining bytes of the current file.
-        var rest: UInt64 = 0
+        var remainingBytes: UInt64 = 0
         var padding = 0
         var size: UInt64 = 0
         var expected = ArchiveEntry.allCases[...]
@@ -55,7 +55,7 @@ package final class ArchivedImage: Sendable {
 
     deinit { bestEffort("remove a spooled archive") { try FileSystem.removeAll(spool) } }
 
-    private static func refuse(_ what: String) -> ImageStoreError {
+    private static func invalidArchive(_ what: String) -> ImageStoreError {
         ImageStoreError(.damaged, "This is not a checkpoint that can be imported: \(what).")
     }
 
@@ -63,62 +63,62 @@ package final class ArchivedImage: Sendable {
 
     /// Takes the next bytes.
     ///
-    /// - Throws: `ImageStoreError`: `damaged` for what is not such a tar, `noSpace` when the disk is too full.
+    /// - Throws: `ImageStoreError`: `damaged` for an invalid archive, `noSpace` if the disk is too full.
     package func write(_ bytes: [UInt8]) async throws {
         try await WorkerThreads.run { [self] _ in
             try state.withLock { state in
                 var rest = bytes[...]
-                while !rest.isEmpty { try take(&rest, &state) }
+                while !rest.isEmpty { try parse(&rest, &state) }
             }
         }
     }
 
-    private func take(_ bytes: inout ArraySlice<UInt8>, _ state: inout State) throws {
-        if state.rest > 0 {
-            let piece = Array(bytes.prefix(Int(min(state.rest, UInt64(bytes.count)))))
+    private func parse(_ bytes: inout ArraySlice<UInt8>, _ state: inout State) throws {
+        if state.remainingBytes > 0 {
+            let piece = Array(bytes.prefix(Int(min(state.remainingBytes, UInt64(bytes.count)))))
             bytes = bytes.dropFirst(piece.count)
-            state.rest -= UInt64(piece.count)
-            try takeContent(piece, &state)
-            if state.rest == 0 { try endFile(&state) }
+            state.remainingBytes -= UInt64(piece.count)
+            try appendContent(piece, &state)
+            if state.remainingBytes == 0 { try endFile(&state) }
         } else if state.padding > 0 {
             let count = min(state.padding, bytes.count)
             bytes = bytes.dropFirst(count)
             state.padding -= count
         } else {
-            let piece = bytes.prefix(TarHeader.blockBytes - state.gathered.count)
+            let piece = bytes.prefix(TarHeader.blockBytes - state.buffer.count)
             bytes = bytes.dropFirst(piece.count)
-            state.gathered += piece
-            guard state.gathered.count == TarHeader.blockBytes else { return }
-            let block = state.gathered
-            state.gathered = []
+            state.buffer += piece
+            guard state.buffer.count == TarHeader.blockBytes else { return }
+            let block = state.buffer
+            state.buffer = []
             try beginFile(block, &state)
         }
     }
 
     private func beginFile(_ block: [UInt8], _ state: inout State) throws {
         let header: TarHeader?
-        do throws(TarError) { header = try TarHeader.decode(block) } catch { throw Self.refuse(error.description) }
+        do throws(TarError) { header = try TarHeader.decode(block) } catch { throw Self.invalidArchive(error.description) }
         guard let header else {
             state.zeroBlocks += 1
             return
         }
         guard state.zeroBlocks == 0, let next = state.expected.first else {
-            throw Self.refuse("'\(header.name)' follows where it should end")
+            throw Self.invalidArchive("'\(header.name)' follows the end of the archive")
         }
         guard header.name == next.rawValue else {
-            throw Self.refuse(
+            throw Self.invalidArchive(
                 next == .description
                     ? "it begins with '\(header.name)' and not with '\(next.rawValue)', so 'godwit checkpoint export' did not write it"
-                    : "'\(header.name)' stands where '\(next.rawValue)' should"
+                    : "it has '\(header.name)' where '\(next.rawValue)' was expected"
             )
         }
         if let limit = next.byteLimit, header.size > limit {
-            throw Self.refuse("its '\(header.name)' has \(header.size) bytes, and at most \(limit) are taken")
+            throw Self.invalidArchive("its '\(header.name)' has \(header.size) bytes, and at most \(limit) are allowed")
         }
         if next == .data { try checkSpace(for: header.size) }
         state.expected.removeFirst()
         state.entry = next
-        state.rest = header.size
+        state.remainingBytes = header.size
         state.size = header.size
         if header.size == 0 { try endFile(&state) }
     }
@@ -134,10 +134,10 @@ package final class ArchivedImage: Sendable {
         )
     }
 
-    private func takeContent(_ piece: [UInt8], _ state: inout State) throws {
+    private func appendContent(_ piece: [UInt8], _ state: inout State) throws {
         state.digest.update(piece)
         guard state.entry == .data else {
-            state.gathered += piece
+            state.buffer += piece
             return
         }
         do { try unsafe piece.withUnsafeBytes { try unsafe data.write($0, at: state.written) } } catch let error
@@ -150,8 +150,8 @@ package final class ArchivedImage: Sendable {
         guard let entry = state.entry else { return }
         state.sums[entry] = state.digest.text()
         state.digest = try RunningDigest()
-        state.files[entry] = state.gathered
-        state.gathered = []
+        state.files[entry] = state.buffer
+        state.buffer = []
         state.entry = nil
         state.padding = TarHeader.padding(after: state.size)
     }
@@ -185,15 +185,15 @@ package final class ArchivedImage: Sendable {
                     let encoded = state.files[.index]
                 else {
                     let missing = state.entry ?? state.expected.first ?? .sums
-                    throw Self.refuse("it ends before its '\(missing.rawValue)' does, so it was cut off")
+                    throw Self.invalidArchive("it ends before its '\(missing.rawValue)' does, so it was cut off")
                 }
-                try checkSums(String(decoding: sums, as: UTF8.self), state)
+                try verifyChecksums(String(decoding: sums, as: UTF8.self), state)
                 let index: ImageIndex
                 do throws(ImageIndexError) { index = try ImageIndex.decode(encoded.span) } catch {
-                    throw Self.refuse("\(error)")
+                    throw Self.invalidArchive("\(error)")
                 }
                 guard !index.isSealed, index.sources.isEmpty, index.dataLength == state.written else {
-                    throw Self.refuse("its index and its data do not belong together")
+                    throw Self.invalidArchive("its index and its data do not belong together")
                 }
                 let file = try PositionedFile("\(spool)/index", O_WRONLY | O_CREAT | O_TRUNC)
                 try unsafe encoded.withUnsafeBytes { try unsafe file.write($0, at: 0) }
@@ -203,13 +203,13 @@ package final class ArchivedImage: Sendable {
         }
     }
 
-    private func checkSums(_ text: String, _ state: State) throws {
+    private func verifyChecksums(_ text: String, _ state: State) throws {
         let lines = text.split(separator: "\n").map { $0.split(separator: " ", maxSplits: 1) }
         for entry in ArchiveEntry.allCases.dropLast() {
             let line = lines.first { $0.count == 2 && $0[1].drop { $0 == " " || $0 == "*" } == entry.rawValue }
-            guard let line else { throw Self.refuse("its checksums have none of '\(entry.rawValue)'") }
+            guard let line else { throw Self.invalidArchive("it has no checksum for '\(entry.rawValue)'") }
             guard state.sums[entry] == String(line[0]) else {
-                throw Self.refuse("its '\(entry.rawValue)' does not have the checksum that was written with it")
+                throw Self.invalidArchive("its '\(entry.rawValue)' does not match its checksum")
             }
         }
     }
@@ -220,27 +220,27 @@ package final class ArchivedImage: Sendable {
         _ generation: CheckpointGeneration,
         incarnation: Incarnation
     ) async throws -> CheckpointRecord {
-        let place = try store.place(job, generation)
+        let location = try store.location(job, generation)
         return try await WorkerThreads.run { [self] cancellation in
             guard let index = state.withLock({ $0.index }) else {
                 throw ImageStoreError(.unsuitable, "The archive is incomplete.")
             }
-            return try store.changing(place) {
-                guard !FileSystem.exists(place.path) else {
+            return try store.withWriteLock(location) {
+                guard !FileSystem.exists(location.path) else {
                     throw ImageStoreError(
                         .alreadyExists,
                         "Job \(job) already has a checkpoint \(generation); generations are never written twice."
                     )
                 }
                 do {
-                    try FileSystem.removeAll(place.partialPath)
-                    try store.makeFolders(for: place)
-                    let record = try rewrite(index, to: place, incarnation: incarnation, cancellation)
-                    try store.publish(place)
+                    try FileSystem.removeAll(location.partialPath)
+                    try store.makeFolders(for: location)
+                    let record = try rewrite(index, to: location, incarnation: incarnation, cancellation)
+                    try store.publish(location)
                     return record
                 } catch {
-                    bestEffort("remove a failed import", of: job) { try FileSystem.removeAll(place.path) }
-                    store.discardPartial(place)
+                    bestEffort("remove a failed import", of: job) { try FileSystem.removeAll(location.path) }
+                    store.discardPartial(location)
                     guard let error = error as? SystemError else { throw error }
                     throw ImageStoreError.system(error, doing: "The checkpoint was not imported")
                 }
@@ -250,7 +250,7 @@ package final class ArchivedImage: Sendable {
 
     private func rewrite(
         _ old: ImageIndex,
-        to place: CheckpointLocation,
+        to location: CheckpointLocation,
         incarnation: Incarnation,
         _ cancellation: CancellationFlag
     ) throws -> CheckpointRecord {
@@ -259,25 +259,25 @@ package final class ArchivedImage: Sendable {
         do { reader = try ImageReader(origin, keychain: store.keychain) } catch let error as ImageStoreError
             where error.code == .damaged
         {
-            throw Self.refuse("its data and its index are not of the same checkpoint")
+            throw Self.invalidArchive("its data and its index belong to different checkpoints")
         }
-        let sealing = try store.keychain.newest(for: place.job).map { try CheckpointEncryption($0) }
-        let cipher = try sealing?.cipher()
+        let encryption = try store.keychain.newest(for: location.job).map { try CheckpointEncryption($0) }
+        let cipher = try encryption?.cipher()
         let buffers = try reader.makeBuffers()
         var index = old
-        index.job = place.job
-        index.generation = place.generation
+        index.job = location.job
+        index.generation = location.generation
         index.incarnation = incarnation
-        index.isSealed = sealing != nil
-        let file = try PositionedFile("\(place.partialPath)/data", O_RDWR | O_CREAT | O_EXCL)
+        index.isSealed = encryption != nil
+        let file = try PositionedFile("\(location.partialPath)/data", O_RDWR | O_CREAT | O_EXCL)
         try file.setMode(0o600)
         let header = DataFileHeader(of: index).encoded()
         try unsafe header.withUnsafeBytes { try unsafe file.write($0, at: 0) }
         var offset = UInt64(header.count)
-        var places: [StoredExtent: StoredExtent] = [:]
+        var relocations: [StoredExtent: StoredExtent] = [:]
         for number in old.files.indices {
             for region in old.files[number].regions.indices {
-                for extent in old.files[number].regions[region].extents where places[extent] == nil {
+                for extent in old.files[number].regions[region].extents where relocations[extent] == nil {
                     try cancellation.check()
                     var bytes: [UInt8]
                     do {
@@ -285,7 +285,7 @@ package final class ArchivedImage: Sendable {
                         _ = unsafe try reader.content(of: extent, in: (region, old.files[number]), with: buffers)
                         bytes = unsafe Array(try reader.packed(extent, of: (region, old.files[number]), with: buffers))
                     } catch let error as ImageStoreError where error.code == .damaged {
-                        throw Self.refuse("region \(region) of \(old.files[number].name) in it is damaged")
+                        throw Self.invalidArchive("region \(region) of \(old.files[number].name) in it is damaged")
                     }
                     if let cipher {
                         bytes += [UInt8](repeating: 0, count: ImageIndex.sealBytes)
@@ -298,23 +298,23 @@ package final class ArchivedImage: Sendable {
                     new.offset = offset
                     new.length = UInt32(bytes.count)
                     new.checksum = XXHash64.hash(bytes.span)
-                    places[extent] = new
+                    relocations[extent] = new
                     offset += UInt64(bytes.count)
                 }
                 index.files[number].regions[region] =
-                    old.files[number].regions[region].relocated { places[$0] } ?? old.files[number].regions[region]
+                    old.files[number].regions[region].relocated { relocations[$0] } ?? old.files[number].regions[region]
             }
         }
         index.dataLength = offset
         try file.synchronize()
-        let encoded = try sealing?.sealed(index: index) ?? index.encoded()
-        let indexFile = try PositionedFile("\(place.partialPath)/index", O_WRONLY | O_CREAT | O_EXCL)
+        let encoded = try encryption?.encrypted(index: index) ?? index.encoded()
+        let indexFile = try PositionedFile("\(location.partialPath)/index", O_WRONLY | O_CREAT | O_EXCL)
         try indexFile.setMode(0o600)
         try unsafe encoded.withUnsafeBytes { try unsafe indexFile.write($0, at: 0) }
         try indexFile.synchronize()
         try FileSystem.synchronizeFolder(of: indexFile.path)
         var record = CheckpointRecord(index)
-        record.seal = try sealing.map { ImageSeal(key: $0.key, digest: try CheckpointEncryption.digest(of: encoded)) }
+        record.seal = try encryption.map { ImageSeal(key: $0.key, digest: try CheckpointEncryption.digest(of: encoded)) }
         record.storedBytes = record.storedBytes + .bytes(Int64(encoded.count))
         return record
     }

@@ -19,14 +19,14 @@ extension ImageStore {
         sharing: Bool = false,
         onGrowing: @escaping @Sendable () -> Void = {}
     ) async throws -> CheckpointRecord {
-        let place = try place(source.job, source.generation)
+        let location = try location(source.job, source.generation)
         let began = ContinuousClock.now
         return try await WorkerThreads.run { cancellation in
-            try self.changing(place) {
-                try self.storeNow(
+            try self.withWriteLock(location) {
+                try self.storeBlocking(
                     source,
                     sharing: sharing,
-                    at: place,
+                    at: location,
                     began: began,
                     cancellation: cancellation,
                     onGrowing: onGrowing
@@ -35,55 +35,55 @@ extension ImageStore {
         }
     }
 
-    private func storeNow(
+    private func storeBlocking(
         _ source: ImageSource,
         sharing: Bool,
-        at place: CheckpointLocation,
+        at location: CheckpointLocation,
         began: ContinuousClock.Instant,
         cancellation: CancellationFlag,
         onGrowing: () -> Void
     ) throws -> CheckpointRecord {
-        guard !FileSystem.exists(place.path) else {
+        guard !FileSystem.exists(location.path) else {
             throw ImageStoreError(
                 .alreadyExists,
-                "Job \(place.job) already has a checkpoint \(place.generation); generations are never written twice."
+                "Job \(location.job) already has a checkpoint \(location.generation); generations are never written twice."
             )
         }
         let files = try SourceFile.scan(source)
         try checkSpace(for: files, job: source.job)
-        try FileSystem.removeAll(place.partialPath)
+        try FileSystem.removeAll(location.partialPath)
         do {
-            try makeFolders(for: place)
+            try makeFolders(for: location)
             try observer?(.partialCreated)
-            let base = sharing ? try sharedBase(of: source, files, for: place) : nil
-            let writer = try ImageWriter(store: self, source: source, place: place, files: files, base: base)
+            let base = sharing ? try sharedBase(of: source, files, for: location) : nil
+            let writer = try ImageWriter(store: self, source: source, location: location, files: files, base: base)
             if let image = writer.growing {
-                growing.withLock { $0[place] = image }
+                growing.withLock { $0[location] = image }
                 onGrowing()
             }
             let record = try writer.write(began: began, cancellation: cancellation)
-            try publish(place)
-            endGrowing(place, isWhole: true)
+            try publish(location)
+            endGrowing(location, isComplete: true)
             return record
         } catch {
-            endGrowing(place, isWhole: false)
+            endGrowing(location, isComplete: false)
             // A cleanup error must not hide the original one.
-            bestEffort("remove a failed checkpoint", of: place.job) { try FileSystem.removeAll(place.path) }
-            discardPartial(place)
+            bestEffort("remove a failed checkpoint", of: location.job) { try FileSystem.removeAll(location.path) }
+            discardPartial(location)
             guard let error = error as? SystemError else { throw error }
             throw ImageStoreError.system(
                 error,
-                doing: "Checkpoint \(place.generation) of job \(place.job) was not stored"
+                doing: "Checkpoint \(location.generation) of job \(location.job) was not stored"
             )
         }
     }
 
-    func publish(_ place: CheckpointLocation) throws {
-        guard unsafe rename(place.partialPath, place.path) == 0 else {
-            throw SystemError.last("rename to \(place.path)", place.partialPath)
+    func publish(_ location: CheckpointLocation) throws {
+        guard unsafe rename(location.partialPath, location.path) == 0 else {
+            throw SystemError.last("rename to \(location.path)", location.partialPath)
         }
         try observer?(.renamed)
-        try FileSystem.synchronizeFolder(of: place.path)
+        try FileSystem.synchronizeFolder(of: location.path)
         try observer?(.published)
     }
 
@@ -96,19 +96,19 @@ extension ImageStore {
         let needed = ByteCount.bytes(Int64(data * ratio)) + .kibibytes(64)
         let available = try FileSystem.space(at: folder).available
         guard available < needed + configuration.reserve else { return }
-        let held = try listJobs().flatMap { try readRecords(of: $0) }.reduce(ByteCount.zero) { $0 + $1.storedBytes }
+        let usedBytes = try listJobs().flatMap { try readRecords(of: $0) }.reduce(ByteCount.zero) { $0 + $1.storedBytes }
         throw ImageStoreError(
             .noSpace,
             "A checkpoint of job \(job) needs about \(needed) in \(folder), but \(available) are free and "
                 + "\(configuration.reserve) of them are reserved. Free space on that disk, or keep fewer generations: "
-                + "checkpoints there take \(held)."
+                + "checkpoints there take \(usedBytes)."
         )
     }
 }
 
 /// Writes data and index of one generation into its partial folder.
 private final class ImageWriter: Sendable {
-    /// Consecutive regions of one file: few enough to balance the threads, and many enough to save system calls.
+    /// Consecutive regions of one file: few enough to balance the threads, but enough to save system calls.
     private struct Chunk: Sendable {
         var file: Int
         var first: UInt64
@@ -123,8 +123,8 @@ private final class ImageWriter: Sendable {
         let input: UnsafeMutableRawBufferPointer
         let output: UnsafeMutableRawBufferPointer
 
-        init(_ configuration: ImageStoreConfiguration, sealing: CheckpointEncryption?, base: SharedBase?) throws {
-            cipher = try sealing?.cipher()
+        init(_ configuration: ImageStoreConfiguration, encryption: CheckpointEncryption?, base: SharedBase?) throws {
+            cipher = try encryption?.cipher()
             known = try base.map(KnownPages.init)
             codec = try RegionCodec(
                 acceleration: configuration.acceleration,
@@ -146,35 +146,35 @@ private final class ImageWriter: Sendable {
     private static let chunkRegions = 8
     private let store: ImageStore
     private let source: ImageSource
-    private let place: CheckpointLocation
+    private let location: CheckpointLocation
     private let files: [SourceFile]
     private let data: PositionedFile
     /// The checkpoint's encryption; nil if the cluster has no checkpoint key.
-    private let sealing: CheckpointEncryption?
+    private let encryption: CheckpointEncryption?
     /// The view for concurrent readers; nil for an unencrypted checkpoint.
     let growing: GrowingImage?
     /// The earlier generation to deduplicate against.
     private let base: SharedBase?
-    private let end = Atomic(UInt64(DataFileHeader.length))
+    private let dataEnd = Atomic(UInt64(DataFileHeader.length))
     private let regions: Mutex<[[ImageRegion]]>
 
     init(
         store: ImageStore,
         source: ImageSource,
-        place: CheckpointLocation,
+        location: CheckpointLocation,
         files: [SourceFile],
         base: SharedBase?
     ) throws {
         self.base = base
         self.store = store
         self.source = source
-        self.place = place
+        self.location = location
         self.files = files
-        sealing = try store.keychain.newest(for: place.job).map { try CheckpointEncryption($0) }
+        encryption = try store.keychain.newest(for: location.job).map { try CheckpointEncryption($0) }
         regions = Mutex(Array(repeating: [], count: files.count))
-        data = try PositionedFile("\(place.partialPath)/data", O_RDWR | O_CREAT | O_EXCL)
+        data = try PositionedFile("\(location.partialPath)/data", O_RDWR | O_CREAT | O_EXCL)
         try data.setMode(0o600)
-        growing = sealing == nil ? nil : GrowingImage(data)
+        growing = encryption == nil ? nil : GrowingImage(data)
         try store.observer?(.dataCreated)
     }
 
@@ -186,21 +186,21 @@ private final class ImageWriter: Sendable {
             taken: source.taken
         ).encoded()
         try unsafe header.withUnsafeBytes { try unsafe data.write($0, at: 0) }
-        growing?.wrote(0..<UInt64(DataFileHeader.length))
+        growing?.didWrite(0..<UInt64(DataFileHeader.length))
         let configuration = store.configuration
         try SharedWork(chunks(), cancellation: cancellation).forEach(
             threads: configuration.workerThreads,
             niceness: configuration.niceness,
-            make: { [sealing, base] in try ThreadBuffers(configuration, sealing: sealing, base: base) },
+            make: { [encryption, base] in try ThreadBuffers(configuration, encryption: encryption, base: base) },
             { buffers, chunk in try self.store(chunk, with: buffers) }
         )
         try data.synchronize()
         try store.observer?(.dataSynchronized)
         let index = try makeIndex(total: source.elapsed + began.duration(to: .now))
-        let bytes = try sealing?.sealed(index: index) ?? index.encoded()
+        let bytes = try encryption?.encrypted(index: index) ?? index.encoded()
         try writeIndex(bytes)
         var record = CheckpointRecord(index)
-        record.seal = try sealing.map { ImageSeal(key: $0.key, digest: try CheckpointEncryption.digest(of: bytes)) }
+        record.seal = try encryption.map { ImageSeal(key: $0.key, digest: try CheckpointEncryption.digest(of: bytes)) }
         record.storedBytes = record.storedBytes + .bytes(Int64(bytes.count))
         return record
     }
@@ -217,16 +217,16 @@ private final class ImageWriter: Sendable {
 
     private func store(_ chunk: Chunk, with buffers: ThreadBuffers) throws {
         let file = files[chunk.file]
-        let open = try PositionedFile(file.path, O_RDONLY)
+        let openFile = try PositionedFile(file.path, O_RDONLY)
         let sealBytes = buffers.cipher == nil ? 0 : ImageIndex.sealBytes
-        var made: [ImageRegion] = []
-        var shared: [ImageRegion] = []
+        var newRegions: [ImageRegion] = []
+        var reusedRegions: [ImageRegion] = []
         var length = 0
         for number in chunk.first..<chunk.first + UInt64(chunk.count) {
             let offset = number * SourceFile.regionBytes
             let rawLength = Int(min(SourceFile.regionBytes, file.size - offset))
             let raw = unsafe UnsafeMutableRawBufferPointer(rebasing: buffers.input[..<rawLength])
-            guard try unsafe open.read(raw, at: offset) == rawLength else {
+            guard try unsafe openFile.read(raw, at: offset) == rawLength else {
                 throw ImageStoreError(.unsuitable, "\(file.path) became shorter while it was being stored.")
             }
             var parts: [RegionPart] = []
@@ -234,9 +234,9 @@ private final class ImageWriter: Sendable {
                 UnsafeRawBufferPointer(raw),
                 into: UnsafeMutableRawBufferPointer(rebasing: buffers.output[length...]),
                 isKnown: { base?.regions[$0] != nil },
-                knownPages: { present in
+                knownPages: { nonzeroPages in
                     parts =
-                        unsafe buffers.known?.parts(of: UnsafeRawBufferPointer(raw), present, file.name, offset) ?? []
+                        unsafe buffers.known?.parts(of: UnsafeRawBufferPointer(raw), nonzeroPages, file.name, offset) ?? []
                     return parts.reduce(0) { $0 | $1.pages }
                 }
             )
@@ -244,7 +244,7 @@ private final class ImageWriter: Sendable {
             if encoded.isKnown, var known = encoded.contentHash.flatMap({ base?.regions[$0] }) {
                 known.rawOffset = offset
                 known.rawLength = UInt64(rawLength)
-                shared.append(known)
+                reusedRegions.append(known)
                 continue
             }
             var region = ImageRegion(rawOffset: offset, rawLength: UInt64(rawLength))
@@ -253,7 +253,7 @@ private final class ImageWriter: Sendable {
             guard encoded.storedPages != 0 else {
                 region.encoding = .composed
                 region.parts = parts
-                shared.append(region)
+                reusedRegions.append(region)
                 continue
             }
             let extent = StoredExtent(
@@ -276,14 +276,14 @@ private final class ImageWriter: Sendable {
                 region.encoding = .composed
                 region.parts = parts
             }
-            made.append(region)
+            newRegions.append(region)
             length += Int(extent.length)
         }
-        if !shared.isEmpty { regions.withLock { $0[chunk.file] += shared } }
+        if !reusedRegions.isEmpty { regions.withLock { $0[chunk.file] += reusedRegions } }
         guard length > 0 else { return }
-        let start = end.wrappingAdd(UInt64(length), ordering: .relaxed).oldValue
-        for index in made.indices {
-            let placed = try made[index].relocated { extent throws -> StoredExtent? in
+        let start = dataEnd.wrappingAdd(UInt64(length), ordering: .relaxed).oldValue
+        for index in newRegions.indices {
+            let placed = try newRegions[index].relocated { extent throws -> StoredExtent? in
                 guard extent.source == 0 else { return extent }
                 var extent = extent
                 // An extent's offset is its nonce, so it can be encrypted only now.
@@ -297,11 +297,11 @@ private final class ImageWriter: Sendable {
                 extent.offset += start
                 return extent
             }
-            if let placed { made[index] = placed }
+            if let placed { newRegions[index] = placed }
         }
         try unsafe data.write(UnsafeRawBufferPointer(rebasing: buffers.output[..<length]), at: start)
-        growing?.wrote(start..<start + UInt64(length))
-        regions.withLock { $0[chunk.file] += made }
+        growing?.didWrite(start..<start + UInt64(length))
+        regions.withLock { $0[chunk.file] += newRegions }
         try store.observer?(.dataWritten(end: start + UInt64(length)))
     }
 
@@ -314,7 +314,7 @@ private final class ImageWriter: Sendable {
             var numbers: [UInt16: UInt16] = [0: 0]
             for (index, source) in base.sources.enumerated() {
                 guard used.contains(UInt16(index + 1)) else {
-                    try FileSystem.removeAll(place.partial.dataPath(of: source.generation))
+                    try FileSystem.removeAll(location.partial.dataPath(of: source.generation))
                     continue
                 }
                 sources.append(source)
@@ -338,7 +338,7 @@ private final class ImageWriter: Sendable {
             ledger: source.ledger,
             frozen: source.frozen,
             total: total,
-            dataLength: end.load(ordering: .relaxed),
+            dataLength: dataEnd.load(ordering: .relaxed),
             files: files.indices.map { index in
                 let file = files[index]
                 return ImageFile(
@@ -346,17 +346,17 @@ private final class ImageWriter: Sendable {
                     kind: file.kind,
                     mode: file.mode,
                     size: file.size,
-                    regions: Self.filled(stored[index].sorted { $0.rawOffset < $1.rawOffset }, size: file.size)
+                    regions: Self.fillingGaps(stored[index].sorted { $0.rawOffset < $1.rawOffset }, size: file.size)
                 )
             },
-            isSealed: sealing != nil
+            isSealed: encryption != nil
         )
         index.sources = sources
         return index
     }
 
     /// The stored regions with zeros in between, so that they cover the file.
-    private static func filled(_ stored: [ImageRegion], size: UInt64) -> [ImageRegion] {
+    private static func fillingGaps(_ stored: [ImageRegion], size: UInt64) -> [ImageRegion] {
         var all: [ImageRegion] = []
         var at: UInt64 = 0
         for region in stored {
@@ -369,7 +369,7 @@ private final class ImageWriter: Sendable {
     }
 
     private func writeIndex(_ bytes: [UInt8]) throws {
-        let file = try PositionedFile("\(place.partialPath)/index", O_WRONLY | O_CREAT | O_EXCL)
+        let file = try PositionedFile("\(location.partialPath)/index", O_WRONLY | O_CREAT | O_EXCL)
         try file.setMode(0o600)
         try unsafe bytes.withUnsafeBytes { try unsafe file.write($0, at: 0) }
         try store.observer?(.indexWritten)

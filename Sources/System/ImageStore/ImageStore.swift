@@ -18,13 +18,13 @@ package final class ImageStore: Sendable {
     let observer: StoreObserver?
     private let lock: PositionedFile
     /// Checkpoints in use: a count of readers, or -1 for one that is being changed.
-    private let uses = Mutex<[CheckpointLocation: Int]>([:])
+    private let lockCounts = Mutex<[CheckpointLocation: Int]>([:])
     /// Checkpoints that are being written and can be read meanwhile.
     let growing = Mutex<[CheckpointLocation: GrowingImage]>([:])
     /// The size of all incoming copies: the full length where it is known, and otherwise the bytes received so far.
-    let arriving = Mutex(UInt64(0))
+    let incomingBytes = Mutex(UInt64(0))
     /// Serializes the creation and removal of job folders, so that none is removed just before it is used.
-    private let folders = Mutex(())
+    private let folderLock = Mutex(())
 
     /// Opens a store, creating its folder if necessary, and removes partial files left by a crash.
     ///
@@ -73,16 +73,16 @@ package final class ImageStore: Sendable {
 
     /// Reads a checkpoint's index, and verifies headers and lengths but not the data.
     package func inspect(_ job: JobID, _ generation: CheckpointGeneration) async throws -> ImageIndex {
-        let place = try place(job, generation)
+        let location = try location(job, generation)
         return try await WorkerThreads.run { _ in
-            try self.reading(place) { try ImageReader(place, keychain: self.keychain).index }
+            try self.withReadLock(location) { try ImageReader(location, keychain: self.keychain).index }
         }
     }
 
     /// Whether there is a checkpoint of this generation, good or not.
     package func contains(_ job: JobID, _ generation: CheckpointGeneration) async -> Bool {
-        guard let place = try? place(job, generation) else { return false }
-        return (try? await WorkerThreads.run { _ in FileSystem.exists(place.path) }) ?? false
+        guard let location = try? location(job, generation) else { return false }
+        return (try? await WorkerThreads.run { _ in FileSystem.exists(location.path) }) ?? false
     }
 
     /// Whether the free space exceeds twice the reserve.
@@ -93,20 +93,20 @@ package final class ImageStore: Sendable {
 
     /// The total size of all checkpoints, counting shared data once.
     package func totalStoredBytes() async throws -> ByteCount {
-        try await WorkerThreads.run { _ in try self.occupiedNow() }
+        try await WorkerThreads.run { _ in try self.measureStoredBytes() }
     }
 
     /// Removes a checkpoint durably.
     package func remove(_ job: JobID, _ generation: CheckpointGeneration) async throws {
-        let place = try place(job, generation)
-        try await WorkerThreads.run { _ in try self.removeNow(place) }
+        let location = try location(job, generation)
+        try await WorkerThreads.run { _ in try self.removeBlocking(location) }
     }
 
     /// Removes all checkpoints of a job.
     package func removeAll(of job: JobID) async throws {
         let parent = try jobFolder(job)
         try await WorkerThreads.run { _ in
-            for record in try self.readRecords(of: job) { try self.removeNow(self.place(job, record.generation)) }
+            for record in try self.readRecords(of: job) { try self.removeBlocking(self.location(job, record.generation)) }
             if FileSystem.exists(parent), unsafe rmdir(parent) != 0, errno != ENOENT {
                 throw SystemError.last("remove folder", parent)
             }
@@ -128,7 +128,7 @@ package final class ImageStore: Sendable {
             for record in policy.retired(amongAll: records, arriving: arriving) {
                 try cancellation.check()
                 do {
-                    try self.removeNow(self.place(record.job, record.generation))
+                    try self.removeBlocking(self.location(record.job, record.generation))
                     removed.append(record)
                 } catch let error as ImageStoreError where error.code == .busy || error.code == .notFound {
                     continue
@@ -142,11 +142,11 @@ package final class ImageStore: Sendable {
     ///
     /// An existing mark keeps its reason.
     package func markDamaged(_ job: JobID, _ generation: CheckpointGeneration, reason: String) async throws {
-        let place = try place(job, generation)
+        let location = try location(job, generation)
         try await WorkerThreads.run { _ in
-            try self.reading(place) {
-                guard !FileSystem.exists(place.damagePath) else { return }
-                try FileSystem.writeAtomically(String(reason.prefix(4096)), to: place.damagePath, mode: 0o600)
+            try self.withReadLock(location) {
+                guard !FileSystem.exists(location.damagePath) else { return }
+                try FileSystem.writeAtomically(String(reason.prefix(4096)), to: location.damagePath, mode: 0o600)
                 try self.observer?(.marked)
             }
         }
@@ -160,7 +160,7 @@ extension ImageStore {
         try FileSystem.list(folder).filter { Self.isJobName($0) && $0 != ".lock" }.map(JobID.init(rawValue:))
     }
 
-    private func occupiedNow() throws -> ByteCount {
+    private func measureStoredBytes() throws -> ByteCount {
         var counted: Set<UInt64> = []
         var sum: Int64 = 0
         for job in try listJobs() {
@@ -188,41 +188,41 @@ extension ImageStore {
     }
 
     /// Creates the temporary folder for a new generation, and the job's folder if it is missing.
-    func makeFolders(for place: CheckpointLocation) throws {
-        let parent = FileSystem.parent(of: place.path)
-        try folders.withLock { _ in
+    func makeFolders(for location: CheckpointLocation) throws {
+        let parent = FileSystem.parent(of: location.path)
+        try folderLock.withLock { _ in
             if !FileSystem.exists(parent) {
                 try FileSystem.createFolder(parent, mode: 0o700)
                 try FileSystem.synchronizeFolder(of: parent)
             }
-            try FileSystem.createFolder(place.partialPath, mode: 0o700)
+            try FileSystem.createFolder(location.partialPath, mode: 0o700)
         }
     }
 
     /// Removes an unfinished generation, and the job's folder if that is then empty.
     ///
     /// Files that cannot be deleted now are removed when the store is next opened.
-    func discardPartial(_ place: CheckpointLocation) {
-        bestEffort("remove a partial checkpoint", of: place.job) { try FileSystem.removeAll(place.partialPath) }
-        dropFolder(of: place)
+    func discardPartial(_ location: CheckpointLocation) {
+        bestEffort("remove a partial checkpoint", of: location.job) { try FileSystem.removeAll(location.partialPath) }
+        removeEmptyJobFolder(of: location)
     }
 
-    private func dropFolder(of place: CheckpointLocation) {
-        folders.withLock { _ in _ = unsafe rmdir(FileSystem.parent(of: place.path)) }
+    private func removeEmptyJobFolder(of location: CheckpointLocation) {
+        folderLock.withLock { _ in _ = unsafe rmdir(FileSystem.parent(of: location.path)) }
     }
 
     func readRecords(of job: JobID) throws -> [CheckpointRecord] {
         try names(in: jobFolder(job)).compactMap(Self.generation(named:)).sorted().compactMap { generation in
-            record(try place(job, generation))
+            record(try location(job, generation))
         }
     }
 
     /// Builds the catalog record of one generation; nil if it has just been removed.
-    private func record(_ place: CheckpointLocation) -> CheckpointRecord? {
+    private func record(_ location: CheckpointLocation) -> CheckpointRecord? {
         var record = CheckpointRecord(
-            job: place.job,
+            job: location.job,
             incarnation: Incarnation(rawValue: 0),
-            generation: place.generation,
+            generation: location.generation,
             taken: .epoch,
             frozen: .zero,
             total: .zero,
@@ -231,36 +231,36 @@ extension ImageStore {
             ledger: .zero
         )
         do {
-            let reader = try ImageReader(place, keychain: keychain, orOutline: true)
+            let reader = try ImageReader(location, keychain: keychain, orOutline: true)
             record = CheckpointRecord(reader.index)
             record.seal = reader.seal
         } catch {
-            guard FileSystem.exists(place.path) else { return nil }
+            guard FileSystem.exists(location.path) else { return nil }
             record.damage = "\(error)"
             record.isUnread = (error as? ImageStoreError)?.code != .damaged
         }
-        record.storedBytes = [place.dataPath, place.indexPath].reduce(.zero) {
+        record.storedBytes = [location.dataPath, location.indexPath].reduce(.zero) {
             $0 + (FileSystem.status($1)?.size ?? .zero)
         }
-        if FileSystem.exists(place.damagePath) {
-            record.damage = (try? FileSystem.readText(place.damagePath)) ?? "it was marked as damaged"
+        if FileSystem.exists(location.damagePath) {
+            record.damage = (try? FileSystem.readText(location.damagePath)) ?? "it was marked as damaged"
             record.isUnread = false
         }
         return record
     }
 
-    func removeNow(_ place: CheckpointLocation) throws {
-        try changing(place) {
-            guard FileSystem.exists(place.path) else { throw notFound(place) }
-            try FileSystem.removeAll(place.removedPath)
-            guard unsafe rename(place.path, place.removedPath) == 0 else {
-                throw ImageStoreError.system(.last("rename", place.path), doing: "A checkpoint could not be removed")
+    func removeBlocking(_ location: CheckpointLocation) throws {
+        try withWriteLock(location) {
+            guard FileSystem.exists(location.path) else { throw notFound(location) }
+            try FileSystem.removeAll(location.removedPath)
+            guard unsafe rename(location.path, location.removedPath) == 0 else {
+                throw ImageStoreError.system(.last("rename", location.path), doing: "A checkpoint could not be removed")
             }
             try observer?(.removalRenamed)
-            try FileSystem.synchronizeFolder(of: place.path)
+            try FileSystem.synchronizeFolder(of: location.path)
             try observer?(.removalSynchronized)
-            try FileSystem.removeAll(place.removedPath)
-            dropFolder(of: place)
+            try FileSystem.removeAll(location.removedPath)
+            removeEmptyJobFolder(of: location)
             try observer?(.removalCleared)
         }
     }
@@ -285,59 +285,59 @@ extension ImageStore {
     }
 
     /// Runs `body` while no one changes this checkpoint.
-    func reading<Result>(_ place: CheckpointLocation, _ body: () throws -> Result) throws -> Result {
-        try beginReading(place)
-        defer { endReading(place) }
+    func withReadLock<Result>(_ location: CheckpointLocation, _ body: () throws -> Result) throws -> Result {
+        try beginReading(location)
+        defer { endReading(location) }
         return try body()
     }
 
     /// Keeps others from changing this checkpoint until `endReading`.
-    func beginReading(_ place: CheckpointLocation) throws {
-        try uses.withLock { uses in
-            guard uses[place, default: 0] >= 0 else { throw busy(place) }
-            uses[place, default: 0] += 1
+    func beginReading(_ location: CheckpointLocation) throws {
+        try lockCounts.withLock { lockCounts in
+            guard lockCounts[location, default: 0] >= 0 else { throw busy(location) }
+            lockCounts[location, default: 0] += 1
         }
-        guard FileSystem.exists(place.path) else {
-            endReading(place)
-            throw notFound(place)
+        guard FileSystem.exists(location.path) else {
+            endReading(location)
+            throw notFound(location)
         }
     }
 
-    func endReading(_ place: CheckpointLocation) {
-        uses.withLock { uses in
-            let readers = uses[place, default: 1] - 1
-            uses[place] = readers == 0 ? nil : readers
+    func endReading(_ location: CheckpointLocation) {
+        lockCounts.withLock { lockCounts in
+            let readers = lockCounts[location, default: 1] - 1
+            lockCounts[location] = readers == 0 ? nil : readers
         }
     }
 
     /// Runs `body` while no one else uses this checkpoint.
-    func changing<Result>(_ place: CheckpointLocation, _ body: () throws -> Result) throws -> Result {
-        try beginChanging(place)
-        defer { endChanging(place) }
+    func withWriteLock<Result>(_ location: CheckpointLocation, _ body: () throws -> Result) throws -> Result {
+        try beginWriting(location)
+        defer { endWriting(location) }
         return try body()
     }
 
-    /// Keeps others from using this checkpoint until `endChanging`.
-    func beginChanging(_ place: CheckpointLocation) throws {
-        try uses.withLock { uses in
-            guard uses[place] == nil else { throw busy(place) }
-            uses[place] = -1
+    /// Keeps others from using this checkpoint until `endWriting`.
+    func beginWriting(_ location: CheckpointLocation) throws {
+        try lockCounts.withLock { lockCounts in
+            guard lockCounts[location] == nil else { throw busy(location) }
+            lockCounts[location] = -1
         }
     }
 
-    func endChanging(_ place: CheckpointLocation) { uses.withLock { $0[place] = nil } }
+    func endWriting(_ location: CheckpointLocation) { lockCounts.withLock { $0[location] = nil } }
 
-    private func busy(_ place: CheckpointLocation) -> ImageStoreError {
+    private func busy(_ location: CheckpointLocation) -> ImageStoreError {
         ImageStoreError(
             .busy,
-            "Checkpoint \(place.generation) of job \(place.job) is being read or written; try again when that is done."
+            "Checkpoint \(location.generation) of job \(location.job) is being read or written; try again when that is done."
         )
     }
 
-    func notFound(_ place: CheckpointLocation) -> ImageStoreError {
+    func notFound(_ location: CheckpointLocation) -> ImageStoreError {
         ImageStoreError(
             .notFound,
-            "Job \(place.job) has no checkpoint \(place.generation) in \(folder); `godwit job show` lists those there are."
+            "Job \(location.job) has no checkpoint \(location.generation) in \(folder); `godwit job show` lists its checkpoints."
         )
     }
 }
@@ -345,13 +345,13 @@ extension ImageStore {
 // MARK: Names
 
 extension ImageStore {
-    func place(_ job: JobID, _ generation: CheckpointGeneration) throws -> CheckpointLocation {
+    func location(_ job: JobID, _ generation: CheckpointGeneration) throws -> CheckpointLocation {
         CheckpointLocation(job: job, generation: generation, path: "\(try jobFolder(job))/\(generation)")
     }
 
     func jobFolder(_ job: JobID) throws -> String {
         guard Self.isJobName(job.rawValue) else {
-            throw ImageStoreError(.unsuitable, "\"\(job)\" cannot be the id of a job.")
+            throw ImageStoreError(.unsuitable, "\"\(job)\" is not a valid job ID.")
         }
         return "\(folder)/\(job)"
     }

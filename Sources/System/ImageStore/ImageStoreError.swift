@@ -52,25 +52,25 @@ package struct ImageStoreError: Error, Sendable, CustomStringConvertible {
 
 extension ImageStoreError {
     /// Builds the error for a damaged checkpoint; callers put the checkpoint's name before the message.
-    static func damaged(_ place: CheckpointLocation, _ what: String) -> ImageStoreError {
+    static func damaged(_ location: CheckpointLocation, _ what: String) -> ImageStoreError {
         ImageStoreError(
             .damaged,
-            "\(what.last == "." ? String(what.dropLast()) : what). Check the disk that holds \(place.path)."
+            "\(what.last == "." ? String(what.dropLast()) : what). Check the disk that holds \(location.path)."
         )
     }
 
     /// Converts an error from decoding a checkpoint's index or header.
-    static func undecodable(_ place: CheckpointLocation, _ error: ImageIndexError) -> ImageStoreError {
-        guard case .futureVersion = error else { return damaged(place, "\(error)") }
+    static func undecodable(_ location: CheckpointLocation, _ error: ImageIndexError) -> ImageStoreError {
+        guard case .futureVersion = error else { return damaged(location, "\(error)") }
         return ImageStoreError(
             .futureVersion,
-            "Checkpoint \(place.generation) of job \(place.job) cannot be read: \(error)."
+            "Checkpoint \(location.generation) of job \(location.job) cannot be read: \(error)."
         )
     }
 
     static func system(_ error: SystemError, doing what: String) -> ImageStoreError {
         if error.code == ENOSPC || error.code == EDQUOT {
-            return ImageStoreError(.noSpace, "\(what): there is no room left.", cause: error)
+            return ImageStoreError(.noSpace, "\(what): there is no space left.", cause: error)
         }
         return ImageStoreError(.system, "\(what).", cause: error)
     }
@@ -89,9 +89,9 @@ struct CheckpointLocation: Sendable, Hashable {
     var partialPath: String { "\(path).partial" }
     /// The same generation while it is being written.
     var partial: CheckpointLocation {
-        var place = self
-        place.path = partialPath
-        return place
+        var location = self
+        location.path = partialPath
+        return location
     }
     var removedPath: String { "\(path).removed" }
 }

@@ -31,11 +31,11 @@ internal import Glibc
 
     /// Returns references to the region's pages that are already stored; empty if storing all of it again is better.
     ///
-    /// `present` is the bitmap of nonzero pages, and `offset` is the region's offset in its file. The result leaves a
-    /// slot for a part with the new pages. Unreadable earlier data is stored again.
+    /// `nonzeroPages` is the bitmap of nonzero pages, and `offset` is the region's offset in its file. The result
+    /// leaves a slot for a part with the new pages. Unreadable earlier data is stored again.
     func parts(
         of raw: UnsafeRawBufferPointer,
-        _ present: UInt64,
+        _ nonzeroPages: UInt64,
         _ name: String,
         _ offset: UInt64
     ) -> [RegionPart] {
@@ -44,28 +44,28 @@ internal import Glibc
         for overlap in overlaps(of: name, offset..<offset + UInt64(raw.count)) {
             let earlier = base.reader.index.files[overlap.file].regions[overlap.region]
             guard read(overlap.region, of: overlap.file) else { continue }
-            // `same` is a bitmap of the earlier region. A part requires its pages to be in the same order in both
-            // regions.
-            var same: UInt64 = 0
+            // `matchingPages` is a bitmap of the earlier region. A part requires its pages to be in the same order in
+            // both regions.
+            var matchingPages: UInt64 = 0
             var previous: UInt8?
             for page in 0..<Int(earlier.rawLength) / ImageIndex.pageBytes where overlap.pages[page] < 64 {
-                let here = overlap.pages[page]
-                guard earlier.pages >> UInt64(page) & 1 == 1, present >> UInt64(here) & 1 == 1,
-                    previous.map({ $0 < here }) ?? true, let new = raw.baseAddress, let old = unsafe bytes.baseAddress
+                let newPage = overlap.pages[page]
+                guard earlier.pages >> UInt64(page) & 1 == 1, nonzeroPages >> UInt64(newPage) & 1 == 1,
+                    previous.map({ $0 < newPage }) ?? true, let new = raw.baseAddress, let old = unsafe bytes.baseAddress
                 else { continue }
-                let at = Int(here) * ImageIndex.pageBytes
-                let before = page * ImageIndex.pageBytes
-                guard unsafe memcmp(new + at, old + before, ImageIndex.pageBytes) == 0 else { continue }
-                same |= 1 << UInt64(page)
-                previous = here
+                let byteOffset = Int(newPage) * ImageIndex.pageBytes
+                let earlierByteOffset = page * ImageIndex.pageBytes
+                guard unsafe memcmp(new + byteOffset, old + earlierByteOffset, ImageIndex.pageBytes) == 0 else { continue }
+                matchingPages |= 1 << UInt64(page)
+                previous = newPage
             }
-            parts += earlier.parts(for: same).compactMap { place($0, overlap) }
+            parts += earlier.parts(for: matchingPages).compactMap { relocate($0, overlap) }
         }
-        return Self.partsToReuse(parts, of: present)
+        return Self.partsToReuse(parts, of: nonzeroPages)
     }
 
-    private func place(_ part: RegionPart, _ overlap: Overlap) -> RegionPart? {
-        guard let extent = base.place(part.extent) else { return nil }
+    private func relocate(_ part: RegionPart, _ overlap: Overlap) -> RegionPart? {
+        guard let extent = base.renumber(part.extent) else { return nil }
         var pages: UInt64 = 0
         var rest: UInt64 = part.pages
         while rest != 0 {
@@ -76,7 +76,7 @@ internal import Glibc
     }
 
     /// Keeps the largest parts within the part limit; returns none if they cover less than half of the nonzero pages.
-    static func partsToReuse(_ parts: [RegionPart], of present: UInt64) -> [RegionPart] {
+    static func partsToReuse(_ parts: [RegionPart], of nonzeroPages: UInt64) -> [RegionPart] {
         var parts = parts
         if parts.count >= RegionPart.limit {
             // Drop to half of the limit, so that the next generations need not drop parts again.
@@ -84,7 +84,7 @@ internal import Glibc
             parts.removeLast(parts.count - RegionPart.limit / 2)
         }
         let count = parts.reduce(0) { $0 + $1.pages.nonzeroBitCount }
-        return count * 2 >= present.nonzeroBitCount ? parts : []
+        return count * 2 >= nonzeroPages.nonzeroBitCount ? parts : []
     }
 
     /// The earlier generation's regions that may contain pages of this byte range, in the range's order.
@@ -104,15 +104,15 @@ internal import Glibc
             guard let file = base.file(named: run.earlierFile) else { continue }
             var done: UInt64 = 0
             while done < run.byteCount {
-                let at = run.earlierOffset + done
-                let begin = at / UInt64(ImageIndex.regionBytes) * UInt64(ImageIndex.regionBytes)
-                let count = min(run.byteCount - done, begin + UInt64(ImageIndex.regionBytes) - at)
+                let byteOffset = run.earlierOffset + done
+                let begin = byteOffset / UInt64(ImageIndex.regionBytes) * UInt64(ImageIndex.regionBytes)
+                let count = min(run.byteCount - done, begin + UInt64(ImageIndex.regionBytes) - byteOffset)
                 if let region = region(of: file, at: begin) {
                     if overlaps.last.map({ $0.file != file || $0.region != region }) ?? true {
                         overlaps.append(Overlap(file: file, region: region))
                     }
                     let page = UInt64(ImageIndex.pageBytes)
-                    let first = (at - begin) / page
+                    let first = (byteOffset - begin) / page
                     let new = (run.offset + done - range.lowerBound) / page
                     for number in 0..<count / page {
                         overlaps[overlaps.count - 1].pages[Int(first + number)] = UInt8(new + number)
@@ -127,11 +127,11 @@ internal import Glibc
     /// The index of the nonzero region at `offset`, if it consists of whole pages.
     private func region(of file: Int, at offset: UInt64) -> Int? {
         let regions = base.reader.index.files[file].regions
-        let place = regions.firstSortedIndex { $0.rawOffset >= offset }
-        guard place < regions.count, regions[place].rawOffset == offset, regions[place].encoding != .zero,
-            regions[place].rawLength % UInt64(ImageIndex.pageBytes) == 0
+        let position = regions.firstSortedIndex { $0.rawOffset >= offset }
+        guard position < regions.count, regions[position].rawOffset == offset, regions[position].encoding != .zero,
+            regions[position].rawLength % UInt64(ImageIndex.pageBytes) == 0
         else { return nil }
-        return place
+        return position
     }
 
     /// Decodes an earlier region into `bytes`, in which only its nonzero pages are then valid.
@@ -139,8 +139,8 @@ internal import Glibc
         if let last, last == (file, region) { return true }
         last = nil
         let image = base.reader.index.files[file]
-        guard let present = unsafe try? base.reader.content(of: region, in: image, with: buffers) else { return false }
-        unsafe image.regions[region].spread(present, over: bytes)
+        guard let presentData = unsafe try? base.reader.content(of: region, in: image, with: buffers) else { return false }
+        unsafe image.regions[region].spread(presentData, over: bytes)
         last = (file, region)
         return true
     }
@@ -151,13 +151,13 @@ extension ImageRegion {
     func parts(for wanted: UInt64) -> [RegionPart] {
         let whole = extent.map { [RegionPart(extent: $0, taken: $0.allPages, pages: pages)] } ?? parts
         return whole.compactMap { part in
-            var taken = part.taken
-            var given = part.pages
+            var sourcePages = part.taken
+            var targetPages = part.pages
             var result = RegionPart(extent: part.extent, taken: 0, pages: part.pages & wanted)
-            while given != 0 {
-                if given & (~given + 1) & wanted != 0 { result.taken |= taken & (~taken + 1) }
-                given &= given - 1
-                taken &= taken - 1
+            while targetPages != 0 {
+                if targetPages & (~targetPages + 1) & wanted != 0 { result.taken |= sourcePages & (~sourcePages + 1) }
+                targetPages &= targetPages - 1
+                sourcePages &= sourcePages - 1
             }
             return result.pages == 0 ? nil : result
         }

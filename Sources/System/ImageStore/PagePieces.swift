@@ -10,11 +10,11 @@ package enum PagePieces {
             var output = [UInt8](repeating: 0, count: ImageIndex.regionBytes)
             return unsafe output.withUnsafeMutableBytes { output in
                 unsafe bytes.withUnsafeBytes { bytes in
-                    stride(from: 0, to: bytes.count, by: ImageIndex.regionBytes).compactMap { at in
-                        let end = min(at + ImageIndex.regionBytes, bytes.count)
-                        let raw = unsafe UnsafeRawBufferPointer(rebasing: bytes[at..<end])
+                    stride(from: 0, to: bytes.count, by: ImageIndex.regionBytes).compactMap { offset in
+                        let end = min(offset + ImageIndex.regionBytes, bytes.count)
+                        let raw = unsafe UnsafeRawBufferPointer(rebasing: bytes[offset..<end])
                         let encoded = unsafe codec.encode(raw, into: output)
-                        return unsafe DumpPiece(file: 0, encoded, at: UInt64(at), rawLength: raw.count, in: output)
+                        return unsafe DumpPiece(file: 0, encoded, at: UInt64(offset), rawLength: raw.count, in: output)
                     }
                 }
             }
@@ -28,19 +28,19 @@ package enum PagePieces {
             var bytes = [UInt8](repeating: 0, count: byteCount)
             for piece in pieces {
                 let region = piece.region
-                guard region.isPossible(inFileOf: UInt64(byteCount)) else {
-                    throw ImageStoreError(.damaged, "The source sent pages that nobody asked for.")
+                guard region.isValid(inFileOf: UInt64(byteCount)) else {
+                    throw ImageStoreError(.damaged, "The source sent pages that were not requested.")
                 }
                 try unsafe piece.stored.withUnsafeBytes { stored in
-                    guard let present = unsafe codec.decode(stored, of: region) else {
+                    guard let presentData = unsafe codec.decode(stored, of: region) else {
                         throw ImageStoreError(
                             .damaged,
-                            "Pages of a job's memory are not what the source read: their checksum differs."
+                            "Pages of a job's memory were corrupted in transit: their checksum differs."
                         )
                     }
                     unsafe bytes.withUnsafeMutableBytes { buffer in
-                        let place = Int(region.rawOffset)..<Int(region.rawOffset + region.rawLength)
-                        unsafe region.spread(present, over: UnsafeMutableRawBufferPointer(rebasing: buffer[place]))
+                        let range = Int(region.rawOffset)..<Int(region.rawOffset + region.rawLength)
+                        unsafe region.spread(presentData, over: UnsafeMutableRawBufferPointer(rebasing: buffer[range]))
                     }
                 }
             }
@@ -51,7 +51,7 @@ package enum PagePieces {
 
 extension ImageRegion {
     /// Whether the region's length, offset and page bitmap are valid for a file of this length.
-    func isPossible(inFileOf length: UInt64) -> Bool {
+    func isValid(inFileOf length: UInt64) -> Bool {
         guard rawLength <= UInt64(ImageIndex.regionBytes), rawOffset <= length, rawLength <= length - rawOffset else {
             return false
         }

@@ -15,7 +15,7 @@ final class PositionedFile: Sendable {
     /// The length of the file now.
     func length() throws(SystemError) -> UInt64 {
         var status = stat()
-        guard unsafe fstat(descriptor.rawValue, &status) == 0 else { throw SystemError.last("look at", path) }
+        guard unsafe fstat(descriptor.rawValue, &status) == 0 else { throw SystemError.last("stat", path) }
         return UInt64(clamping: status.st_size)
     }
 
@@ -31,44 +31,44 @@ final class PositionedFile: Sendable {
 
     /// Fills the buffer from `offset` on; returns fewer bytes only at the end of the file.
     func read(_ buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(SystemError) -> Int {
-        var done = 0
-        while done < buffer.count {
+        var byteCount = 0
+        while byteCount < buffer.count {
             let count = unsafe pread(
                 descriptor.rawValue,
-                buffer.baseAddress.map { unsafe $0 + done },
-                buffer.count - done,
-                off_t(clamping: offset) + done
+                buffer.baseAddress.map { unsafe $0 + byteCount },
+                buffer.count - byteCount,
+                off_t(clamping: offset) + byteCount
             )
             if count == 0 { break }
             if count < 0 {
                 if errno == EINTR { continue }
                 throw SystemError.last("read", path)
             }
-            done += count
+            byteCount += count
         }
-        return done
+        return byteCount
     }
 
     func write(_ buffer: UnsafeRawBufferPointer, at offset: UInt64) throws(SystemError) {
-        var done = 0
-        while done < buffer.count {
+        var byteCount = 0
+        while byteCount < buffer.count {
             let count = unsafe pwrite(
                 descriptor.rawValue,
-                buffer.baseAddress.map { unsafe $0 + done },
-                buffer.count - done,
-                off_t(clamping: offset) + done
+                buffer.baseAddress.map { unsafe $0 + byteCount },
+                buffer.count - byteCount,
+                off_t(clamping: offset) + byteCount
             )
             if count < 0 {
                 if errno == EINTR { continue }
                 throw SystemError.last("write", path)
             }
-            done += count
+            byteCount += count
         }
     }
 
     func synchronize() throws(SystemError) { try descriptor.synchronize(path: path) }
 
-    /// The next stretch at or after `offset` that holds data; nil when only a hole is left.
+    /// The next byte range at or after `offset` that holds data; nil when only a hole is left.
     ///
     /// File systems without sparse files report the whole file as data.
     func data(from offset: UInt64) throws(SystemError) -> Range<UInt64>? {

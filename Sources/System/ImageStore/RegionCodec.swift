@@ -52,15 +52,15 @@ internal import LinuxSystem
         _ raw: UnsafeRawBufferPointer,
         into output: UnsafeMutableRawBufferPointer,
         isKnown: (ContentHash) -> Bool = { _ in false },
-        knownPages: (_ present: UInt64) -> UInt64 = { _ in 0 }
+        knownPages: (_ nonzeroPages: UInt64) -> UInt64 = { _ in 0 }
     ) -> Encoded {
         precondition((1...ImageIndex.regionBytes).contains(raw.count) && output.count >= raw.count)
         let pages = unsafe presentPages(raw)
         guard pages != 0, let target = output.baseAddress else {
             return Encoded(encoding: .zero, pages: 0, storedPages: 0, storedLength: 0, checksum: 0)
         }
-        var present = unsafe pack(raw, pages: pages)
-        let hash = unsafe hasher?.hash(pages: pages, rawLength: raw.count, present: present)
+        var presentData = unsafe pack(raw, pages: pages)
+        let hash = unsafe hasher?.hash(pages: pages, rawLength: raw.count, presentData: presentData)
         if let hash, isKnown(hash) {
             return Encoded(
                 encoding: .raw,
@@ -83,12 +83,12 @@ internal import LinuxSystem
                 contentHash: hash
             )
         }
-        if storedPages != pages { unsafe present = pack(raw, pages: storedPages) }
-        let limit = present.count - max(1, present.count / 32)
+        if storedPages != pages { unsafe presentData = pack(raw, pages: storedPages) }
+        let limit = presentData.count - max(1, presentData.count / 32)
         let compressed = unsafe LZ4_compress_fast(
-            present.baseAddress?.assumingMemoryBound(to: CChar.self),
+            presentData.baseAddress?.assumingMemoryBound(to: CChar.self),
             target.assumingMemoryBound(to: CChar.self),
-            Int32(present.count),
+            Int32(presentData.count),
             Int32(limit),
             acceleration
         )
@@ -98,9 +98,9 @@ internal import LinuxSystem
             encoding = .lz4
             length = Int(compressed)
         } else {
-            unsafe output.copyMemory(from: present)
+            unsafe output.copyMemory(from: presentData)
             encoding = .raw
-            length = present.count
+            length = presentData.count
         }
         return Encoded(
             encoding: encoding,
@@ -130,19 +130,19 @@ internal import LinuxSystem
 
     /// Decompresses an extent whose stored bytes have already been verified.
     func unpack(_ content: UnsafeRawBufferPointer, of extent: StoredExtent) -> UnsafeRawBufferPointer? {
-        let present = Int(extent.contentLength)
-        guard unsafe present <= packed.count else { return nil }
+        let contentLength = Int(extent.contentLength)
+        guard unsafe contentLength <= packed.count else { return nil }
         switch extent.encoding {
         case .zero, .composed: return nil
-        case .raw: return unsafe content.count == present ? content : nil
+        case .raw: return unsafe content.count == contentLength ? content : nil
         case .lz4:
             let count = unsafe LZ4_decompress_safe(
                 content.baseAddress?.assumingMemoryBound(to: CChar.self),
                 packed.baseAddress?.assumingMemoryBound(to: CChar.self),
                 Int32(content.count),
-                Int32(present)
+                Int32(contentLength)
             )
-            return count == present ? unsafe UnsafeRawBufferPointer(rebasing: packed[..<present]) : nil
+            return count == contentLength ? unsafe UnsafeRawBufferPointer(rebasing: packed[..<contentLength]) : nil
         }
     }
 
@@ -150,11 +150,11 @@ internal import LinuxSystem
         guard let base = raw.baseAddress, let zeros = unsafe zeroPage.baseAddress else { return 0 }
         var pages: UInt64 = 0
         var page = 0
-        var at = 0
-        while at < raw.count {
-            let length = min(ImageIndex.pageBytes, raw.count - at)
-            if unsafe memcmp(base + at, zeros, length) != 0 { pages |= 1 << UInt64(page) }
-            at += length
+        var position = 0
+        while position < raw.count {
+            let length = min(ImageIndex.pageBytes, raw.count - position)
+            if unsafe memcmp(base + position, zeros, length) != 0 { pages |= 1 << UInt64(page) }
+            position += length
             page += 1
         }
         return pages
@@ -192,22 +192,22 @@ extension ImageRegion {
     }
 
     /// Copies packed pages to their offsets in a region-sized buffer, leaving the gaps unchanged.
-    func spread(_ present: UnsafeRawBufferPointer, over bytes: UnsafeMutableRawBufferPointer) {
-        var at = 0
+    func spread(_ presentData: UnsafeRawBufferPointer, over bytes: UnsafeMutableRawBufferPointer) {
+        var position = 0
         Self.forEachRun(of: pages, rawLength: Int(rawLength)) { offset, count in
             unsafe UnsafeMutableRawBufferPointer(rebasing: bytes[offset..<offset + count])
-                .copyMemory(from: UnsafeRawBufferPointer(rebasing: present[at..<at + count]))
-            at += count
+                .copyMemory(from: UnsafeRawBufferPointer(rebasing: presentData[position..<position + count]))
+            position += count
         }
     }
 
     /// Writes packed pages at their offsets in a file, leaving the gaps as holes.
-    func spread(_ present: UnsafeRawBufferPointer, over file: PositionedFile) throws(SystemError) {
-        var at = 0
+    func spread(_ presentData: UnsafeRawBufferPointer, over file: PositionedFile) throws(SystemError) {
+        var position = 0
         try Self.forEachRun(of: pages, rawLength: Int(rawLength)) { (offset, count) throws(SystemError) in
-            let run = unsafe UnsafeRawBufferPointer(rebasing: present[at..<at + count])
+            let run = unsafe UnsafeRawBufferPointer(rebasing: presentData[position..<position + count])
             try unsafe file.write(run, at: rawOffset + UInt64(offset))
-            at += count
+            position += count
         }
     }
 }
@@ -226,7 +226,7 @@ extension ImageRegion {
     deinit { unsafe EVP_MD_CTX_free(context) }
 
     /// Hashes the page bitmap, the 32-bit length (both little-endian) and the nonzero pages.
-    func hash(pages: UInt64, rawLength: Int, present: UnsafeRawBufferPointer) -> ContentHash? {
+    func hash(pages: UInt64, rawLength: Int, presentData: UnsafeRawBufferPointer) -> ContentHash? {
         var word = pages.littleEndian
         var length = UInt32(rawLength).littleEndian
         var words: [4 of UInt64] = [0, 0, 0, 0]
@@ -234,7 +234,7 @@ extension ImageRegion {
             unsafe EVP_DigestInit_ex(context, EVP_sha256(), nil) == 1
                 && EVP_DigestUpdate(context, &word, 8) == 1
                 && EVP_DigestUpdate(context, &length, 4) == 1
-                && EVP_DigestUpdate(context, present.baseAddress, present.count) == 1
+                && EVP_DigestUpdate(context, presentData.baseAddress, presentData.count) == 1
                 && EVP_DigestFinal_ex(context, digest.bindMemory(to: UInt8.self).baseAddress, nil) == 1
         }
         guard isDone else { return nil }

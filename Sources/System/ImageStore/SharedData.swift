@@ -14,19 +14,19 @@ final class SharedBase: Sendable {
     /// Maps new pages to the earlier ones at the same address; nil if either page map has an unknown format.
     let alignment: PageAlignment?
     /// Maps the earlier generation's source numbers to the new generation's; 0 means that the data file is dropped.
-    private let numbers: [UInt16]
+    private let sourceNumbers: [UInt16]
     /// The earlier generation's files by name.
     private let files: [String: Int]
 
     fileprivate init(
         _ reader: ImageReader,
         sources: [DataSource],
-        numbers: [UInt16],
+        sourceNumbers: [UInt16],
         alignment: PageAlignment?
     ) {
         self.reader = reader
         self.sources = sources
-        self.numbers = numbers
+        self.sourceNumbers = sourceNumbers
         self.alignment = alignment
         files = Dictionary(
             reader.index.files.enumerated().map { ($1.name, $0) },
@@ -34,7 +34,7 @@ final class SharedBase: Sendable {
         )
         var regions: [ContentHash: ImageRegion] = [:]
         for region in reader.index.files.lazy.flatMap(\.regions) where region.encoding != .zero {
-            guard let hash = region.contentHash, let placed = region.relocated({ Self.place($0, numbers) }) else {
+            guard let hash = region.contentHash, let placed = region.relocated({ Self.renumber($0, sourceNumbers) }) else {
                 continue
             }
             regions[hash] = placed
@@ -43,11 +43,11 @@ final class SharedBase: Sendable {
     }
 
     /// Renumbers an extent's source for the new generation; nil if that data file is dropped.
-    func place(_ extent: StoredExtent) -> StoredExtent? { Self.place(extent, numbers) }
+    func renumber(_ extent: StoredExtent) -> StoredExtent? { Self.renumber(extent, sourceNumbers) }
 
-    private static func place(_ extent: StoredExtent, _ numbers: [UInt16]) -> StoredExtent? {
+    private static func renumber(_ extent: StoredExtent, _ sourceNumbers: [UInt16]) -> StoredExtent? {
         var extent = extent
-        extent.source = numbers[Int(extent.source)]
+        extent.source = sourceNumbers[Int(extent.source)]
         return extent.source == 0 ? nil : extent
     }
 
@@ -62,56 +62,56 @@ extension ImageStore {
     func sharedBase(
         of source: ImageSource,
         _ files: [SourceFile],
-        for place: CheckpointLocation
+        for location: CheckpointLocation
     ) throws -> SharedBase? {
         let newest = try readRecords(of: source.job).last { record in
-            record.state == .complete && record.generation < place.generation
+            record.state == .complete && record.generation < location.generation
                 && record.seal?.key == keychain.newest(for: source.job)?.number
         }
         guard let newest else { return nil }
-        let origin = try self.place(source.job, newest.generation)
-        return try reading(origin) {
+        let origin = try self.location(source.job, newest.generation)
+        return try withReadLock(origin) {
             guard let reader = try? ImageReader(origin, keychain: keychain) else { return nil }
             let earlier = try? reader.memory(with: reader.makeBuffers())
             let alignment = earlier.flatMap { earlier in
                 SourceFile.memory(of: files).map { PageAlignment($0, earlier: earlier) }
             }
-            return try link(reader, to: place, alignment)
+            return try link(reader, to: location, alignment)
         }
     }
 
     private func link(
         _ reader: ImageReader,
-        to place: CheckpointLocation,
+        to location: CheckpointLocation,
         _ alignment: PageAlignment?
     ) throws -> SharedBase? {
         let index = reader.index
-        let own = DataSource(
+        let ownData = DataSource(
             generation: index.generation,
             incarnation: index.incarnation,
             taken: index.taken,
             dataLength: index.dataLength,
-            key: reader.sealing?.key ?? 0,
-            salt: reader.sealing?.salt ?? [UInt8](repeating: 0, count: DataSource.saltByteCount)
+            key: reader.encryption?.key ?? 0,
+            salt: reader.encryption?.salt ?? [UInt8](repeating: 0, count: DataSource.saltByteCount)
         )
         // Source 0 is the generation's own data file.
-        let all = [own] + index.sources
+        let all = [ownData] + index.sources
         let live = Self.liveBytes(of: index)
-        let kept = Self.filesToReuse(all.indices.map { (live: live[$0], length: all[$0].dataLength) })
+        let keptIndices = Self.filesToReuse(all.indices.map { (live: live[$0], length: all[$0].dataLength) })
             .sorted { all[$0].generation < all[$1].generation }
-        guard !kept.isEmpty else { return nil }
-        var numbers = [UInt16](repeating: 0, count: all.count)
-        for (number, source) in kept.enumerated() {
-            numbers[source] = UInt16(number + 1)
-            let path = source == 0 ? reader.place.dataPath : reader.place.dataPath(of: all[source].generation)
-            let name = place.partial.dataPath(of: all[source].generation)
+        guard !keptIndices.isEmpty else { return nil }
+        var sourceNumbers = [UInt16](repeating: 0, count: all.count)
+        for (number, source) in keptIndices.enumerated() {
+            sourceNumbers[source] = UInt16(number + 1)
+            let path = source == 0 ? reader.location.dataPath : reader.location.dataPath(of: all[source].generation)
+            let name = location.partial.dataPath(of: all[source].generation)
             // If a hard link fails, share nothing.
             guard unsafe Glibc.link(path, name) == 0 else {
-                for source in all { try FileSystem.removeAll(place.partial.dataPath(of: source.generation)) }
+                for source in all { try FileSystem.removeAll(location.partial.dataPath(of: source.generation)) }
                 return nil
             }
         }
-        return SharedBase(reader, sources: kept.map { all[$0] }, numbers: numbers, alignment: alignment)
+        return SharedBase(reader, sources: keptIndices.map { all[$0] }, sourceNumbers: sourceNumbers, alignment: alignment)
     }
 
     /// The number of referenced bytes in each data file, by source number.
@@ -132,18 +132,18 @@ extension ImageStore {
     }
 
     /// Hard-links the job's earlier data files into an incoming copy, and returns their generations.
-    func linkKnownData(to place: CheckpointLocation) throws -> [CheckpointGeneration] {
-        let parent = try jobFolder(place.job)
+    func linkKnownData(to location: CheckpointLocation) throws -> [CheckpointGeneration] {
+        let parent = try jobFolder(location.job)
         var known: Set<CheckpointGeneration> = []
         for name in try FileSystem.list(parent) {
             guard let generation = Self.generation(named: name) else { continue }
-            let here = try self.place(place.job, generation)
-            for file in (try? FileSystem.list(here.path)) ?? [] {
+            let generationLocation = try self.location(location.job, generation)
+            for file in (try? FileSystem.list(generationLocation.path)) ?? [] {
                 let source = file == "data" ? generation : Self.source(named: file)
-                guard let source, source < place.generation, !known.contains(source) else { continue }
+                guard let source, source < location.generation, !known.contains(source) else { continue }
                 // The link fails if the generation is being removed.
-                let isThere = unsafe Glibc.link("\(here.path)/\(file)", place.partial.dataPath(of: source)) == 0
-                if isThere { known.insert(source) }
+                let isLinked = unsafe Glibc.link("\(generationLocation.path)/\(file)", location.partial.dataPath(of: source)) == 0
+                if isLinked { known.insert(source) }
             }
         }
         return known.sorted()
@@ -158,22 +158,22 @@ extension ImageStore {
     /// It keeps two bounds. The number of files stays below the index's source limit, by dropping those with the least
     /// live data. Dead bytes stay at most half of the total, by dropping the files with the highest share of them.
     static func filesToReuse(_ files: [(live: UInt64, length: UInt64)]) -> [Int] {
-        var kept = files.indices.filter { files[$0].live > 0 }
-        kept.sort { files[$0].live > files[$1].live }
+        var keptIndices = files.indices.filter { files[$0].live > 0 }
+        keptIndices.sort { files[$0].live > files[$1].live }
         // Drop to half of the limit, so that the next generations need not drop files again.
-        if kept.count > ImageIndex.sourceLimit - 1 { kept.removeLast(kept.count - ImageIndex.sourceLimit / 2) }
-        func waste() -> (live: UInt64, dead: UInt64) {
-            kept.reduce((0, 0)) { ($0.live + files[$1].live, $0.dead + files[$1].length - files[$1].live) }
+        if keptIndices.count > ImageIndex.sourceLimit - 1 { keptIndices.removeLast(keptIndices.count - ImageIndex.sourceLimit / 2) }
+        func totals() -> (live: UInt64, dead: UInt64) {
+            keptIndices.reduce((0, 0)) { ($0.live + files[$1].live, $0.dead + files[$1].length - files[$1].live) }
         }
-        while kept.count > 0, waste().dead > waste().live {
+        while keptIndices.count > 0, totals().dead > totals().live {
             guard
-                let worst = kept.indices.max(by: {
-                    Double(files[kept[$0]].length) / Double(files[kept[$0]].live)
-                        < Double(files[kept[$1]].length) / Double(files[kept[$1]].live)
+                let worst = keptIndices.indices.max(by: {
+                    Double(files[keptIndices[$0]].length) / Double(files[keptIndices[$0]].live)
+                        < Double(files[keptIndices[$1]].length) / Double(files[keptIndices[$1]].live)
                 })
             else { break }
-            kept.remove(at: worst)
+            keptIndices.remove(at: worst)
         }
-        return kept.sorted()
+        return keptIndices.sorted()
     }
 }

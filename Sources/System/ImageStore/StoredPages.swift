@@ -11,16 +11,16 @@ struct DeferredRegions: Sendable {
     init(_ ranges: [String: [Range<UInt64>]] = [:]) { self.ranges = ranges }
 
     /// The ranges of a file's regions that must be extracted now.
-    func rest(of file: ImageFile) -> [Range<Int>] {
+    func immediateRegions(of file: ImageFile) -> [Range<Int>] {
         guard let ranges = ranges[file.name], file.kind == .image else {
             return file.regions.isEmpty ? [] : [file.regions.indices]
         }
         var rest: [Range<Int>] = []
-        var at = ranges.startIndex
+        var position = ranges.startIndex
         for (number, region) in file.regions.enumerated() {
             let end = region.rawOffset + region.rawLength
-            while at < ranges.endIndex, ranges[at].upperBound < end { at += 1 }
-            if at < ranges.endIndex, ranges[at].lowerBound <= region.rawOffset { continue }
+            while position < ranges.endIndex, ranges[position].upperBound < end { position += 1 }
+            if position < ranges.endIndex, ranges[position].lowerBound <= region.rawOffset { continue }
             if let last = rest.last, last.upperBound == number {
                 rest[rest.count - 1] = last.lowerBound..<number + 1
             } else {
@@ -44,13 +44,13 @@ extension ImageStore {
         layerArchive: String?,
         minimum: ByteCount
     ) async throws -> (index: ImageIndex, pages: StoredPages?) {
-        let place = try place(job, generation)
+        let location = try location(job, generation)
         return try await WorkerThreads.run { cancellation in
-            try self.beginReading(place)
-            var isKept = false
-            defer { if !isKept { self.endReading(place) } }
-            let reader = try ImageReader(place, keychain: self.keychain)
-            var pages = try StoredPages(reader) { self.endReading(place) }
+            try self.beginReading(location)
+            var keepsReadLock = false
+            defer { if !keepsReadLock { self.endReading(location) } }
+            let reader = try ImageReader(location, keychain: self.keychain)
+            var pages = try StoredPages(reader) { self.endReading(location) }
             if let found = pages, found.byteCount < minimum { pages = nil }
             let deferred = DeferredRegions(pages?.memory.deferrableRanges ?? [:])
             let target = try ExtractionTarget(
@@ -66,7 +66,7 @@ extension ImageStore {
                 deferring: deferred
             )
             pages?.open()
-            isKept = pages != nil
+            keepsReadLock = pages != nil
             return (reader.index, pages)
         }
     }
@@ -144,25 +144,25 @@ package final class StoredPages: Sendable {
         else {
             throw ImageStoreError(
                 .unsuitable,
-                "Checkpoint \(reader.place.generation) of job \(reader.place.job) has no page of process \(process) at address \(address)."
+                "Checkpoint \(reader.location.generation) of job \(reader.location.job) has no page of process \(process) at address \(address)."
             )
         }
         let file = reader.index.files[number]
         let end = found.offset + found.pageCount * memory.pageBytes
-        var at = found.offset
-        while at < end {
-            let region = Self.region(of: file, at: at)
+        var position = found.offset
+        while position < end {
+            let region = Self.region(of: file, at: position)
             let bounds = file.regions[region]
             let stop = min(end, bounds.rawOffset + bounds.rawLength)
             if bounds.encoding == .zero {
-                output.append(contentsOf: repeatElement(0, count: Int(stop - at)))
+                output.append(contentsOf: repeatElement(0, count: Int(stop - position)))
             } else {
                 try state.withLock { state in
                     let bytes = try decoded(region, of: number, &state)
-                    output.append(contentsOf: bytes[Int(at - bounds.rawOffset)..<Int(stop - bounds.rawOffset)])
+                    output.append(contentsOf: bytes[Int(position - bounds.rawOffset)..<Int(stop - bounds.rawOffset)])
                 }
             }
-            at = stop
+            position = stop
         }
         return Int(found.pageCount)
     }
@@ -184,7 +184,7 @@ package final class StoredPages: Sendable {
 
     private func decoded(_ region: Int, of file: Int, _ state: inout State) throws -> [UInt8] {
         guard state.isOpen else {
-            throw ImageStoreError(.cancelled, "The memory of checkpoint \(reader.place.generation) was closed.")
+            throw ImageStoreError(.cancelled, "The memory of checkpoint \(reader.location.generation) was closed.")
         }
         if let known = state.cache.lastIndex(where: { $0.file == file && $0.region == region }) {
             if known < state.cache.count - 1 { state.cache.append(state.cache.remove(at: known)) }
@@ -217,8 +217,8 @@ extension ImageReader {
         let region = file.regions[number]
         var bytes = [UInt8](repeating: 0, count: Int(region.rawLength))
         if region.encoding == .zero { return bytes }
-        let present = try unsafe content(of: number, in: file, with: buffers)
-        unsafe bytes.withUnsafeMutableBytes { unsafe region.spread(present, over: $0) }
+        let presentData = try unsafe content(of: number, in: file, with: buffers)
+        unsafe bytes.withUnsafeMutableBytes { unsafe region.spread(presentData, over: $0) }
         return bytes
     }
 

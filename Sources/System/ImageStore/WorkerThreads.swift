@@ -52,12 +52,12 @@ enum WorkerThreads {
         init(_ body: @escaping @Sendable (CancellationFlag) throws -> Output) { self.body = Mutex(body) }
 
         func run(_ flag: CancellationFlag) {
-            let taken = body.withLock { body in
+            let closure = body.withLock { body in
                 defer { body = nil }
                 return body
             }
-            guard let taken else { preconditionFailure("a body was run twice") }
-            let outcome = Result { try taken(flag) }
+            guard let closure else { preconditionFailure("a body was run twice") }
+            let outcome = Result { try closure(flag) }
             result.withLock { $0 = outcome }
         }
 

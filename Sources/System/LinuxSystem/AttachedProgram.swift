@@ -43,9 +43,9 @@ package final class BlockingStream: Sendable {
     /// Waits for a poll(2) event; returns false if the other side has hung up.
     @discardableResult
     private func wait(for event: Int32) -> Bool {
-        var query = pollfd(fd: descriptor.rawValue, events: Int16(event), revents: 0)
-        _ = unsafe poll(&query, 1, -1)
-        return Int32(query.revents) & (POLLHUP | POLLERR) == 0
+        var pollDescriptor = pollfd(fd: descriptor.rawValue, events: Int16(event), revents: 0)
+        _ = unsafe poll(&pollDescriptor, 1, -1)
+        return Int32(pollDescriptor.revents) & (POLLHUP | POLLERR) == 0
     }
 }
 
@@ -65,7 +65,7 @@ package struct TerminalSize: Sendable, Equatable {
 /// A child process whose input and output are connected to this process through pipes or a pseudoterminal.
 package final class AttachedProgram: Sendable {
     /// TIOCSPTLCK and TIOCGPTPEER of ioctl_tty(2), which Swift does not import.
-    private static let requests: (unlock: UInt, openPeer: UInt) = (0x4004_5431, 0x5441)
+    private static let ioctlRequests: (unlock: UInt, openPeer: UInt) = (0x4004_5431, 0x5441)
 
     /// The child's standard output; on a terminal it includes standard error.
     package let output: BlockingStream
@@ -73,37 +73,37 @@ package final class AttachedProgram: Sendable {
     package let errors: BlockingStream?
     private let input: Mutex<BlockingStream?>
     private let process: Pidfd
-    private let ending: Task<ProcessExit?, Never>
+    private let exitTask: Task<ProcessExit?, Never>
 
     /// Starts the child; `isRaw` passes every key through, for a program that creates its own terminal.
     package init(_ command: ProgramCommand, terminal size: TerminalSize? = nil, isRaw: Bool = true) throws(SystemError)
     {
         let pid: Int32
         if let size {
-            let (own, other) = try Self.terminal(size, isRaw: isRaw)
-            let peer = other.descriptor.rawValue
+            let (primary, secondary) = try Self.terminal(size, isRaw: isRaw)
+            let peer = secondary.descriptor.rawValue
             pid = try ProcessRunner.spawn(command, standardInput: peer, standardOutput: peer, standardError: peer)
-            withExtendedLifetime(other) {}
-            output = own
+            withExtendedLifetime(secondary) {}
+            output = primary
             errors = nil
-            input = Mutex(own)
+            input = Mutex(primary)
         } else {
-            let first = try Self.pipe()
-            let second = try Self.pipe()
-            let third = try Self.pipe()
+            let inputPipe = try Self.pipe()
+            let outputPipe = try Self.pipe()
+            let errorPipe = try Self.pipe()
             pid = try ProcessRunner.spawn(
                 command,
-                standardInput: first.reading.descriptor.rawValue,
-                standardOutput: second.writing.descriptor.rawValue,
-                standardError: third.writing.descriptor.rawValue
+                standardInput: inputPipe.reading.descriptor.rawValue,
+                standardOutput: outputPipe.writing.descriptor.rawValue,
+                standardError: errorPipe.writing.descriptor.rawValue
             )
-            withExtendedLifetime((first, second, third)) {}
-            output = second.reading
-            errors = third.reading
-            input = Mutex(first.writing)
+            withExtendedLifetime((inputPipe, outputPipe, errorPipe)) {}
+            output = outputPipe.reading
+            errors = errorPipe.reading
+            input = Mutex(inputPipe.writing)
         }
         process = try Pidfd(of: pid)
-        ending = Task(name: "program.exit") { await onThread { try? ProcessControl.waitForChild(pid) } }
+        exitTask = Task(name: "program.exit") { await onThread { try? ProcessControl.waitForChild(pid) } }
     }
 
     /// Writes to the child's standard input; false if the child has closed it.
@@ -125,7 +125,7 @@ package final class AttachedProgram: Sendable {
 
     /// Waits for the exit status; as in a shell, a signal gives 128 plus its number.
     package func status() async -> Int32 {
-        switch await ending.value {
+        switch await exitTask.value {
         case .exited(let code): code
         case .signalled(let number, _): 128 + number
         case nil: 255
@@ -141,19 +141,19 @@ package final class AttachedProgram: Sendable {
         isRaw: Bool
     ) throws(SystemError) -> (BlockingStream, BlockingStream) {
         // Use O_NONBLOCK, because a blocked write would not return when the other side closes.
-        let own = BlockingStream(try OwnedDescriptor(opening: "/dev/ptmx", O_RDWR | O_NOCTTY | O_NONBLOCK))
+        let primary = BlockingStream(try OwnedDescriptor(opening: "/dev/ptmx", O_RDWR | O_NOCTTY | O_NONBLOCK))
         var isLocked: Int32 = 0
         var modes: termios = termios()
-        _ = try retrying("unlock", "a terminal") { unsafe ioctl(own.descriptor.rawValue, requests.unlock, &isLocked) }
+        _ = try retrying("unlock", "a terminal") { unsafe ioctl(primary.descriptor.rawValue, ioctlRequests.unlock, &isLocked) }
         let peer = try retrying("open", "a terminal") {
-            ioctl(own.descriptor.rawValue, requests.openPeer, O_RDWR | O_NOCTTY | O_CLOEXEC)
+            ioctl(primary.descriptor.rawValue, ioctlRequests.openPeer, O_RDWR | O_NOCTTY | O_CLOEXEC)
         }
         unsafe tcgetattr(peer, &modes)
         if isRaw { unsafe cfmakeraw(&modes) }
         modes.c_oflag |= tcflag_t(OPOST)
         unsafe tcsetattr(peer, TCSANOW, &modes)
-        set(size, of: own)
-        return (own, BlockingStream(OwnedDescriptor(owning: peer)))
+        set(size, of: primary)
+        return (primary, BlockingStream(OwnedDescriptor(owning: peer)))
     }
 
     private static func set(_ size: TerminalSize, of terminal: BlockingStream) {

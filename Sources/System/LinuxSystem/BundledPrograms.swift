@@ -6,13 +6,13 @@ package enum BundledPrograms {
         .flatMap { FileSystem.exists($0 + "/lib/ld.so") && FileSystem.exists($0 + "/libexec/runc") ? $0 : nil }
 
     /// The installation folders: the package's, then the one used by `install-criu` and `install-wireguard`.
-    private static let installed = ["/usr/lib/godwit", "/opt/godwit"]
+    private static let installFolders = ["/usr/lib/godwit", "/opt/godwit"]
 
     /// The candidate paths of CRIU, in order of preference.
-    package static let criu: [String] = (archive.map { [$0] } ?? installed).map { $0 + "/criu/bin/criu" } + ["criu"]
+    package static let criu: [String] = (archive.map { [$0] } ?? installFolders).map { $0 + "/criu/bin/criu" } + ["criu"]
     /// The candidate paths of wireguard-go, in order of preference.
     static let wireGuard: [String] =
-        (archive == nil ? installed : []).map { $0 + "/wireguard/bin/wireguard-go" } + ["wireguard-go"]
+        (archive == nil ? installFolders : []).map { $0 + "/wireguard/bin/wireguard-go" } + ["wireguard-go"]
 
     /// The shell for Godwit's own scripts.
     package static let shell = archive.map { $0 + "/libexec/sh" } ?? "/bin/sh"
@@ -41,7 +41,7 @@ package enum BundledPrograms {
     /// `installer` is the script that installs the program for a build from source.
     package static func remedy(_ installer: String = "install-criu") -> String {
         if archive != nil { return "Unpack Godwit's archive again, which carries it" }
-        return FileSystem.exists(installed[0])
+        return FileSystem.exists(installFolders[0])
             ? "Install Godwit's package again, which carries it" : "Run agents/packaging/\(installer)"
     }
 }

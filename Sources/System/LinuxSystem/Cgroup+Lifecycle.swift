@@ -58,7 +58,7 @@ extension Cgroup {
         for mountPoint in hierarchy.mountPoints {
             let folder = mountPoint + path
             var backoff = Backoff(first: .milliseconds(1), maximum: .milliseconds(50))
-            while let error = Self.failureOfRemovingTree(folder) {
+            while let error = Self.removeTree(folder) {
                 guard error.code == EBUSY, .nanoseconds(MonotonicClock.nanoseconds() - start) < timeout else {
                     throw SystemError(
                         "remove cgroup",
@@ -75,13 +75,13 @@ extension Cgroup {
     /// Removes a cgroup tree with rmdir(2), leaves first, and returns the first error.
     ///
     /// A cgroup's files cannot and need not be deleted.
-    private static func failureOfRemovingTree(_ folder: String) -> SystemError? {
+    private static func removeTree(_ folder: String) -> SystemError? {
         // Try rmdir first: most cgroups have no children, and listing one examines dozens of files.
         guard unsafe rmdir(folder) != 0, FileSystem.exists(folder) else { return nil }
         let names: [String]
         do throws(SystemError) { names = try FileSystem.list(folder) } catch { return error.isAbsent ? nil : error }
         for name in names where FileSystem.status("\(folder)/\(name)")?.kind == .folder {
-            if let failure = failureOfRemovingTree("\(folder)/\(name)") { return failure }
+            if let failure = removeTree("\(folder)/\(name)") { return failure }
         }
         guard unsafe rmdir(folder) != 0, errno != ENOENT else { return nil }
         return SystemError.last("remove cgroup", folder)

@@ -12,11 +12,11 @@ extension Cgroup {
             let memberships = try? CgroupMembership.parse(bytes.span)
         else { return nil }
         let other = memberships.first { membership in
-            let counts =
+            let isManaged =
                 membership.isUnified
                 ? hierarchy.mode == .v2
-                : membership.controllers.contains { CgroupHierarchy.wanted.contains($0) && hierarchy.has($0) }
-            return counts && !(membership.path + "/").hasPrefix(path + "/")
+                : membership.controllers.contains { CgroupHierarchy.managedControllers.contains($0) && hierarchy.has($0) }
+            return isManaged && !(membership.path + "/").hasPrefix(path + "/")
         }
         guard let other, process.isAlive, !Self.isExiting(process.pid) else { return nil }
         return other.path
@@ -32,14 +32,14 @@ extension Cgroup {
         return (flags ?? 0) & exitingFlag != 0
     }
 
-    /// Moves all processes of another cgroup into this one, apart from `staying`.
-    package func takeProcesses(of other: Cgroup, besides staying: Int32? = nil) throws {
+    /// Moves all processes of another cgroup into this one, apart from `excludedPID`.
+    package func takeProcesses(of other: Cgroup, besides excludedPID: Int32? = nil) throws {
         // Repeat, because a process that forks during the move leaves a child behind.
         for _ in 0..<10 {
-            let left = try other.processes().filter { $0 != staying }
-            if left.isEmpty { return }
-            for place in hierarchy.managedMounts {
-                for pid in left { try CgroupSlice.move(pid, to: place.mountPoint + path) }
+            let remainingPIDs = try other.processes().filter { $0 != excludedPID }
+            if remainingPIDs.isEmpty { return }
+            for mount in hierarchy.managedMounts {
+                for pid in remainingPIDs { try CgroupSlice.move(pid, to: mount.mountPoint + path) }
             }
         }
     }

@@ -113,8 +113,8 @@ package struct Cgroup: Sendable, Equatable {
         // The memory limit may never exceed the memory+swap limit, so raise that one first and lower it last.
         let bytes = try FileSystem.read(file)
         let old = try CgroupValue.limit(parsing: bytes.span, file: "memory.limit_in_bytes")
-        let rises = limit.map { limit in old.map { UInt64(clamping: limit.rawValue) >= $0 } ?? false } ?? true
-        guard !rises else { return try [swapFile, file].forEach { try writeMemoryLimit(value, to: $0) } }
+        let isIncrease = limit.map { limit in old.map { UInt64(clamping: limit.rawValue) >= $0 } ?? false } ?? true
+        guard !isIncrease else { return try [swapFile, file].forEach { try writeMemoryLimit(value, to: $0) } }
         try writeMemoryLimit(value, to: file)
         do { try writeMemoryLimit(value, to: swapFile) } catch {
             // Swap usage does not fit under the new limit, so undo the first write.
@@ -137,7 +137,7 @@ package struct Cgroup: Sendable, Equatable {
                 }
                 let use = try memoryUse(folder)
                 guard use <= UInt64(clamping: limit.rawValue) else {
-                    throw Self.memoryInUse(folder + "/memory.max", limit, use)
+                    throw Self.memoryInUseError(folder + "/memory.max", limit, use)
                 }
                 // Set the limit while memory.high still keeps the usage down.
                 try FileSystem.writeValue(String(limit.rawValue), to: folder + "/memory.max")
@@ -164,7 +164,7 @@ package struct Cgroup: Sendable, Equatable {
         }
     }
 
-    private static func memoryInUse(_ file: String, _ limit: ByteCount, _ use: UInt64) -> SystemError {
+    private static func memoryInUseError(_ file: String, _ limit: ByteCount, _ use: UInt64) -> SystemError {
         SystemError(
             "write \(limit.rawValue) to",
             file,
@@ -199,9 +199,9 @@ package struct Cgroup: Sendable, Equatable {
 
     /// Puts a process, with all its threads, into this cgroup in every hierarchy.
     package func add(process pid: Int32) throws(SystemError) {
-        for place in hierarchy.managedMounts {
-            let folder = place.mountPoint + path
-            if place.isUnified && hierarchy.mode != .v2 && !FileSystem.exists(folder) { continue }
+        for mount in hierarchy.managedMounts {
+            let folder = mount.mountPoint + path
+            if mount.isUnified && hierarchy.mode != .v2 && !FileSystem.exists(folder) { continue }
             try FileSystem.writeValue("\(pid)\n", to: folder + "/cgroup.procs")
         }
     }

@@ -38,22 +38,22 @@ package struct CgroupHierarchy: Sendable, Equatable {
     /// The controllers that Godwit manages.
     ///
     /// The others are left to the container runtime.
-    package static let wanted = ["cpu", "cpuacct", "freezer", "memory", "pids"]
+    package static let managedControllers = ["cpu", "cpuacct", "freezer", "memory", "pids"]
 
     /// Detects the cgroup hierarchies that are mounted at or below a folder.
     ///
     /// - Parameters:
-    ///   - root: where cgroups are mounted; another folder is for tests.
+    ///   - root: where cgroups are mounted; tests pass a different folder.
     ///   - mounts: the mounts to look through; nil reads /proc/self/mountinfo.
     /// - Returns: the hierarchy.
     /// - Throws: ``SystemError`` with ENOENT and the remedy when no cgroup file system is mounted there.
     package static func detect(root: String = "/sys/fs/cgroup", mounts: [MountEntry]? = nil) throws -> CgroupHierarchy {
         let entries = try mounts ?? Machine.mounts()
-        let below = entries.filter { $0.mountPoint == root || $0.mountPoint.hasPrefix(root + "/") }
+        let mountsBelowRoot = entries.filter { $0.mountPoint == root || $0.mountPoint.hasPrefix(root + "/") }
         var found: [String: Controller] = [:]
         // A later mount hides an earlier one at the same mount point.
-        let unified = below.last { $0.fileSystem == "cgroup2" }?.mountPoint
-        let version1 = below.filter { $0.fileSystem == "cgroup" }
+        let unified = mountsBelowRoot.last { $0.fileSystem == "cgroup2" }?.mountPoint
+        let version1 = mountsBelowRoot.filter { $0.fileSystem == "cgroup" }
         for entry in version1 {
             for option in entry.superOptions where Self.isControllerName(option) {
                 found[option] = Controller(name: option, mountPoint: entry.mountPoint, isUnified: false)
@@ -95,7 +95,7 @@ package struct CgroupHierarchy: Sendable, Equatable {
     package var managedMounts: [(mountPoint: String, isUnified: Bool)] {
         var mountPoints: [String] = []
         for controller in controllers
-        where !controller.isUnified && Self.wanted.contains(controller.name)
+        where !controller.isUnified && Self.managedControllers.contains(controller.name)
             && !mountPoints.contains(controller.mountPoint)
         {
             mountPoints.append(controller.mountPoint)
@@ -105,9 +105,9 @@ package struct CgroupHierarchy: Sendable, Equatable {
 
     /// Whether an option of a v1 mount names a controller.
     private static func isControllerName(_ option: String) -> Bool {
-        let others: Set = [
+        let mountOptions: Set = [
             "rw", "ro", "noprefix", "clone_children", "xattr", "cpuset_v2_mode", "all", "none", "favordynmods",
         ]
-        return !others.contains(option) && !option.contains("=")
+        return !mountOptions.contains(option) && !option.contains("=")
     }
 }

@@ -82,7 +82,7 @@ package final class CgroupSampler: Sendable {
             if let usage {
                 sample.cpuTime = .nanoseconds(Int64(clamping: try Self.number(usage, &buffer)))
             }
-            if usage != nil, let same = try repeated(for: sample, &buffer) { return same }
+            if usage != nil, let cachedSample = try reusedSample(for: sample, &buffer) { return cachedSample }
             if let statistics {
                 let length = try statistics.read(into: &buffer)
                 let parsed = try CgroupCPUStatistics(parsing: buffer.span.extracting(first: length))
@@ -91,7 +91,7 @@ package final class CgroupSampler: Sendable {
                 sample.throttledTime = parsed.throttledTime
                 if usage == nil { sample.cpuTime = parsed.usage ?? .zero }
             }
-            if usage == nil, let same = try repeated(for: sample, &buffer) { return same }
+            if usage == nil, let cachedSample = try reusedSample(for: sample, &buffer) { return cachedSample }
             if let memory { sample.memory = .bytes(Int64(clamping: try Self.number(memory, &buffer))) }
             if let memoryPeak { sample.memoryPeak = .bytes(Int64(clamping: try Self.number(memoryPeak, &buffer))) }
             if let memoryEvents {
@@ -118,7 +118,7 @@ package final class CgroupSampler: Sendable {
     }
 
     /// Reuses the last sample if the CPU time is unchanged, because an idle cgroup neither allocates nor forks.
-    private func repeated(for fresh: CgroupSample, _ buffer: inout [UInt8]) throws -> CgroupSample? {
+    private func reusedSample(for fresh: CgroupSample, _ buffer: inout [UInt8]) throws -> CgroupSample? {
         let known = last.withLock { last -> (CgroupSample, repeats: Int)? in
             guard let (sample, repeats) = last, repeats < Self.repeatLimit else { return nil }
             last?.repeats += 1

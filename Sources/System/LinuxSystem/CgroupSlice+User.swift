@@ -8,18 +8,18 @@ extension CgroupSlice {
     package static func ofUser(named parent: String) -> CgroupSlice? {
         guard let hierarchy = try? CgroupHierarchy.detect(), hierarchy.mode == .v2,
             let mountPoint = hierarchy.unifiedMountPoint, let bytes = try? FileSystem.read("/proc/self/cgroup"),
-            let own = (try? CgroupMembership.parse(bytes.span))?.first(where: \.isUnified)?.path
+            let ownPath = (try? CgroupMembership.parse(bytes.span))?.first(where: \.isUnified)?.path
         else { return nil }
         // Moving a process needs write access to the common ancestor, so find the highest writable cgroup.
-        var top: String? = nil
-        var level: String = own
+        var delegatedRoot: String? = nil
+        var level: String = ownPath
         while level.count > 1 {
-            if unsafe access("\(mountPoint)\(level)/cgroup.procs", W_OK) == 0 { top = level }
+            if unsafe access("\(mountPoint)\(level)/cgroup.procs", W_OK) == 0 { delegatedRoot = level }
             level = FileSystem.parent(of: level)
         }
-        guard let top, let slice = try? CgroupSlice(in: hierarchy, path: top + parent) else { return nil }
+        guard let delegatedRoot, let slice = try? CgroupSlice(in: hierarchy, path: delegatedRoot + parent) else { return nil }
         do {
-            if top == own { _ = try delegated(in: hierarchy) }
+            if delegatedRoot == ownPath { _ = try delegated(in: hierarchy) }
             try slice.setUp()
             return slice
         } catch {

@@ -61,8 +61,8 @@ package struct CgroupSlice: Sendable, Equatable {
             )
         }
         let isInLeaf = membership.path.hasSuffix("/agent")
-        let home = isInLeaf ? String(membership.path.dropLast("/agent".count)) : membership.path
-        guard home.count > 1 else {
+        let delegatedPath = isInLeaf ? String(membership.path.dropLast("/agent".count)) : membership.path
+        guard delegatedPath.count > 1 else {
             throw SystemError(
                 "use as a slice",
                 "/",
@@ -70,14 +70,14 @@ package struct CgroupSlice: Sendable, Equatable {
                 remedy: "The agent runs in the root cgroup: configure a slice such as /godwit instead."
             )
         }
-        let folder = mountPoint + home
+        let folder = mountPoint + delegatedPath
         try FileSystem.createFolder("\(folder)/agent")
         // Repeat, because a process that forks during the move leaves a child behind.
         for _ in 0..<10 {
             let bytes = try FileSystem.read("\(folder)/cgroup.procs", limit: 16 << 20)
-            let left = try CgroupValue.processes(parsing: bytes.span)
-            if left.isEmpty { return try CgroupSlice(in: hierarchy, path: home) }
-            for pid in left {
+            let remainingPIDs = try CgroupValue.processes(parsing: bytes.span)
+            if remainingPIDs.isEmpty { return try CgroupSlice(in: hierarchy, path: delegatedPath) }
+            for pid in remainingPIDs {
                 try move(pid, to: "\(folder)/agent")
             }
         }
@@ -91,20 +91,20 @@ package struct CgroupSlice: Sendable, Equatable {
 
     /// Creates the slice in every hierarchy and, on v2, enables the controllers for it and its children.
     package func setUp() throws {
-        for place in hierarchy.managedMounts {
-            let folder = place.mountPoint + path
+        for mount in hierarchy.managedMounts {
+            let folder = mount.mountPoint + path
             // In a hybrid layout the unified hierarchy only adds pressure readings, so it is optional.
-            if place.isUnified && hierarchy.mode != .v2 {
+            if mount.isUnified && hierarchy.mode != .v2 {
                 try? FileSystem.createFolder(folder)
             } else {
                 try FileSystem.createFolder(folder)
             }
-            Self.makeTraversable(of: path, below: place.mountPoint)
-            if place.isUnified { try enableControllers(mountPoint: place.mountPoint) }
+            Self.makeTraversable(of: path, below: mount.mountPoint)
+            if mount.isUnified { try enableControllers(mountPoint: mount.mountPoint) }
             // Before Linux 5.11, hierarchical memory accounting on v1 must be enabled before the cgroup has children.
-            let counting = folder + "/memory.use_hierarchy"
-            if !place.isUnified, let value = try? FileSystem.readLine(counting), value == "0" {
-                try FileSystem.writeValue("1", to: counting)
+            let accountingFile = folder + "/memory.use_hierarchy"
+            if !mount.isUnified, let value = try? FileSystem.readLine(accountingFile), value == "0" {
+                try FileSystem.writeValue("1", to: accountingFile)
             }
         }
     }
@@ -114,8 +114,8 @@ package struct CgroupSlice: Sendable, Equatable {
     /// A container with a user namespace could otherwise not mount its own cgroup.
     private static func makeTraversable(of path: String, below mountPoint: String) {
         var folder = mountPoint
-        for step in path.split(separator: "/") {
-            folder += "/" + step
+        for component in path.split(separator: "/") {
+            folder += "/" + component
             guard let mode = FileSystem.status(folder)?.mode, mode & 0o011 != 0o011 else { continue }
             _ = unsafe chmod(folder, mode | 0o011)
         }
@@ -126,13 +126,13 @@ package struct CgroupSlice: Sendable, Equatable {
     /// A cgroup can enable only the controllers that its parent has enabled (Documentation/admin-guide/cgroup-v2.rst,
     /// "Top-down Constraint").
     private func enableControllers(mountPoint: String) throws {
-        let wanted = hierarchy.controllers.filter { $0.isUnified && CgroupHierarchy.wanted.contains($0.name) }.map(
+        let wanted = hierarchy.controllers.filter { $0.isUnified && CgroupHierarchy.managedControllers.contains($0.name) }.map(
             \.name
         )
         guard !wanted.isEmpty else { return }
         var folder = mountPoint
-        for step in [""] + path.split(separator: "/").map(String.init) {
-            if !step.isEmpty { folder += "/" + step }
+        for component in [""] + path.split(separator: "/").map(String.init) {
+            if !component.isEmpty { folder += "/" + component }
             let available = try words(in: "\(folder)/cgroup.controllers")
             let enabled = try words(in: "\(folder)/cgroup.subtree_control")
             for name in wanted where !enabled.contains(name) {
@@ -198,11 +198,11 @@ package struct CgroupSlice: Sendable, Equatable {
     /// `name` is one path component: letters, digits, `.`, `_`, `-`.
     package func create(_ name: String) throws(SystemError) -> Cgroup {
         let cgroup = try self.cgroup(name)
-        for place in hierarchy.managedMounts {
-            if place.isUnified && hierarchy.mode != .v2 {
-                try? FileSystem.createFolder(place.mountPoint + cgroup.path)
+        for mount in hierarchy.managedMounts {
+            if mount.isUnified && hierarchy.mode != .v2 {
+                try? FileSystem.createFolder(mount.mountPoint + cgroup.path)
             } else {
-                try FileSystem.createFolder(place.mountPoint + cgroup.path)
+                try FileSystem.createFolder(mount.mountPoint + cgroup.path)
             }
         }
         return cgroup
@@ -217,8 +217,8 @@ package struct CgroupSlice: Sendable, Equatable {
     /// The names of the cgroups below the slice, sorted; those of the agent and its helpers are not among them.
     package func names() throws(SystemError) -> [String] {
         var names: Set<String> = []
-        for place in hierarchy.managedMounts {
-            let folder = place.mountPoint + path
+        for mount in hierarchy.managedMounts {
+            let folder = mount.mountPoint + path
             guard FileSystem.exists(folder) else { continue }
             for name in try FileSystem.list(folder) where FileSystem.status("\(folder)/\(name)")?.kind == .folder {
                 names.insert(name)

@@ -24,8 +24,8 @@ package enum MonotonicClock {
     package static func sleepThread(for duration: Duration) {
         let nanoseconds = max(0, duration.nanoseconds)
         var wait = timespec(tv_sec: Int(nanoseconds / 1_000_000_000), tv_nsec: Int(nanoseconds % 1_000_000_000))
-        var left = timespec()
-        while unsafe nanosleep(&wait, &left) != 0, errno == EINTR { wait = left }
+        var remaining = timespec()
+        while unsafe nanosleep(&wait, &remaining) != 0, errno == EINTR { wait = remaining }
     }
 }
 
@@ -36,7 +36,7 @@ package enum BootClock {
 }
 
 private func readNanoseconds(_ clock: clockid_t) -> Int64 {
-    var moment = timespec()
-    _ = unsafe clock_gettime(clock, &moment)
-    return Int64(moment.tv_sec) * 1_000_000_000 + Int64(moment.tv_nsec)
+    var time = timespec()
+    _ = unsafe clock_gettime(clock, &time)
+    return Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
 }

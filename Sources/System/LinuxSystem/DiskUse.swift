@@ -58,7 +58,7 @@ package struct DiskUse: Sendable, Equatable {
 }
 
 extension FileSystem.Space {
-    /// The space that users' work must leave free on a file system of some size.
+    /// The space that jobs must leave free: 5 % of the file system, up to 2 GiB.
     package static func reserve(of total: ByteCount) -> ByteCount { min(.bytes(total.rawValue / 20), .gibibytes(2)) }
 
     /// The space and inodes that users' work must leave free.

@@ -8,19 +8,19 @@ internal import Glibc
 package final class FileLease: Sendable {
     private let file: OwnedDescriptor
     /// The earliest time at which the kernel can break the lease.
-    private let end: ContinuousClock.Instant
+    private let earliestBreak: ContinuousClock.Instant
 
     /// Takes the lease; nil if the file system has no leases, or the file is already open.
     package init?(_ path: String) {
         let setting = try? FileSystem.readLine("/proc/sys/fs/lease-break-time")
         guard let seconds = setting.flatMap({ Int($0) }), seconds >= 10 else { return nil }
-        end = .now + .seconds(seconds - 1)
+        earliestBreak = .now + .seconds(seconds - 1)
         do { file = try OwnedDescriptor(opening: path, O_RDWR) } catch { return nil }
         guard godwit_close_gate(file.rawValue) == 0 else { return nil }
     }
 
     /// Whether it is still too early for the kernel to have broken the lease.
-    package var isStillValid: Bool { ContinuousClock.now < end }
+    package var isStillValid: Bool { ContinuousClock.now < earliestBreak }
 
     /// Blocks until another process tries to open the file; false on a timeout.
     @discardableResult

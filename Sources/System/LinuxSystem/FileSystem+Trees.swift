@@ -15,19 +15,19 @@ extension FileSystem {
     /// Throws for more than a million entries or an unreadable one, so that nothing is silently omitted.
     package static func tree(at root: String) throws(SystemError) -> [TreeEntry] {
         var found = [TreeEntry]()
-        var open = [""]
-        while let path = open.popLast() {
+        var unvisited = [""]
+        while let path = unvisited.popLast() {
             guard let status = status(root + path) else {
                 throw SystemError(
-                    "look at",
+                    "stat",
                     root + path,
                     code: errno,
                     remedy: "Names must be UTF-8, and paths below 4 KiB."
                 )
             }
             found.append(TreeEntry(path: path, status: status))
-            if status.kind == .folder { open += try list(root + path).reversed().map { "\(path)/\($0)" } }
-            guard found.count + open.count <= 1 << 20 else {
+            if status.kind == .folder { unvisited += try list(root + path).reversed().map { "\(path)/\($0)" } }
+            guard found.count + unvisited.count <= 1 << 20 else {
                 throw SystemError("list", root, code: E2BIG, remedy: "It has over a million files; pack some of them.")
             }
         }
@@ -38,45 +38,45 @@ extension FileSystem {
     static func removeContent(of root: String) throws(SystemError) {
         let flags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC
         // Unlike root, an ordinary user cannot empty a folder that a job has made read-only.
-        let needsRights = geteuid() != 0
-        if needsRights { _ = unsafe chmod(root, 0o700) }
+        let needsChmod = geteuid() != 0
+        if needsChmod { _ = unsafe chmod(root, 0o700) }
         var folder = try OwnedDescriptor(opening: root, flags)
-        var left = try rawNames(in: folder.rawValue, below: root)
+        var remainingNames = try rawNames(in: folder.rawValue, below: root)
         // No descriptors are kept for the folders above, since there may be more of them than a process can open.
-        var above: [(name: [CChar], left: [[CChar]], status: stat)] = []
+        var ancestors: [(name: [CChar], remainingNames: [[CChar]], status: stat)] = []
         func failure(_ name: [CChar], _ code: Int32) -> SystemError {
-            let names = (above.map(\.name) + [name]).map {
+            let names = (ancestors.map(\.name) + [name]).map {
                 String(decoding: $0.dropLast().map(UInt8.init(truncatingIfNeeded:)), as: UTF8.self)
             }
             return SystemError("remove", ([root] + names.prefix(20)).joined(separator: "/"), code: code)
         }
         while true {
-            var number = folder.rawValue
+            var descriptor = folder.rawValue
             var status = stat()
-            if let name = left.popLast() {
-                if unsafe unlinkat(number, name, 0) == 0 || errno == ENOENT { continue }
+            if let name = remainingNames.popLast() {
+                if unsafe unlinkat(descriptor, name, 0) == 0 || errno == ENOENT { continue }
                 guard errno == EISDIR else { throw failure(name, errno) }
-                if unsafe unlinkat(number, name, AT_REMOVEDIR) == 0 || errno == ENOENT { continue }
-                _ = unsafe fstat(number, &status)
-                if needsRights { _ = unsafe fchmodat(number, name, 0o700, 0) }
-                number = unsafe openat(number, name, flags)
-                guard number >= 0 else { throw failure(name, errno) }
-                folder = OwnedDescriptor(owning: number)
-                above.append((name, left, status))
-                left = try rawNames(in: number, below: root)
-            } else if let outer = above.popLast() {
-                number = unsafe openat(number, "..", flags)
-                guard number >= 0 else { throw failure(outer.name, errno) }
-                folder = OwnedDescriptor(owning: number)
-                _ = unsafe fstat(number, &status)
+                if unsafe unlinkat(descriptor, name, AT_REMOVEDIR) == 0 || errno == ENOENT { continue }
+                _ = unsafe fstat(descriptor, &status)
+                if needsChmod { _ = unsafe fchmodat(descriptor, name, 0o700, 0) }
+                descriptor = unsafe openat(descriptor, name, flags)
+                guard descriptor >= 0 else { throw failure(name, errno) }
+                folder = OwnedDescriptor(owning: descriptor)
+                ancestors.append((name, remainingNames, status))
+                remainingNames = try rawNames(in: descriptor, below: root)
+            } else if let ancestor = ancestors.popLast() {
+                descriptor = unsafe openat(descriptor, "..", flags)
+                guard descriptor >= 0 else { throw failure(ancestor.name, errno) }
+                folder = OwnedDescriptor(owning: descriptor)
+                _ = unsafe fstat(descriptor, &status)
                 // The inner folder may have been moved out of the tree meanwhile.
-                guard (status.st_dev, status.st_ino) == (outer.status.st_dev, outer.status.st_ino) else {
-                    throw failure(outer.name, ESTALE)
+                guard (status.st_dev, status.st_ino) == (ancestor.status.st_dev, ancestor.status.st_ino) else {
+                    throw failure(ancestor.name, ESTALE)
                 }
-                if unsafe unlinkat(number, outer.name, AT_REMOVEDIR) != 0, errno != ENOENT {
-                    throw failure(outer.name, errno)
+                if unsafe unlinkat(descriptor, ancestor.name, AT_REMOVEDIR) != 0, errno != ENOENT {
+                    throw failure(ancestor.name, errno)
                 }
-                left = outer.left
+                remainingNames = ancestor.remainingNames
             } else {
                 return
             }
@@ -109,11 +109,11 @@ extension FileSystem {
         guard status(target) != nil else { return try move(folder, to: target, durably: false) }
         if unsafe godwit_exchange(folder, target) == 0 { return }
         // NFS cannot exchange names, so the target is missing for a moment.
-        let aside = folder + ".old"
-        try removeAll(aside)
-        try move(target, to: aside, durably: false)
+        let temporaryPath = folder + ".old"
+        try removeAll(temporaryPath)
+        try move(target, to: temporaryPath, durably: false)
         try move(folder, to: target, durably: false)
-        try move(aside, to: folder, durably: false)
+        try move(temporaryPath, to: folder, durably: false)
     }
 
     /// Creates a hard link; false if that fails, as across file systems.

@@ -96,9 +96,9 @@ package enum FileSystem {
         do throws(SystemError) {
             let file = try OwnedDescriptor(opening: temporary, O_WRONLY | O_CREAT | O_EXCL, mode: mode)
             try file.write(bytes, path: temporary)
-            let number = file.rawValue
+            let rawDescriptor = file.rawValue
             // open(2) applied the umask, so set the exact mode.
-            _ = try retrying("change the mode of", temporary) { fchmod(number, mode) }
+            _ = try retrying("change the mode of", temporary) { fchmod(rawDescriptor, mode) }
             try file.synchronize(path: temporary)
             if mode & 0o111 != 0 { try closeExecutable(file, path: temporary) }
             _ = try retrying("rename", temporary) { unsafe rename(temporary, path) }
@@ -139,11 +139,11 @@ package enum FileSystem {
         do {
             let bytes = Array(text.utf8)
             let file = try OwnedDescriptor(opening: spare, O_WRONLY | O_CREAT, mode: mode)
-            let number = file.rawValue
-            _ = try retrying("change the mode of", spare) { fchmod(number, mode) }
+            let rawDescriptor = file.rawValue
+            _ = try retrying("change the mode of", spare) { fchmod(rawDescriptor, mode) }
             // Overwrite before truncating, because truncating first would free the blocks.
             try file.write(bytes, path: spare)
-            _ = try retrying("truncate", spare) { ftruncate(number, off_t(bytes.count)) }
+            _ = try retrying("truncate", spare) { ftruncate(rawDescriptor, off_t(bytes.count)) }
         }
         if unsafe godwit_exchange(spare, path) == 0 { return }
         // There is no file yet, or its file system cannot swap.
@@ -153,8 +153,8 @@ package enum FileSystem {
     /// Makes a new file with this mode whatever the umask; fails with EEXIST when there is one.
     package static func create(_ path: String, mode: UInt32) throws(SystemError) -> OwnedDescriptor {
         let file = try OwnedDescriptor(opening: path, O_RDWR | O_CREAT | O_EXCL, mode: mode)
-        let number = file.rawValue
-        _ = try retrying("change the mode of", path) { fchmod(number, mode) }
+        let rawDescriptor = file.rawValue
+        _ = try retrying("change the mode of", path) { fchmod(rawDescriptor, mode) }
         return file
     }
 
@@ -245,7 +245,7 @@ package enum FileSystem {
     /// Space of the file system that holds a path, which must exist.
     package static func space(at path: String) throws(SystemError) -> Space {
         var raw = godwit_file_system()
-        _ = try retrying("ask for free space at", path) { unsafe godwit_statfs(path, &raw) }
+        _ = try retrying("read the free space of", path) { unsafe godwit_statfs(path, &raw) }
         let tmpfsMagic: Int64 = 0x0102_1994
         let ramfsMagic: Int64 = 0x8584_58f6
         func amount(_ blocks: UInt64) -> ByteCount {
@@ -268,9 +268,9 @@ package enum FileSystem {
     }
 
     private static func temporarySuffix() -> String {
-        var moment = timespec()
-        _ = unsafe clock_gettime(CLOCK_MONOTONIC, &moment)
-        return String(UInt64(moment.tv_sec) &* 1_000_000_000 &+ UInt64(moment.tv_nsec), radix: 36)
+        var time = timespec()
+        _ = unsafe clock_gettime(CLOCK_MONOTONIC, &time)
+        return String(UInt64(time.tv_sec) &* 1_000_000_000 &+ UInt64(time.tv_nsec), radix: 36)
     }
 }
 
@@ -280,7 +280,7 @@ package enum ExtendedAttributes {
     package static func names(of path: String) throws(SystemError) -> [String] {
         let bytes: [UInt8]
         do throws(SystemError) {
-            bytes = try unsafe growing("list attributes of", path) { buffer, size in
+            bytes = try unsafe readVariableLength("list attributes of", path) { buffer, size in
                 unsafe godwit_list_attributes(path, buffer?.assumingMemoryBound(to: CChar.self), size)
             }
         } catch  where error.code == ENOTSUP {
@@ -292,7 +292,7 @@ package enum ExtendedAttributes {
     /// The value of one attribute; nil when the file does not have it.
     package static func value(of name: String, on path: String) throws(SystemError) -> [UInt8]? {
         do throws(SystemError) {
-            return try unsafe growing("read attribute \(name) of", path) { buffer, size in
+            return try unsafe readVariableLength("read attribute \(name) of", path) { buffer, size in
                 unsafe godwit_get_attribute(path, name, buffer, size)
             }
         } catch  where error.code == ENODATA || error.code == ENOTSUP {
@@ -313,7 +313,7 @@ package enum ExtendedAttributes {
     }
 
     /// Queries a value's size and then reads it, retrying if the value grew in between.
-    private static func growing(
+    private static func readVariableLength(
         _ operation: String,
         _ path: String,
         _ call: (UnsafeMutableRawPointer?, Int) -> Int64

@@ -42,8 +42,8 @@ package final class HeldFile: Sendable {
     }
 
     /// Throws unless the calling thread has the given access(2) permissions.
-    package func require(_ rights: Int32) throws(SystemError) {
-        _ = try retrying("use", realPath ?? path) { unsafe faccessat(AT_FDCWD, path, rights, AT_EACCESS) }
+    package func require(_ accessMode: Int32) throws(SystemError) {
+        _ = try retrying("use", realPath ?? path) { unsafe faccessat(AT_FDCWD, path, accessMode, AT_EACCESS) }
     }
 }
 
@@ -57,13 +57,13 @@ extension FileSystem {
     ) throws -> Result {
         // A rootless agent and all its jobs run as the same user.
         guard Privileges.current.isRoot else { return try body() }
-        var own = [gid_t](repeating: 0, count: Int(max(0, getgroups(0, nil))))
-        _ = try retrying("ask for the own groups", "") { unsafe getgroups(Int32(own.count), &own) }
+        var originalGroups = [gid_t](repeating: 0, count: Int(max(0, getgroups(0, nil))))
+        _ = try retrying("read the process's groups", "") { unsafe getgroups(Int32(originalGroups.count), &originalGroups) }
         // Test that the credentials can be restored before changing them.
-        let restoreCredentials = { unsafe godwit_set_file_rights(geteuid(), getegid(), own, own.count) }
-        _ = try retrying("take the rights of user", "\(user)", restoreCredentials)
-        defer { if restoreCredentials() != 0 { fatalError("a thread was left with the rights of user \(user)") } }
-        _ = try retrying("take the rights of user", "\(user)") {
+        let restoreCredentials = { unsafe godwit_set_file_rights(geteuid(), getegid(), originalGroups, originalGroups.count) }
+        _ = try retrying("switch to the credentials of user", "\(user)", restoreCredentials)
+        defer { if restoreCredentials() != 0 { fatalError("a thread was left with the credentials of user \(user)") } }
+        _ = try retrying("switch to the credentials of user", "\(user)") {
             unsafe godwit_set_file_rights(user, group, groups, groups.count)
         }
         return try body()

@@ -24,17 +24,17 @@ package final class KernelFile: Sendable {
 
     /// Reads the file from its start into `buffer`.
     ///
-    /// - Parameter buffer: as long as the file can become; what does not fit is not read.
-    /// - Returns: how many bytes came.
-    /// - Throws: ``SystemError`` with ENODEV when it is a file of a cgroup that has been removed.
+    /// - Parameter buffer: must be large enough for the whole file; longer content is truncated.
+    /// - Returns: the number of bytes read.
+    /// - Throws: ``SystemError`` with ENODEV if the file's cgroup has been removed.
     package func read(into buffer: inout [UInt8]) throws(SystemError) -> Int {
-        let number = descriptor.rawValue
+        let rawDescriptor = descriptor.rawValue
         return try retrying("read", path) {
-            unsafe buffer.withUnsafeMutableBytes { unsafe pread(number, $0.baseAddress, $0.count, 0) }
+            unsafe buffer.withUnsafeMutableBytes { unsafe pread(rawDescriptor, $0.baseAddress, $0.count, 0) }
         }
     }
 
-    /// Reads from the beginning, or gives nil when the file has been switched off (EOPNOTSUPP; `cgroup.pressure`).
+    /// Reads from the beginning, or returns nil if the file is disabled (EOPNOTSUPP; `cgroup.pressure`).
     package func readIfEnabled(into buffer: inout [UInt8]) throws(SystemError) -> Int? {
         do throws(SystemError) { return try read(into: &buffer) } catch  where error.code == EOPNOTSUPP { return nil }
     }

@@ -20,10 +20,10 @@ package struct TapDevice: ~Copyable, Sendable {
 
     /// The next frame that has arrived; nil when there is none.
     package borrowing func read(_ buffer: inout [UInt8]) throws(SystemError) -> [UInt8]? {
-        let number = device.rawValue
+        let rawDescriptor = device.rawValue
         let count = unsafe buffer.withUnsafeMutableBytes { bytes in
             while true {
-                let count = unsafe Glibc.read(number, bytes.baseAddress, bytes.count)
+                let count = unsafe Glibc.read(rawDescriptor, bytes.baseAddress, bytes.count)
                 if count >= 0 || errno != EINTR { return count }
             }
         }
@@ -48,17 +48,17 @@ package struct FrameSocket: ~Copyable, Sendable {
 
     /// Sends one frame, including its header; blocks while the interface's queue is full.
     package borrowing func send(_ frame: [UInt8]) throws(SystemError) {
-        let number = socket.rawValue
+        let rawDescriptor = socket.rawValue
         _ = try retrying("send a frame through", interface) {
-            unsafe frame.withUnsafeBytes { unsafe Glibc.send(number, $0.baseAddress, $0.count, 0) }
+            unsafe frame.withUnsafeBytes { unsafe Glibc.send(rawDescriptor, $0.baseAddress, $0.count, 0) }
         }
     }
 
     /// Closes the socket on another thread, because closing takes 10 to 20 ms (an RCU grace period).
     package consuming func closeInBackground() {
-        let number = socket.release()
-        do { try SystemThread.start(name: "godwit-close") { _ = Glibc.close(number) } } catch {
-            _ = Glibc.close(number)
+        let rawDescriptor = socket.release()
+        do { try SystemThread.start(name: "godwit-close") { _ = Glibc.close(rawDescriptor) } } catch {
+            _ = Glibc.close(rawDescriptor)
         }
     }
 }

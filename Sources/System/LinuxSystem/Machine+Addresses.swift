@@ -9,8 +9,8 @@ extension Machine {
         var first: UnsafeMutablePointer<ifaddrs>?
         guard unsafe getifaddrs(&first) == 0 else { return [] }
         defer { unsafe freeifaddrs(first) }
-        var four: [String] = []
-        var six: [String] = []
+        var ipv4Addresses: [String] = []
+        var ipv6Addresses: [String] = []
         var next = unsafe first
         while let entry = unsafe next {
             unsafe next = entry.pointee.ifa_next
@@ -27,10 +27,10 @@ extension Machine {
                 ? MemoryLayout<sockaddr_in>.size : family == AF_INET6 ? MemoryLayout<sockaddr_in6>.size : 0
             guard length > 0 else { continue }
             guard let name = unsafe text(of: address, length: socklen_t(length)) else { continue }
-            if family == AF_INET, !name.hasPrefix("169.254.") { four.append(name) }
-            if family == AF_INET6, !name.hasPrefix("fe80") { six.append(name) }
+            if family == AF_INET, !name.hasPrefix("169.254.") { ipv4Addresses.append(name) }
+            if family == AF_INET6, !name.hasPrefix("fe80") { ipv6Addresses.append(name) }
         }
-        return four + six
+        return ipv4Addresses + ipv6Addresses
     }
 
     /// The source address that the kernel would use to reach `host`, if it is in ``addresses()``.

@@ -18,7 +18,7 @@ package enum Mounts {
     /// - Parameters:
     ///   - target: an existing folder.
     ///   - lower: read-only folders, at least one.
-    ///   - upper: where what is written goes; nil makes it read-only.
+    ///   - upper: the writable layer; nil makes the mount read-only.
     ///   - work: the kernel's scratch folder; needed with `upper`.
     ///   - extraOptions: such as `volatile`, `xino=off`.
     /// - Throws: ``SystemError``, with a remedy when the paths are too long for one page.
@@ -61,7 +61,7 @@ package enum Mounts {
 
     /// Creates an ID-mapped bind mount.
     package static func bind(_ source: String, to target: String, mappedBy map: IDMap) throws(SystemError) {
-        _ = try retrying("shift the owners of", source) {
+        _ = try retrying("create an ID-mapped mount of", source) {
             unsafe godwit_bind_mapped(source, target, map.namespace.rawValue)
         }
     }
@@ -70,22 +70,22 @@ package enum Mounts {
     ///
     /// Existing flags are kept.
     package static func restrict(_ target: String, by options: [String]) throws(SystemError) {
-        var present = statvfs()
-        _ = try retrying("look at the mount", target) { unsafe statvfs(target, &present) }
+        var status = statvfs()
+        _ = try retrying("read the mount flags of", target) { unsafe statvfs(target, &status) }
         // A remount clears flags that it omits, so repeat the current ones. statvfs(3) uses the same values for these
         // four.
-        let known = [
+        let flagsByOption = [
             "ro": GODWIT_MS_RDONLY, "nosuid": GODWIT_MS_NOSUID, "nodev": GODWIT_MS_NODEV, "noexec": GODWIT_MS_NOEXEC,
         ]
-        let flags = known.filter { options.contains($0.key) || present.f_flag & $0.value != 0 }.values
+        let flags = flagsByOption.filter { options.contains($0.key) || status.f_flag & $0.value != 0 }.values
             .reduce(GODWIT_MS_BIND | GODWIT_MS_REMOUNT, |)
         _ = try retrying("restrict", target) { unsafe godwit_mount(nil, target, nil, flags, nil) }
     }
 
     /// Whether the mount that a path is on has the flag `noexec`.
     package static func isNoExec(_ path: String) -> Bool {
-        var present = statvfs()
-        return unsafe statvfs(path, &present) == 0 && present.f_flag & GODWIT_MS_NOEXEC != 0
+        var status = statvfs()
+        return unsafe statvfs(path, &status) == 0 && status.f_flag & GODWIT_MS_NOEXEC != 0
     }
 
     /// Keeps mounts made below a mount point from showing in other mount namespaces.
@@ -115,8 +115,8 @@ package enum Mounts {
         do { mounts = try Machine.mounts() } catch {
             throw (error as? SystemError) ?? SystemError("read the mounts of", "/proc/self/mountinfo", code: EINVAL)
         }
-        for place in mounts.map(\.mountPoint).reversed() where place == folder || place.hasPrefix("\(folder)/") {
-            try unmount(place, isLazy: true)
+        for path in mounts.map(\.mountPoint).reversed() where path == folder || path.hasPrefix("\(folder)/") {
+            try unmount(path, isLazy: true)
         }
     }
 

@@ -28,8 +28,8 @@ package enum NetworkNamespace {
         try await tryOnThread {
             try SystemThread.runOnDisposable(name: "godwit-netns") {
                 let namespace = try OwnedDescriptor(opening: path, O_RDONLY)
-                let number = namespace.rawValue
-                _ = try retrying("enter the network namespace", path) { godwit_enter_network(number) }
+                let rawDescriptor = namespace.rawValue
+                _ = try retrying("enter the network namespace", path) { godwit_enter_network(rawDescriptor) }
                 return try body()
             }
         }

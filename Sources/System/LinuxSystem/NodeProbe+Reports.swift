@@ -31,32 +31,32 @@ extension NodeProbe {
                 )
             ]
         }
-        let needs: [(controller: String, isRequired: Bool, cost: String)] = [
+        let requirements: [(controller: String, isRequired: Bool, cost: String)] = [
             ("cpu", true, "The CPU cannot be allocated by deadline."),
             ("cpuacct", true, "The CPU time of jobs cannot be read, so no deadline can be kept."),
             ("memory", false, "Memory limits of jobs are not enforced, and one job can exhaust the machine."),
             ("freezer", true, "Containers cannot be frozen, so checkpoints are not possible."),
             ("pids", false, "A job can start processes without limit."),
         ]
-        let controllers = needs.map { need -> PrerequisiteReport in
-            let name = "cgroup.\(need.controller)"
-            guard hierarchy.has(need.controller) else {
+        let controllers = requirements.map { requirement -> PrerequisiteReport in
+            let name = "cgroup.\(requirement.controller)"
+            guard hierarchy.has(requirement.controller) else {
                 return .absent(
                     name,
-                    "controller \(need.controller) not offered",
-                    cost: need.cost,
+                    "controller \(requirement.controller) not offered",
+                    cost: requirement.cost,
                     remedy: hierarchy.mode == .v2
                         ? "Enable it in cgroup.subtree_control above the agent (systemd: Delegate=yes), or remove "
-                            + "cgroup_disable=\(need.controller) from the kernel command line."
-                        : "Mount it: mount -t cgroup -o \(need.controller) none \(configuration.cgroupRoot)/\(need.controller).",
-                    isRequired: need.isRequired
+                            + "cgroup_disable=\(requirement.controller) from the kernel command line."
+                        : "Mount it: mount -t cgroup -o \(requirement.controller) none \(configuration.cgroupRoot)/\(requirement.controller).",
+                    isRequired: requirement.isRequired
                 )
             }
-            let controller = hierarchy.controller(need.controller)
+            let controller = hierarchy.controller(requirement.controller)
             return .present(
                 name,
                 controller.map { "\($0.isUnified ? "v2" : "v1") at \($0.mountPoint)" } ?? "v2, built in",
-                isRequired: need.isRequired
+                isRequired: requirement.isRequired
             )
         }
         return [.present("cgroup", "mode \(hierarchy.mode.rawValue)", isRequired: true), writable(hierarchy)]
@@ -64,13 +64,13 @@ extension NodeProbe {
     }
 
     private func writable(_ hierarchy: CgroupHierarchy) -> PrerequisiteReport {
-        let closed = hierarchy.managedMounts.first { unsafe access($0.mountPoint, W_OK) != 0 }
-        guard let closed else { return .present("cgroup.write", "groups can be made", isRequired: true) }
+        let readOnlyMount = hierarchy.managedMounts.first { unsafe access($0.mountPoint, W_OK) != 0 }
+        guard let readOnlyMount else { return .present("cgroup.write", "cgroups can be created", isRequired: true) }
         return .absent(
             "cgroup.write",
-            "\(closed.mountPoint) is read-only for the agent",
+            "\(readOnlyMount.mountPoint) is read-only for the agent",
             cost: "No container can run.",
-            remedy: "Run the agent as root on the machine itself, or remount \(closed.mountPoint) read-write.",
+            remedy: "Run the agent as root on the machine itself, or remount \(readOnlyMount.mountPoint) read-write.",
             isRequired: true
         )
     }
@@ -93,7 +93,7 @@ extension NodeProbe {
             ? .present("psi", "/proc/pressure")
             : .absent(
                 "psi",
-                "/proc/pressure is not there",
+                "/proc/pressure does not exist",
                 cost: "Waiting for CPU is not shown, and is estimated from throttling alone.",
                 remedy: "Boot with psi=1."
             )
@@ -136,7 +136,7 @@ extension NodeProbe {
                 "skopeo",
                 facts.skopeo,
                 cost:
-                    "Images cannot be fetched from registries, and local ones with Docker's documents or zstd layers do not run.",
+                    "Images cannot be fetched from registries, and local ones with Docker manifests or zstd layers do not run.",
                 remedy: "Install it (apt install skopeo)."
             ),
             tar(facts.tar),
@@ -198,13 +198,13 @@ extension NodeProbe {
     }
 
     func lazyPages(_ criu: CRIUFacts, install: String) -> PrerequisiteReport {
-        let obstacle = criu.pageServerProblem
-        if criu.hasLazyPages, obstacle == nil { return .present("criu.lazyPages", "userfaultfd") }
+        let problem = criu.pageServerProblem
+        if criu.hasLazyPages, problem == nil { return .present("criu.lazyPages", "userfaultfd") }
         return .absent(
             "criu.lazyPages",
-            obstacle ?? "CRIU cannot use userfaultfd",
+            problem ?? "CRIU cannot use userfaultfd",
             cost: "A restored container resumes only after all of its memory has arrived.",
-            remedy: obstacle == nil ? "Boot a kernel with CONFIG_USERFAULTFD=y and let the agent use it." : install
+            remedy: problem == nil ? "Boot a kernel with CONFIG_USERFAULTFD=y and let the agent use it." : install
         )
     }
 
@@ -242,12 +242,12 @@ extension NodeProbe {
                 remedy: "Install the modules of the running kernel, or boot one with CONFIG_OVERLAY_FS.",
                 isRequired: true
             )
-        return [overlay, fastSpace(facts.memory), Self.stateSpace(in: configuration.stateFolder)]
+        return [overlay, tmpfsSpace(facts.memory), Self.stateSpace(in: configuration.stateFolder)]
     }
 
-    private func fastSpace(_ memory: ByteCount) -> PrerequisiteReport {
+    private func tmpfsSpace(_ memory: ByteCount) -> PrerequisiteReport {
         let folder = configuration.tmpfsFolder
-        guard let space = try? FileSystem.space(at: Self.existing(folder)), space.isMemory else {
+        guard let space = try? FileSystem.space(at: Self.nearestExistingFolder(folder)), space.isMemory else {
             return .absent(
                 "tmpfs",
                 "\(folder) is not in memory",
@@ -271,7 +271,7 @@ extension NodeProbe {
 
     /// Whether the disk of the state folder has enough free space.
     package static func stateSpace(in folder: String) -> PrerequisiteReport {
-        guard let space = try? FileSystem.space(at: existing(folder)) else {
+        guard let space = try? FileSystem.space(at: nearestExistingFolder(folder)) else {
             return .absent(
                 "stateSpace",
                 "\(folder) cannot be inspected",
@@ -293,7 +293,7 @@ extension NodeProbe {
     }
 
     /// The folder itself, or the closest one above it that exists.
-    private static func existing(_ folder: String) -> String {
+    private static func nearestExistingFolder(_ folder: String) -> String {
         var folder = folder
         while folder.count > 1, !FileSystem.exists(folder) { folder = FileSystem.parent(of: folder) }
         return folder
@@ -317,7 +317,7 @@ extension NodeProbe {
                 remedy: "Load it (modprobe tun) or give the agent's container /dev/net/tun."
             )
         if Self.hasUserfaultfd {
-            return [tun, .present("userfaultfd", "the kernel gives descriptors")]
+            return [tun, .present("userfaultfd", "supported by the kernel")]
         }
         let reason = SystemError.last("open", "userfaultfd").reason
         return [
@@ -365,15 +365,15 @@ extension NodeProbe {
             : .absent(
                 "openFiles",
                 text,
-                cost: "At about ten descriptors a container, the agent can hold few.",
+                cost: "The agent can run only a few containers, because each needs about ten descriptors.",
                 remedy: "Set LimitNOFILE=65536 in the service."
             )
     }
 
     func privileges() -> [PrerequisiteReport] {
-        let held = (try? Machine.capabilities()) ?? 0
+        let effectiveCapabilities = (try? Machine.capabilities()) ?? 0
         // Numbers from capability.h.
-        let needs: [(name: String, bit: UInt64, isRequired: Bool, cost: String)] = [
+        let requirements: [(name: String, bit: UInt64, isRequired: Bool, cost: String)] = [
             ("sysAdmin", 21, true, "Nothing can be mounted and no container can run."),
             ("kill", 5, true, "Containers that run as other users cannot be stopped."),
             ("dacOverride", 1, true, "Files of containers cannot be read or removed."),
@@ -381,19 +381,19 @@ extension NodeProbe {
             ("netAdmin", 12, false, "Networks of containers and the overlay cannot be set up."),
             (
                 "sysResource", 24, false,
-                "Jobs that do not run as root cannot be checkpointed, and limits of a container not be raised above the agent's."
+                "Jobs that do not run as root cannot be checkpointed, and a container's ulimits cannot exceed the agent's."
             ),
         ]
-        return needs.map { need in
-            let name = "capability.\(need.name)"
-            return held & 1 << need.bit != 0
-                ? .present(name, "held", isRequired: need.isRequired)
+        return requirements.map { requirement in
+            let name = "capability.\(requirement.name)"
+            return effectiveCapabilities & 1 << requirement.bit != 0
+                ? .present(name, "held", isRequired: requirement.isRequired)
                 : .absent(
                     name,
                     "not held",
-                    cost: need.cost,
+                    cost: requirement.cost,
                     remedy: "Run the agent as root, or add the capability to its service or container.",
-                    isRequired: need.isRequired
+                    isRequired: requirement.isRequired
                 )
         }
     }

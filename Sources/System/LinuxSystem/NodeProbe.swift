@@ -173,13 +173,13 @@ package struct NodeProbe: Sendable {
     private func check(_ tool: ToolFacts) async -> CRIUFacts {
         let isRoot = Privileges.current.isRoot
         // Without root, CRIU works only inside a user namespace, and a full check would also need network privileges.
-        let inside = ["--user", "--map-root-user", "--pid", "--fork", "--mount-proc", tool.path]
+        let unshareArguments = ["--user", "--map-root-user", "--pid", "--fork", "--mount-proc", tool.path]
         let check =
             isRoot
             ? await criu(tool.path, ["check"])
             : await criu(
                 "unshare",
-                inside + ["check", "--unprivileged", "--no-default-config", "--feature", "clone3_set_tid"]
+                unshareArguments + ["check", "--unprivileged", "--no-default-config", "--feature", "clone3_set_tid"]
             )
         let required = Self.minimumCRIU(for: Machine.kernelVersion)
         let isNewEnough = tool.version.map { $0 >= required } ?? false

@@ -18,7 +18,7 @@ package final class OpenFolder {
 
     private let descriptor: OwnedDescriptor
 
-    /// Opens a folder with the rights of this thread.
+    /// Opens a folder with this thread's credentials.
     package init(_ folder: HeldFile) throws(SystemError) {
         descriptor = try OwnedDescriptor(opening: folder.path, O_RDONLY | O_DIRECTORY)
     }
@@ -113,14 +113,14 @@ package final class FolderWatch: Sendable {
     }
 
     private let events: OwnedDescriptor
-    private let end: OwnedDescriptor
+    private let stopEvent: OwnedDescriptor
 
     /// Creates an inotify instance without watches.
     package init() throws(SystemError) {
         events = OwnedDescriptor(
             owning: try retrying("watch folders", "") { inotify_init1(Int32(IN_CLOEXEC | IN_NONBLOCK)) }
         )
-        end = try OwnedDescriptor.event()
+        stopEvent = try OwnedDescriptor.event()
     }
 
     /// Watches a folder and returns the watch descriptor; nil at the kernel's limit.
@@ -131,25 +131,25 @@ package final class FolderWatch: Sendable {
     }
 
     /// Makes ``next()`` return nil.
-    package func stop() { bestEffort("stop a folder watch") { try end.write([1, 0, 0, 0, 0, 0, 0, 0]) } }
+    package func stop() { bestEffort("stop a folder watch") { try stopEvent.write([1, 0, 0, 0, 0, 0, 0, 0]) } }
 
     /// Blocks until there are events; returns nil after ``stop()``.
     package func next() -> [Event]? {
-        var waits = [events.rawValue, end.rawValue].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
-        guard unsafe poll(&waits, 2, -1) >= 0 || errno == EINTR, waits[1].revents == 0 else { return nil }
+        var pollDescriptors = [events.rawValue, stopEvent.rawValue].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
+        guard unsafe poll(&pollDescriptors, 2, -1) >= 0 || errno == EINTR, pollDescriptors[1].revents == 0 else { return nil }
         var rest = ((try? events.read(upTo: 64 << 10)) ?? [])[...]
         var found: [Event] = []
         // Each event is an `inotify_event`, followed by the padded name.
         let headerBytes = 16
         while rest.count >= headerBytes {
-            let head = unsafe rest.withUnsafeBytes { unsafe $0.loadUnaligned(as: inotify_event.self) }
-            let name = rest.dropFirst(headerBytes).prefix(Int(head.len)).prefix { $0 != 0 }
-            rest = rest.dropFirst(headerBytes + Int(head.len))
-            func has(_ flags: Int32) -> Bool { head.mask & UInt32(flags) != 0 }
+            let header = unsafe rest.withUnsafeBytes { unsafe $0.loadUnaligned(as: inotify_event.self) }
+            let name = rest.dropFirst(headerBytes).prefix(Int(header.len)).prefix { $0 != 0 }
+            rest = rest.dropFirst(headerBytes + Int(header.len))
+            func has(_ flags: Int32) -> Bool { header.mask & UInt32(flags) != 0 }
             let kind: Event.Kind = has(IN_IGNORED) ? .unwatched : has(IN_ISDIR | IN_Q_OVERFLOW) ? .other : .file
             // Ignore the creation of a file, because its writer has not finished yet.
             if kind == .file, has(IN_CREATE) { continue }
-            found.append(Event(folder: head.wd, name: String(decoding: name, as: UTF8.self), kind: kind))
+            found.append(Event(folder: header.wd, name: String(decoding: name, as: UTF8.self), kind: kind))
         }
         return found
     }

@@ -24,15 +24,15 @@ package struct OwnedDescriptor: ~Copyable, Sendable {
 
     /// Gives the descriptor away: the caller must close it.
     package consuming func release() -> Int32 {
-        let number = rawValue
+        let rawDescriptor = rawValue
         discard self
-        return number
+        return rawDescriptor
     }
 
     /// A second descriptor for the same open file.
     package borrowing func duplicate() throws(SystemError) -> OwnedDescriptor {
-        let number = rawValue
-        return OwnedDescriptor(owning: try retrying("duplicate descriptor", "") { godwit_duplicate(number, 3) })
+        let rawDescriptor = rawValue
+        return OwnedDescriptor(owning: try retrying("duplicate descriptor", "") { godwit_duplicate(rawDescriptor, 3) })
     }
 
     /// An eventfd(2): readable once eight bytes have been written into it.
@@ -58,29 +58,29 @@ package struct OwnedDescriptor: ~Copyable, Sendable {
 
     /// Switches between blocking and non-blocking I/O.
     package borrowing func setBlocking(_ isBlocking: Bool) throws(SystemError) {
-        let number = rawValue
-        _ = try retrying("change descriptor flags", "") { godwit_set_blocking(number, isBlocking ? 1 : 0) }
+        let rawDescriptor = rawValue
+        _ = try retrying("change descriptor flags", "") { godwit_set_blocking(rawDescriptor, isBlocking ? 1 : 0) }
     }
 
-    /// Reads up to `capacity` bytes at the present position; an empty array is the end of the file.
+    /// Reads up to `capacity` bytes at the current position; an empty array is the end of the file.
     package borrowing func read(upTo capacity: Int) throws(SystemError) -> [UInt8] {
-        let number = rawValue
+        let rawDescriptor = rawValue
         var bytes = [UInt8](repeating: 0, count: capacity)
         let count = try retrying("read", "") {
-            unsafe bytes.withUnsafeMutableBytes { unsafe Glibc.read(number, $0.baseAddress, $0.count) }
+            unsafe bytes.withUnsafeMutableBytes { unsafe Glibc.read(rawDescriptor, $0.baseAddress, $0.count) }
         }
         bytes.removeLast(capacity - count)
         return bytes
     }
 
-    /// Writes all bytes at the present position, in as many calls as it takes.
+    /// Writes all bytes at the current position, in as many calls as it takes.
     package borrowing func write(_ bytes: [UInt8], path: String = "") throws(SystemError) {
-        let number = rawValue
-        var done = 0
-        while done < bytes.count {
-            done += try retrying("write", path) {
+        let rawDescriptor = rawValue
+        var writtenBytes = 0
+        while writtenBytes < bytes.count {
+            writtenBytes += try retrying("write", path) {
                 unsafe bytes.withUnsafeBytes {
-                    unsafe Glibc.write(number, $0.baseAddress.map { unsafe $0 + done }, $0.count - done)
+                    unsafe Glibc.write(rawDescriptor, $0.baseAddress.map { unsafe $0 + writtenBytes }, $0.count - writtenBytes)
                 }
             }
         }
@@ -88,8 +88,8 @@ package struct OwnedDescriptor: ~Copyable, Sendable {
 
     /// Waits until what was written is on stable storage.
     package borrowing func synchronize(path: String = "") throws(SystemError) {
-        let number = rawValue
-        _ = try retrying("fsync", path) { fsync(number) }
+        let rawDescriptor = rawValue
+        _ = try retrying("fsync", path) { fsync(rawDescriptor) }
     }
 }
 

@@ -36,21 +36,21 @@ extension Privileges {
         trial: String,
         mapping: (Int32) throws(SystemError) -> Void
     ) throws(SystemError) {
-        let holder = try retrying("make", "a user namespace") { godwit_hold_namespaces() }
+        let holderPID = try retrying("make", "a user namespace") { godwit_hold_namespaces() }
         defer {
-            kill(holder, SIGKILL)
-            _ = try? ProcessControl.waitForChild(holder)
+            kill(holderPID, SIGKILL)
+            _ = try? ProcessControl.waitForChild(holderPID)
         }
-        try mapping(holder)
-        let place = "\(trial)/.trial-\(holder)"
+        try mapping(holderPID)
+        let testFolder = "\(trial)/.trial-\(holderPID)"
         defer {
             // overlayfs leaves this folder with mode 0.
-            _ = unsafe rmdir(place + "/work/work")
-            try? FileSystem.removeAll(place)
+            _ = unsafe rmdir(testFolder + "/work/work")
+            try? FileSystem.removeAll(testFolder)
         }
-        for name in ["lower", "upper", "work"] { try FileSystem.createFolder("\(place)/\(name)", mode: 0o700) }
-        _ = try retrying("mount an overlay in", trial) { unsafe godwit_try_overlay(holder, place) }
-        _ = try retrying("enter", "a user namespace") { godwit_enter_namespaces(holder) }
+        for name in ["lower", "upper", "work"] { try FileSystem.createFolder("\(testFolder)/\(name)", mode: 0o700) }
+        _ = try retrying("mount an overlay in", trial) { unsafe godwit_try_overlay(holderPID, testFolder) }
+        _ = try retrying("enter", "a user namespace") { godwit_enter_namespaces(holderPID) }
     }
 
     private func mapOwnID(of pid: Int32) throws(SystemError) {

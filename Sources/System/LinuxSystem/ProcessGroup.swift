@@ -52,10 +52,10 @@ extension ProcessGroup {
         let start = MonotonicClock.nanoseconds()
         try beginFreeze()
         do {
-            var rounds = 0
+            var pollCount = 0
             while try !isFrozen() {
-                let passed = Duration.nanoseconds(MonotonicClock.nanoseconds() - start)
-                guard passed < timeout else {
+                let elapsed = Duration.nanoseconds(MonotonicClock.nanoseconds() - start)
+                guard elapsed < timeout else {
                     throw SystemError(
                         "freeze",
                         path,
@@ -64,14 +64,14 @@ extension ProcessGroup {
                             "A process did not stop within \(timeout.text): it probably waits for storage or a network file system."
                     )
                 }
-                rounds += 1
-                if passed < .milliseconds(20) {
+                pollCount += 1
+                if elapsed < .milliseconds(20) {
                     MonotonicClock.sleepThread(for: .microseconds(50))
                 } else {
                     try await Task.sleep(for: .milliseconds(1))
                 }
                 // A v1 cgroup whose processes fork can stay FREEZING until the request is repeated (cgroup-v1/freezer).
-                if rounds.isMultiple(of: 64) { try beginFreeze() }
+                if pollCount.isMultiple(of: 64) { try beginFreeze() }
             }
         } catch {
             bestEffort("thaw after a failed freeze") { try thaw() }
@@ -81,25 +81,25 @@ extension ProcessGroup {
 
     /// Kills all processes of the group, including newly forked ones, and waits until none is left.
     ///
-    /// - Parameter timeout: a process in an uninterruptible wait cannot be killed, so this has a limit.
-    /// - Throws: ``SystemError`` with ETIMEDOUT, naming one that is left.
+    /// - Parameter timeout: how long to wait, since a process in uninterruptible sleep cannot be killed.
+    /// - Throws: ``SystemError`` with ETIMEDOUT, which names a surviving process.
     @concurrent
     package func kill(timeout: Duration = .seconds(10)) async throws {
         let start = MonotonicClock.nanoseconds()
         var backoff = Backoff(first: .microseconds(200), maximum: .milliseconds(20))
-        var left: Set<ProcessIdentity> = []
+        var survivors: Set<ProcessIdentity> = []
         while true {
             // A process leaves its cgroup a moment before it has ended.
-            left.formUnion(try processes().compactMap { ProcessIdentity(of: $0) })
-            left = left.filter(\.isAlive)
-            guard let first = left.first else { return }
+            survivors.formUnion(try processes().compactMap { ProcessIdentity(of: $0) })
+            survivors = survivors.filter(\.isAlive)
+            guard let first = survivors.first else { return }
             try killAll()
             guard .nanoseconds(MonotonicClock.nanoseconds() - start) < timeout else {
                 throw SystemError(
                     "kill all processes of",
                     path,
                     code: ETIMEDOUT,
-                    remedy: "\(left.count) did not end within \(timeout.text), \(first) among them: "
+                    remedy: "\(survivors.count) did not end within \(timeout.text), \(first) among them: "
                         + "look at /proc/\(first.pid)/stack; a hanging file system is the usual cause."
                 )
             }

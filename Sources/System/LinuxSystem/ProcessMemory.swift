@@ -8,7 +8,7 @@ package enum ProcessMemory {
     /// resident. Only private executable file mappings are dropped. They are never written, so `MADV_DONTNEED` loses
     /// nothing.
     ///
-    /// - Returns: the bytes of mappings that were let go of; zero when /proc cannot be read.
+    /// - Returns: the size of the released mappings in bytes; zero when /proc cannot be read.
     @discardableResult
     package static func releaseStartupPages() -> Int {
         guard let maps = try? FileSystem.readText("/proc/self/maps") else { return 0 }
@@ -23,11 +23,11 @@ package enum ProcessMemory {
     /// Extracts the file-backed code mappings (`r-xp`) from the text of `/proc/PID/maps`.
     static func executableFileRanges(_ maps: String) -> [Range<UInt>] {
         maps.split(separator: "\n").compactMap { line in
-            let words = line.split(separator: " ")
-            guard words.count >= 6, words[1] == "r-xp", words[5].hasPrefix("/") else { return nil }
-            let ends = words[0].split(separator: "-").compactMap { UInt($0, radix: 16) }
-            guard ends.count == 2, ends[0] < ends[1] else { return nil }
-            return ends[0]..<ends[1]
+            let fields = line.split(separator: " ")
+            guard fields.count >= 6, fields[1] == "r-xp", fields[5].hasPrefix("/") else { return nil }
+            let bounds = fields[0].split(separator: "-").compactMap { UInt($0, radix: 16) }
+            guard bounds.count == 2, bounds[0] < bounds[1] else { return nil }
+            return bounds[0]..<bounds[1]
         }
     }
 }

@@ -127,10 +127,10 @@ package enum ProcessRunner {
     }
 
     /// Runs a program of `PATH` with this process's terminal, and waits for it on the calling thread.
-    package static func runInForeground(_ words: [String]) throws(SystemError) -> ProcessExit {
-        let path = try executable(ProgramCommand(words[0]))
+    package static func runInForeground(_ commandLine: [String]) throws(SystemError) -> ProcessExit {
+        let path = try executable(ProgramCommand(commandLine[0]))
         var pid: Int32 = 0
-        let failure = unsafe withCStrings(words) { arguments in
+        let failure = unsafe withCStrings(commandLine) { arguments in
             unsafe withCStrings(environment) { unsafe posix_spawn(&pid, path, nil, nil, arguments, $0) }
         }
         guard failure == 0 else { throw SystemError("start", path, code: failure) }
@@ -141,9 +141,9 @@ package enum ProcessRunner {
     ///
     /// - Parameters:
     ///   - command: the program.
-    ///   - input: what it reads on standard input.
-    ///   - timeout: after this it is killed with its whole process group.
-    ///   - outputLimit: bytes kept of standard output and of standard error, each.
+    ///   - input: the bytes for standard input.
+    ///   - timeout: the time after which the program's process group is killed.
+    ///   - outputLimit: the maximum number of bytes to keep from each output stream.
     ///   - mayConnect: whether it may connect to an IP address and port; see ``ConnectionFilter``.
     ///   - sandbox: where it may write; nil for anywhere.
     /// - Returns: the result, whatever the exit status.
@@ -211,12 +211,12 @@ package enum ProcessRunner {
     ///
     /// - Parameters:
     ///   - command: the program.
-    ///   - input: what it reads on standard input.
-    ///   - timeout: after this it is killed with its whole process group.
-    ///   - outputLimit: bytes kept of standard output and of standard error, each.
+    ///   - input: the bytes for standard input.
+    ///   - timeout: the time after which the program's process group is killed.
+    ///   - outputLimit: the maximum number of bytes to keep from each output stream.
     ///   - cancellation: a descriptor that becomes readable when the program is to be killed.
-    ///   - filter: that of the calling thread.
-    ///   - inherited: its descriptors from 3 on.
+    ///   - filter: the connection filter installed on the calling thread, if any.
+    ///   - inherited: the files that the program inherits as descriptors 3, 4 and so on.
     /// - Returns: the result, whatever the exit status.
     /// - Throws: ``SystemError`` when it cannot be started or waited for.
     package static func runBlocking(
@@ -266,7 +266,7 @@ package enum ProcessRunner {
         var isKilled = false
         var deadline = start.addingReportingOverflow(max(0, timeout.nanoseconds)).partialValue
         while true {
-            var queries = [
+            var polls = [
                 pollfd(fd: process.descriptor.rawValue, events: Int16(POLLIN), revents: 0),
                 pollfd(fd: outputRead, events: Int16(POLLIN), revents: 0),
                 pollfd(fd: errorRead, events: Int16(POLLIN), revents: 0),
@@ -274,8 +274,8 @@ package enum ProcessRunner {
                 pollfd(fd: isKilled ? -1 : cancellation ?? -1, events: Int16(POLLIN), revents: 0),
                 pollfd(fd: filter?.listener.rawValue ?? -1, events: Int16(POLLIN), revents: 0),
             ]
-            let left = max(0, (deadline - MonotonicClock.nanoseconds() + 999_999) / 1_000_000)
-            let ready = unsafe poll(&queries, UInt(queries.count), Int32(clamping: left))
+            let remainingMilliseconds = max(0, (deadline - MonotonicClock.nanoseconds() + 999_999) / 1_000_000)
+            let ready = unsafe poll(&polls, UInt(polls.count), Int32(clamping: remainingMilliseconds))
             if ready < 0 && errno != EINTR { throw SystemError.last("wait for", command.program) }
             guard ready != 0 || !isKilled else {
                 throw SystemError(
@@ -286,32 +286,32 @@ package enum ProcessRunner {
                 )
             }
             // The timeout also applies to a program that keeps writing.
-            let isLate = !isKilled && (ready == 0 || left == 0 && queries[0].revents == 0)
-            if isLate { hasTimedOut = true }
-            if isLate || queries[4].revents != 0 {
+            let isPastDeadline = !isKilled && (ready == 0 || remainingMilliseconds == 0 && polls[0].revents == 0)
+            if isPastDeadline { hasTimedOut = true }
+            if isPastDeadline || polls[4].revents != 0 {
                 kill(-pid, SIGKILL)
                 deadline = MonotonicClock.nanoseconds() + Self.killTimeout.nanoseconds
                 isKilled = true
             }
             guard ready > 0 else { continue }
-            if queries[5].revents & Int16(POLLIN) != 0 { filter?.answerNext() }
-            if queries[1].revents != 0, !output.drain(outputRead) {
+            if polls[5].revents & Int16(POLLIN) != 0 { filter?.answerNext() }
+            if polls[1].revents != 0, !output.drain(outputRead) {
                 closeIfOpen(outputRead)
                 outputRead = -1
             }
-            if queries[2].revents != 0, !errorOutput.drain(errorRead) {
+            if polls[2].revents != 0, !errorOutput.drain(errorRead) {
                 closeIfOpen(errorRead)
                 errorRead = -1
             }
-            if queries[3].revents != 0 {
-                written += feed(input, from: written, to: inputWrite)
-                if written >= input.count || queries[3].revents & Int16(POLLERR) != 0 {
+            if polls[3].revents != 0 {
+                written += writeInput(input, from: written, to: inputWrite)
+                if written >= input.count || polls[3].revents & Int16(POLLERR) != 0 {
                     closeIfOpen(inputWrite)
                     inputWrite = -1
                 }
             }
             // Wait for the process, not for its pipes, which a daemon that it started may keep open.
-            if queries[0].revents != 0, let exit = try process.reap() {
+            if polls[0].revents != 0, let exit = try process.reap() {
                 if outputRead >= 0 { _ = output.drain(outputRead) }
                 if errorRead >= 0 { _ = errorOutput.drain(errorRead) }
                 return ProgramResult(
@@ -330,12 +330,12 @@ package enum ProcessRunner {
     ///
     /// - Parameters:
     ///   - name: a name or a path.
-    ///   - searchPath: folders with colons between them; nil takes the archive's programs and `PATH`.
+    ///   - searchPath: colon-separated folders; nil searches the bundled programs, then `PATH`.
     /// - Returns: the path, or nil when there is no such program.
     package static func find(_ name: String, in searchPath: String? = nil) -> String? {
         if name.contains("/") { return FileSystem.isExecutable(name) ? name : nil }
-        let own = environmentVariable("PATH") ?? "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-        let folders = searchPath ?? BundledPrograms.prependingArchive(to: own)
+        let defaultPath = environmentVariable("PATH") ?? "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+        let folders = searchPath ?? BundledPrograms.prependingArchive(to: defaultPath)
         return folders.split(separator: ":").lazy.map { "\($0)/\(name)" }.first { FileSystem.isExecutable($0) }
     }
 
@@ -367,7 +367,7 @@ package enum ProcessRunner {
         for descriptor in descriptors where descriptor >= 0 { close(descriptor) }
     }
 
-    private static func feed(_ input: [UInt8], from offset: Int, to descriptor: Int32) -> Int {
+    private static func writeInput(_ input: [UInt8], from offset: Int, to descriptor: Int32) -> Int {
         // Block SIGPIPE, so that writing to a closed pipe returns EPIPE instead of killing the agent.
         var set = sigset_t()
         var old = sigset_t()

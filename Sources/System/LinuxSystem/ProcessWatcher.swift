@@ -18,8 +18,8 @@ package final class ProcessWatcher: Sendable {
 
     /// Waits until the process that currently has this PID has exited.
     ///
-    /// - Parameter pid: the number of a process.
-    /// - Returns: how it ended if it was a child of this process, which is reaped with that; otherwise nil.
+    /// - Parameter pid: the process ID.
+    /// - Returns: the exit status of a child process, which this call reaps; nil for any other process.
     /// - Throws: ``SystemError`` with ESRCH when there is no such process; `CancellationError`.
     package func exit(of pid: Int32) async throws -> ProcessExit? {
         let process = try Pidfd(of: pid)
@@ -30,7 +30,7 @@ package final class ProcessWatcher: Sendable {
     /// Waits until exactly this process has ended; returns at once, with nil, when it is gone already.
     ///
     /// - Parameter identity: a process, perhaps of an earlier boot.
-    /// - Returns: how it ended if it was a child of this process, which is reaped with that; otherwise nil.
+    /// - Returns: the exit status of a child process, which this call reaps; nil for any other process.
     /// - Throws: ``SystemError`` when the kernel refuses to watch it; `CancellationError`.
     package func exit(of identity: ProcessIdentity) async throws -> ProcessExit? {
         guard ProcessIdentity(of: identity.pid) == identity else { return nil }

@@ -87,14 +87,14 @@ package struct ServiceNotifier: Sendable {
         if path[0] == UInt8(ascii: "@") { path[0] = 0 }
         unsafe withUnsafeMutableBytes(of: &address.sun_path) { unsafe $0.copyBytes(from: path) }
         let length = socklen_t(2 + path.count)
-        let number = socket.rawValue
+        let rawDescriptor = socket.rawValue
         let bytes = Array(text.utf8)
         _ = try retrying("notify the service manager at", socketPath) {
             unsafe withUnsafePointer(to: &address) { address in
                 unsafe address.withMemoryRebound(to: sockaddr.self, capacity: 1) { address in
                     unsafe bytes.withUnsafeBytes { message in
                         unsafe sendto(
-                            number,
+                            rawDescriptor,
                             message.baseAddress,
                             message.count,
                             Int32(MSG_NOSIGNAL),

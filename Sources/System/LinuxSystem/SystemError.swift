@@ -37,9 +37,9 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
     }
 
     package var description: String {
-        let place = path.isEmpty ? "" : " \(path)"
+        let target = path.isEmpty ? "" : " \(path)"
         let advice = (remedy ?? Self.advice(for: code)).map { " \($0)" } ?? ""
-        return "Cannot \(operation)\(place): \(reason) (\(symbol)).\(advice)"
+        return "Cannot \(operation)\(target): \(reason) (\(symbol)).\(advice)"
     }
 
     /// Whether the target file, cgroup or process does not exist.

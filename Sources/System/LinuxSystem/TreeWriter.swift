@@ -20,20 +20,20 @@ package struct TreeWriter: ~Copyable, Sendable {
     ) throws(SystemError) {
         try closeFile()
         let names = path.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).map(Array.init)
-        let place = "\(root)/\(path)"
+        let fullPath = "\(root)/\(path)"
         let reservedNames: [[UInt8]] = [[], Array(".".utf8), Array("..".utf8)]
         guard names.allSatisfy({ !reservedNames.contains($0) && !$0.contains(0) }), kind != .other,
             folders.contains(Array(names.dropLast().joined(separator: [UInt8(ascii: "/")])))
-        else { throw SystemError("write", place, code: EINVAL, remedy: "The sender named a path outside its tree.") }
+        else { throw SystemError("write", fullPath, code: EINVAL, remedy: "The sender named a path outside its tree.") }
         switch kind {
         case .folder:
-            _ = try retrying("create folder", place) { unsafe mkdir(place, mode & 0o755 | 0o700) }
+            _ = try retrying("create folder", fullPath) { unsafe mkdir(fullPath, mode & 0o755 | 0o700) }
             folders.insert(Array(path.utf8))
         case .symbolicLink:
-            _ = try retrying("create link", place) { unsafe symlink(String(decoding: bytes, as: UTF8.self), place) }
+            _ = try retrying("create link", fullPath) { unsafe symlink(String(decoding: bytes, as: UTF8.self), fullPath) }
         case .file, .other:
-            file = try FileSystem.create(place, mode: mode & 0o755 | 0o600)
-            filePath = place
+            file = try FileSystem.create(fullPath, mode: mode & 0o755 | 0o600)
+            filePath = fullPath
             try append(bytes)
         }
     }

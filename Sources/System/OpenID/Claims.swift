@@ -29,21 +29,21 @@ package indirect enum Claims: Sendable, Decodable, Equatable {
 
     private static func depth(of json: [UInt8]) -> Int {
         var depth = 0
-        var deepest = 0
-        var isText = false
+        var maxDepth = 0
+        var isInString = false
         var isEscaped = false
         for byte in json {
             switch Unicode.Scalar(byte) {
             case _ where isEscaped: isEscaped = false
-            case "\\": isEscaped = isText
-            case "\"": isText.toggle()
-            case "[" where !isText, "{" where !isText: depth += 1
-            case "]" where !isText, "}" where !isText: depth -= 1
+            case "\\": isEscaped = isInString
+            case "\"": isInString.toggle()
+            case "[" where !isInString, "{" where !isInString: depth += 1
+            case "]" where !isInString, "}" where !isInString: depth -= 1
             default: break
             }
-            deepest = max(deepest, depth)
+            maxDepth = max(maxDepth, depth)
         }
-        return deepest
+        return maxDepth
     }
 
     /// The claim with a name, such as `wlcg.groups`, or else at a path, such as `realm_access.roles`.

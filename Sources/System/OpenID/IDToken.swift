@@ -44,7 +44,7 @@ package struct IDToken: Sendable {
         }
         guard ["jwt", "application/jwt", "jose"].contains(header["typ"]?.text?.lowercased() ?? "jwt"),
             claims["typ"]?.text != "Bearer"
-        else { throw OpenIDError("this is another kind of token than an ID token") }
+        else { throw OpenIDError("this token is not an ID token") }
         guard claims["iss"]?.text == provider.issuer else {
             throw OpenIDError(
                 "the ID token was issued by \(printable(claims["iss"]?.text ?? "nobody")), not by \(provider.issuer)"
@@ -52,7 +52,7 @@ package struct IDToken: Sendable {
         }
         guard claims["aud"]?.texts.contains(provider.clientID) == true,
             claims["azp"]?.text ?? provider.clientID == provider.clientID
-        else { throw OpenIDError("the ID token is for another client than \(provider.clientID)") }
+        else { throw OpenIDError("the ID token was not issued for client \(provider.clientID)") }
         guard let subject = claims["sub"]?.text, (1...255).contains(subject.utf8.count),
             !subject.unicodeScalars.contains(where: \.isControl)
         else { throw OpenIDError("the ID token has no valid subject") }
@@ -70,15 +70,15 @@ package struct IDToken: Sendable {
         guard let issued = claims["iat"]?.number, let expiry = claims["exp"]?.number else {
             throw OpenIDError("the ID token does not say when it was issued and when it expires")
         }
-        func refusal(_ what: String, by seconds: Double) -> OpenIDError {
+        func timeError(_ what: String, by seconds: Double) -> OpenIDError {
             OpenIDError(
                 "the ID token \(what) by \(Int(min(seconds, 1e12))) s; log in again, or compare the clocks of the provider and the leader"
             )
         }
         let start = max(issued, claims["nbf"]?.number ?? issued)
         let end = min(expiry, issued + ageLimit)
-        guard start <= now + clockTolerance else { throw refusal("is too early", by: start - now) }
-        guard now < end + clockTolerance else { throw refusal("is too old", by: now - end) }
+        guard start <= now + clockTolerance else { throw timeError("is too early", by: start - now) }
+        guard now < end + clockTolerance else { throw timeError("is too old", by: now - end) }
         // Add a second tolerance, because the next leader's clock may be behind.
         return Timestamp(seconds: end + 2 * clockTolerance)
     }

@@ -3,7 +3,7 @@ package import HTTPClient
 
 /// Verifies ID tokens, and caches their providers' signing keys.
 package actor IDTokenVerifier {
-    private struct Published {
+    private struct ProviderKeys {
         var metadata: Claims
         var keys: [SigningKey]
         var time: Timestamp
@@ -14,8 +14,8 @@ package actor IDTokenVerifier {
 
     private let http: any HTTPClient
     private let pause: Duration
-    private var published: [OpenIDProvider: Published] = [:]
-    private var fetches: [OpenIDProvider: Task<Result<Published, OpenIDError>, Never>] = [:]
+    private var cache: [OpenIDProvider: ProviderKeys] = [:]
+    private var fetches: [OpenIDProvider: Task<Result<ProviderKeys, OpenIDError>, Never>] = [:]
     private var lastFetch: [String: ContinuousClock.Instant] = [:]
 
     /// Creates a verifier.
@@ -33,7 +33,7 @@ package actor IDTokenVerifier {
         now: Timestamp
     ) async throws(OpenIDError) -> IDToken {
         let token = try IDToken(text, of: provider, now: now)
-        if let known = published[provider], now - known.time < Self.cacheLifetime, token.isSigned(byOneOf: known.keys) {
+        if let cached = cache[provider], now - cached.time < Self.cacheLifetime, token.isSigned(byOneOf: cached.keys) {
             return token
         }
         guard token.isSigned(byOneOf: try await fetch(provider, now: now).keys) else {
@@ -48,10 +48,10 @@ package actor IDTokenVerifier {
         accessToken: String,
         of provider: OpenIDProvider
     ) async throws(OpenIDError) -> Claims {
-        let url = try provider.endpoint("userinfo_endpoint", in: published[provider]?.metadata ?? .other)
+        let url = try provider.endpoint("userinfo_endpoint", in: cache[provider]?.metadata ?? .other)
         let claims = try await provider.get(url, bearer: accessToken, with: http)
         guard claims["sub"]?.text?.utf8.elementsEqual(token.subject.utf8) == true else {
-            throw OpenIDError("the access token is of another person than the ID token")
+            throw OpenIDError("the access token and the ID token belong to different users")
         }
         return claims
     }
@@ -65,21 +65,21 @@ package actor IDTokenVerifier {
     /// Downloads a provider's metadata and keys.
     ///
     /// Concurrent callers share one download.
-    private func fetch(_ provider: OpenIDProvider, now: Timestamp) async throws(OpenIDError) -> Published {
+    private func fetch(_ provider: OpenIDProvider, now: Timestamp) async throws(OpenIDError) -> ProviderKeys {
         let task = fetches[provider] ?? Task(name: "openid.keys") { await download(provider, now: now) }
         fetches[provider] = task
         return try await task.value.get()
     }
 
-    private func download(_ provider: OpenIDProvider, now: Timestamp) async -> Result<Published, OpenIDError> {
+    private func download(_ provider: OpenIDProvider, now: Timestamp) async -> Result<ProviderKeys, OpenIDError> {
         if let last = lastFetch[provider.issuer] { try? await Task.sleep(until: last + pause) }
         defer { (fetches[provider], lastFetch[provider.issuer]) = (nil, .now) }
         do {
             let metadata = try await provider.discover(with: http)
             let set = try await provider.get(provider.endpoint("jwks_uri", in: metadata), with: http)
             let keys = (set["keys"]?.elements ?? []).prefix(64).compactMap(SigningKey.init)
-            let fresh = Published(metadata: metadata, keys: keys, time: now)
-            published[provider] = fresh
+            let fresh = ProviderKeys(metadata: metadata, keys: keys, time: now)
+            cache[provider] = fresh
             return .success(fresh)
         } catch {
             return .failure(error)

@@ -2,7 +2,7 @@ import ClusterModel
 import Digests
 package import HTTPClient
 
-/// Gets an ID token for a person, as a public client.
+/// Gets an ID token for a user, as a public client.
 package struct OpenIDClient: Sendable {
     /// The tokens that a provider issues.
     package struct Tokens: Sendable {
@@ -12,7 +12,7 @@ package struct OpenIDClient: Sendable {
         package let access: String
     }
 
-    /// A login that the person confirms on another device (RFC 8628).
+    /// A login that the user confirms on another device (RFC 8628).
     package struct DeviceRequest: Sendable {
         /// The verification URL that the user opens.
         package let address: String
@@ -72,11 +72,11 @@ package struct OpenIDClient: Sendable {
     ) async throws(OpenIDError) -> Tokens {
         // RFC 9207: a code of one provider must not be sent to another.
         guard query["iss"] ?? provider.issuer == provider.issuer else {
-            throw OpenIDError("the answer comes from another provider than \(provider.issuer)")
+            throw OpenIDError("the response does not come from \(provider.issuer)")
         }
-        guard let code = query["code"] else { throw Self.refusal(.object(query.mapValues(Claims.text))) }
+        guard let code = query["code"] else { throw Self.loginError(.object(query.mapValues(Claims.text))) }
         return try Self.tokens(
-            in: await askForTokens([
+            in: await requestTokens([
                 ("grant_type", "authorization_code"), ("code", code), ("code_verifier", verifier),
                 ("redirect_uri", redirect),
             ])
@@ -91,20 +91,20 @@ package struct OpenIDClient: Sendable {
     /// Begins a login on another device.
     package func requestDeviceCode() async throws(OpenIDError) -> DeviceRequest {
         let endpoint = try provider.endpoint("device_authorization_endpoint", in: metadata)
-        let answer = try await provider.post(endpoint, [("scope", scope)], with: http)
-        guard let code = answer["device_code"]?.text, let userCode = answer["user_code"]?.text,
-            let address = (answer["verification_uri_complete"] ?? answer["verification_uri"])?.text
-        else { throw Self.refusal(answer) }
+        let response = try await provider.post(endpoint, [("scope", scope)], with: http)
+        guard let code = response["device_code"]?.text, let userCode = response["user_code"]?.text,
+            let address = (response["verification_uri_complete"] ?? response["verification_uri"])?.text
+        else { throw Self.loginError(response) }
         return DeviceRequest(
             address: address,
             userCode: userCode,
             code: code,
-            interval: min(max(answer["interval"]?.number ?? 5, 1), 60),
-            lifetime: min(answer["expires_in"]?.number ?? 600, 1800)
+            interval: min(max(response["interval"]?.number ?? 5, 1), 60),
+            lifetime: min(response["expires_in"]?.number ?? 600, 1800)
         )
     }
 
-    /// Polls until the person has confirmed or refused, or the code has expired.
+    /// Polls until the user has confirmed or refused, or the code has expired.
     package func wait(
         for request: DeviceRequest,
         sleep: (Duration) async throws -> Void = { try await Task.sleep(for: $0) }
@@ -115,34 +115,34 @@ package struct OpenIDClient: Sendable {
         while waited < request.lifetime {
             try await sleep(.seconds(interval))
             waited += interval
-            let answer: Claims
-            do { answer = try await askForTokens(form) } catch {
+            let response: Claims
+            do { response = try await requestTokens(form) } catch {
                 guard error.isTransient else { throw error }
                 continue
             }
-            switch answer["error"]?.text {
+            switch response["error"]?.text {
             case "authorization_pending": continue
             case "slow_down": interval += 5
-            default: return try Self.tokens(in: answer)
+            default: return try Self.tokens(in: response)
             }
         }
         throw OpenIDError("the code has expired before the login was confirmed; log in again")
     }
 
-    private func askForTokens(_ form: [(String, String)]) async throws(OpenIDError) -> Claims {
+    private func requestTokens(_ form: [(String, String)]) async throws(OpenIDError) -> Claims {
         try await provider.post(provider.endpoint("token_endpoint", in: metadata), form, with: http)
     }
 
-    private static func tokens(in answer: Claims) throws(OpenIDError) -> Tokens {
-        guard let id = answer["id_token"]?.text else { throw refusal(answer) }
-        return Tokens(id: id, access: answer["access_token"]?.text ?? "")
+    private static func tokens(in response: Claims) throws(OpenIDError) -> Tokens {
+        guard let id = response["id_token"]?.text else { throw loginError(response) }
+        return Tokens(id: id, access: response["access_token"]?.text ?? "")
     }
 
-    private static func refusal(_ answer: Claims) -> OpenIDError {
-        let words = [answer["error"]?.text, answer["error_description"]?.text].compactMap(\.self)
-        guard !words.isEmpty else {
+    private static func loginError(_ response: Claims) -> OpenIDError {
+        let details = [response["error"]?.text, response["error_description"]?.text].compactMap(\.self)
+        guard !details.isEmpty else {
             return OpenIDError("the provider gave no ID token; allow the scope openid for the client")
         }
-        return OpenIDError("the provider refused the login (\(printable(words.joined(separator: ": "))))")
+        return OpenIDError("the provider refused the login (\(printable(details.joined(separator: ": "))))")
     }
 }

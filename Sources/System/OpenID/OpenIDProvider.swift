@@ -43,8 +43,8 @@ package struct OpenIDProvider: Sendable, Hashable {
         }
         let metadata = try await get(base + "/.well-known/openid-configuration", with: http)
         guard metadata["issuer"]?.text == issuer else {
-            let named = printable(metadata["issuer"]?.text ?? "nothing")
-            throw OpenIDError("the provider at \(issuer) calls itself \(named); configure exactly that issuer")
+            let reportedIssuer = printable(metadata["issuer"]?.text ?? "nothing")
+            throw OpenIDError("the provider at \(issuer) calls itself \(reportedIssuer); configure exactly that issuer")
         }
         return metadata
     }
@@ -94,8 +94,8 @@ package struct OpenIDProvider: Sendable, Hashable {
         request.isDirect = Self.isLoopback(request.url)
         request.headers["Accept"] = "application/json"
         do {
-            let answer = try await http.send(request)
-            return (answer.status, Claims(json: answer.body))
+            let response = try await http.send(request)
+            return (response.status, Claims(json: response.body))
         } catch {
             throw OpenIDError("the provider cannot be reached: \(error)", isTransient: error.kind == .uncertain)
         }

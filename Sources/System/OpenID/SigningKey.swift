@@ -7,9 +7,18 @@ struct SigningKey: Sendable {
     /// `RS256` or `ES256`.
     let algorithm: String
     /// SubjectPublicKeyInfo in DER.
-    private let info: [UInt8]
+    private let publicKeyInfo: [UInt8]
 
+    /// ASN.1 tags.
+    private enum Tag {
+        static let integer: UInt8 = 2
+        static let bitString: UInt8 = 3
+        static let sequence: UInt8 = 0x30
+    }
+
+    /// The OID `rsaEncryption` and its NULL parameters, in DER.
     private static let rsa: [UInt8] = [6, 9, 0x2A, 0x86, 0x48, 0x86, 0xF7, 0x0D, 1, 1, 1, 5, 0]
+    /// The OIDs `id-ecPublicKey` and `prime256v1`, in DER.
     private static let p256: [UInt8] = [
         6, 7, 0x2A, 0x86, 0x48, 0xCE, 0x3D, 2, 1, 6, 8, 0x2A, 0x86, 0x48, 0xCE, 0x3D, 3, 1, 7,
     ]
@@ -17,24 +26,24 @@ struct SigningKey: Sendable {
     /// Parses a key; returns nil for an unsupported type, an encryption key, or an RSA key shorter than 2048 bits.
     init?(_ key: Claims) {
         func bytes(_ name: String) -> [UInt8] { key[name]?.text.flatMap { [UInt8](base64URL: $0) } ?? [] }
-        let kind: [UInt8]
+        let algorithmIdentifier: [UInt8]
         let content: [UInt8]
         switch key["kty"]?.text {
         case "RSA" where (256...1025).contains(bytes("n").count) && (1...8).contains(bytes("e").count):
             algorithm = "RS256"
-            kind = Self.rsa
-            content = Self.der(0x30, Self.integer(bytes("n")) + Self.integer(bytes("e")))
+            algorithmIdentifier = Self.rsa
+            content = Self.der(Tag.sequence, Self.integer(bytes("n")) + Self.integer(bytes("e")))
         case "EC" where key["crv"]?.text == "P-256":
             // Some providers drop leading zeros.
             let point = ["x", "y"].flatMap { ([UInt8](repeating: 0, count: 32) + bytes($0)).suffix(32) }
             algorithm = "ES256"
-            kind = Self.p256
-            content = [4] + point
+            algorithmIdentifier = Self.p256
+            content = [4] + point  // 4 marks an uncompressed point.
         default: return nil
         }
         guard key["use"]?.text ?? "sig" == "sig", key["alg"]?.text ?? algorithm == algorithm else { return nil }
         id = key["kid"]?.text
-        info = Self.der(0x30, Self.der(0x30, kind) + Self.der(3, [0] + content))
+        publicKeyInfo = Self.der(Tag.sequence, Self.der(Tag.sequence, algorithmIdentifier) + Self.der(Tag.bitString, [0] + content))
     }
 
     func verifies(_ signature: [UInt8], of message: [UInt8]) -> Bool {
@@ -42,11 +51,11 @@ struct SigningKey: Sendable {
         if algorithm == "ES256" {
             // JOSE concatenates r and s, but libcrypto expects them in DER.
             guard signature.count == 64 else { return false }
-            signature = Self.der(0x30, Self.integer(Array(signature[..<32])) + Self.integer(Array(signature[32...])))
+            signature = Self.der(Tag.sequence, Self.integer(Array(signature[..<32])) + Self.integer(Array(signature[32...])))
         }
-        let key = unsafe info.withUnsafeBufferPointer { bytes in
-            var place = bytes.baseAddress
-            return unsafe d2i_PUBKEY(nil, &place, bytes.count)
+        let key = unsafe publicKeyInfo.withUnsafeBufferPointer { bytes in
+            var cursor = bytes.baseAddress
+            return unsafe d2i_PUBKEY(nil, &cursor, bytes.count)
         }
         let context = unsafe EVP_MD_CTX_new()
         defer {
@@ -66,6 +75,6 @@ struct SigningKey: Sendable {
 
     private static func integer(_ bytes: [UInt8]) -> [UInt8] {
         let digits = Array(bytes.drop { $0 == 0 })
-        return der(2, (digits.first ?? 128) > 127 ? [0] + digits : digits)
+        return der(Tag.integer, (digits.first ?? 128) > 127 ? [0] + digits : digits)
     }
 }

@@ -33,13 +33,13 @@ package enum CloudInit {
         lines.append("runcmd:")
         if let url = launch.options[packageOption] {
             // Pass the URL and digest as arguments, to prevent shell injection.
-            lines.append(command("sh", "-ec", installation, "install", url, launch.options[digestOption] ?? ""))
+            lines.append(command("sh", "-ec", installScript, "install", url, launch.options[digestOption] ?? ""))
         }
         lines += [command("systemctl", "daemon-reload"), command("systemctl", "enable", "--now", "godwitd")]
         return lines.map { $0 + "\n" }.joined()
     }
 
-    private static let installation = [
+    private static let installScript = [
         "cd /var/tmp", #"curl -fsSL --retry 5 -o godwit.deb -- "$1""#,
         #"[ -z "$2" ] || echo "$2  godwit.deb" | sha256sum -c"#,
         // A new machine's own updates hold the locks of apt for a while.
@@ -49,7 +49,7 @@ package enum CloudInit {
         "/usr/lib/godwit/install-criu",
     ].joined(separator: "; ")
 
-    private static func command(_ words: String...) -> String {
-        "  - [\(words.map(jsonString).joined(separator: ", "))]"
+    private static func command(_ arguments: String...) -> String {
+        "  - [\(arguments.map(jsonString).joined(separator: ", "))]"
     }
 }

@@ -12,7 +12,7 @@ package actor InMemoryProvider: Provider {
 
     package func start(_ machine: MachineIdentity, _ launch: Launch) throws(ProviderError) {
         guard machines[machine] != nil || !launch.isWaking else {
-            throw ProviderError(.refused, "machine \(machine.name) is not there to be woken")
+            throw ProviderError(.refused, "machine \(machine.name) cannot be resumed because it does not exist")
         }
         machines[machine] = (.running, machines[machine]?.launch ?? launch)
     }

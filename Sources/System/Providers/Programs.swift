@@ -6,63 +6,63 @@ internal import LinuxSystem
 /// Checks and helpers for the programs that providers run on this machine.
 enum Programs {
     /// The agent's environment, without its own settings and systemd's notification variables.
-    static func environment(from own: [String]) -> [String] {
-        let withheld = ["GODWIT_", "MACHINE_", "NOTIFY_SOCKET=", "WATCHDOG_PID=", "WATCHDOG_USEC="]
-        return own.filter { variable in !withheld.contains(where: variable.hasPrefix) }
+    static func environment(from inherited: [String]) -> [String] {
+        let excludedPrefixes = ["GODWIT_", "MACHINE_", "NOTIFY_SOCKET=", "WATCHDOG_PID=", "WATCHDOG_USEC="]
+        return inherited.filter { variable in !excludedPrefixes.contains(where: variable.hasPrefix) }
     }
 
     /// The last non-blank line of a program's output, sanitised for logs and terminals.
     static func lastLine(of output: [UInt8]) -> String {
-        let line = output.split { $0 == 10 || $0 == 13 }.last { $0.contains { $0 > 32 } }
+        let line = output.split { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }.last { $0.contains { $0 > UInt8(ascii: " ") } }
         return printable(String(decoding: line ?? [], as: UTF8.self))
     }
 
     /// The reason why a program is unsafe to run with the agent's privileges; nil if it is safe.
-    static func objection(toProgram path: String) -> String? {
+    static func securityProblem(ofProgram path: String) -> String? {
         guard FileSystem.isExecutable(path) else {
             return "\(path) is not a program; correct the path, or make the file executable"
         }
-        return objection(to: path)
+        return securityProblem(of: path)
     }
 
     /// Makes a provider's folder if it is missing; returns its path without links.
     static func makeFolder(_ path: String) throws(ProviderError) -> String {
-        let real: String
+        let resolvedPath: String
         do {
             try FileSystem.createFolder(path, mode: 0o700)
-            real = try HeldFile(path).realPath ?? path
+            resolvedPath = try HeldFile(path).realPath ?? path
         } catch {
             throw ProviderError(.refused, error.description)
         }
-        if let objection = objection(to: path) { throw ProviderError(.refused, objection) }
-        return real
+        if let problem = securityProblem(of: path) { throw ProviderError(.refused, problem) }
+        return resolvedPath
     }
 
     /// Explains how a user other than root or the agent's user could tamper with a path; nil if none can.
     ///
     /// Every folder and link on the path is checked, since write access to a folder allows replacing its entries.
-    private static func objection(to path: String) -> String? {
+    private static func securityProblem(of path: String) -> String? {
         var rest = path.split(separator: "/")[...]
-        var here = ""
+        var currentFolder = ""
         var linkCount = 0
-        while let step = rest.popFirst() {
-            let next = "\(here)/\(step)"
+        while let component = rest.popFirst() {
+            let next = "\(currentFolder)/\(component)"
             guard let status = FileSystem.status(next), linkCount < 40 else { return "\(next) cannot be inspected" }
             guard Privileges.current.trusts(clusterID: status.user) else {
                 return "\(next) belongs to user \(status.user), who could act as the agent; chown it to root"
             }
             if let target = FileSystem.linkTarget(next) {
-                if target.hasPrefix("/") { here = "" }
+                if target.hasPrefix("/") { currentFolder = "" }
                 rest = (target.split(separator: "/") + rest)[...]
                 linkCount += 1
                 continue
             }
             // In a sticky folder such as /tmp, users cannot replace each other's entries.
-            let isPassedSafely = !rest.isEmpty && status.mode & 0o1000 != 0
-            guard status.mode & 0o022 == 0 || isPassedSafely else {
+            let isStickyAncestor = !rest.isEmpty && status.mode & 0o1000 != 0
+            guard status.mode & 0o022 == 0 || isStickyAncestor else {
                 return "others can write \(next), and so act as the agent; chmod go-w \(next)"
             }
-            here = next
+            currentFolder = next
         }
         return nil
     }
@@ -78,7 +78,7 @@ extension MachineIdentity {
     /// Refuses a name that cannot be handed to a program or name a folder.
     func requireName() throws(ProviderError) {
         guard Self.isName(name) else {
-            throw ProviderError(.refused, "'\(printable(name))' cannot name a machine; use a DNS label")
+            throw ProviderError(.refused, "'\(printable(name))' is not a valid machine name; use a DNS label")
         }
     }
 }
@@ -104,8 +104,8 @@ extension DocumentReader {
     /// Reads the path of a program that the agent may run.
     mutating func program(_ key: String, of settings: DocumentMapping, example: String? = nil) -> String? {
         guard let path = absolutePath(key, of: settings, example: example), let node = settings[key] else { return nil }
-        guard let objection = Programs.objection(toProgram: path) else { return path }
-        report(node.place, settings.path(key), objection)
+        guard let problem = Programs.securityProblem(ofProgram: path) else { return path }
+        report(node.place, settings.path(key), problem)
         return nil
     }
 

@@ -59,8 +59,8 @@ extension Provider {
         let found = try await list(of: clusterID)
         if !Set(found.map(\.identity)).isSuperset(of: existing) { try await requireCompleteList() }
         let running = Set(found.filter { $0.condition == .running }.map(\.identity))
-        let doubtful = starting.filter { !running.contains($0) }
-        let failed = doubtful.isEmpty ? [] : try await failedStarts(among: doubtful)
+        let notRunning = starting.filter { !running.contains($0) }
+        let failed = notRunning.isEmpty ? [] : try await failedStarts(among: notRunning)
         let replaced = Set(failed.map(\.identity))
         return found.filter { !replaced.contains($0.identity) } + failed
     }

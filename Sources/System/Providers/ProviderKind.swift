@@ -19,14 +19,14 @@ package enum ProviderKind: String, CaseIterable, Sendable {
         inherited: [String] = []
     ) throws(DocumentProblems) -> any Provider {
         var reader = DocumentReader()
-        guard case .mapping(let pairs) = document.content, let word = pairs.first(where: { $0.key.text == "kind" })
+        guard case .mapping(let pairs) = document.content, let kindEntry = pairs.first(where: { $0.key.text == "kind" })
         else {
             let kinds = allCases.map(\.rawValue).joined(separator: ", ")
             throw DocumentProblems([
                 DocumentProblem(place: document.place, path: "kind", message: "is missing; write one of \(kinds)")
             ])
         }
-        guard let kind: Self = reader.choice(word.value, path: "kind") else { throw DocumentProblems(reader.problems) }
+        guard let kind: Self = reader.choice(kindEntry.value, path: "kind") else { throw DocumentProblems(reader.problems) }
         reader = DocumentReader(keys: kind.keys)
         let provider: (any Provider)? = reader.mapping(document, path: "").flatMap { settings in
             switch kind {
@@ -49,7 +49,7 @@ package enum ProviderKind: String, CaseIterable, Sendable {
     ) -> SlurmProvider? {
         var script = PilotScript(settings, reader: &reader)
         script.settings = inherited + script.settings
-        if batch == nil { reader.report("kind", in: settings, "a pilot starts no pilots; use the login node's agent") }
+        if batch == nil { reader.report("kind", in: settings, "a pilot cannot start pilots; use the login node's agent") }
         return batch.map { SlurmProvider(queue: $0.queue, folder: $0.folder + "/pilots", script: script) }
     }
 

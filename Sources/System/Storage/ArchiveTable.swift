@@ -7,8 +7,9 @@ struct ArchiveTable: JobArchive {
 
     /// The archive's schema.
     ///
-    /// It is not a migration, because an older release refuses an unknown migration but ignores an unknown table.
-    static let layout = """
+    /// `archiveSettled` holds the ranges of archive numbers that need not be fetched from other agents. The schema is
+    /// not a migration, because an older release refuses an unknown migration but ignores an unknown table.
+    static let schema = """
         CREATE TABLE IF NOT EXISTS archive (
             number INTEGER PRIMARY KEY,
             id TEXT NOT NULL UNIQUE,
@@ -54,9 +55,9 @@ struct ArchiveTable: JobArchive {
                 .text(job.id.rawValue)
             )
         }
-        let settled = try syncedNumbers(database).union(batch.syncedNumbers)
+        let synced = try syncedNumbers(database).union(batch.syncedNumbers)
         try database.execute("DELETE FROM archiveSettled")
-        for range in settled.ranges {
+        for range in synced.ranges {
             try database.execute(
                 "INSERT INTO archiveSettled VALUES (?, ?)",
                 value(range.lowerBound),
@@ -124,9 +125,9 @@ struct ArchiveTable: JobArchive {
         }
         if let array = search.array { require("array = ?", [.text(array.rawValue)]) } else { require("array IS NULL") }
         if let key = search.after {
-            let marks = columns.map { _ in "?" }.joined(separator: ", ")
+            let placeholders = columns.map { _ in "?" }.joined(separator: ", ")
             require(
-                "(\(columns.joined(separator: ", "))) \(order.isDescending ? "<" : ">") (\(marks))",
+                "(\(columns.joined(separator: ", "))) \(order.isDescending ? "<" : ">") (\(placeholders))",
                 [.text(key.name), .integer(key.sortKey.time.rawValue), .text(key.sortKey.id.rawValue)].suffix(
                     columns.count
                 )

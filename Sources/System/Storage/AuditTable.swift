@@ -33,7 +33,7 @@ package struct AuditQuery: Sendable {
 /// The searchable columns are in a separate, narrow table, so that even a million entries can be scanned without an
 /// index.
 enum AuditTable {
-    static let layout = """
+    static let schema = """
         CREATE TABLE IF NOT EXISTS audit (number INTEGER PRIMARY KEY, entry BLOB NOT NULL);
         CREATE TABLE IF NOT EXISTS auditSearch (
             number INTEGER PRIMARY KEY,
@@ -109,9 +109,9 @@ enum AuditTable {
 
     /// Deletes a batch of the entries older than `time`, and returns their number.
     static func expire(before time: Timestamp, in database: Database) throws -> Int {
-        let over = "SELECT number FROM (SELECT number, time FROM auditSearch ORDER BY number LIMIT 2000) WHERE time < ?"
+        let expiredNumbers = "SELECT number FROM (SELECT number, time FROM auditSearch ORDER BY number LIMIT 2000) WHERE time < ?"
         for table in ["audit", "auditSearch"] {
-            try database.execute("DELETE FROM \(table) WHERE number IN (\(over))", .integer(time.rawValue))
+            try database.execute("DELETE FROM \(table) WHERE number IN (\(expiredNumbers))", .integer(time.rawValue))
         }
         return database.changedRowCount
     }

@@ -106,24 +106,24 @@ struct DatabaseError: Error {
 
     private func prepared(_ sql: String) throws(DatabaseError) -> OpaquePointer {
         if let statement = unsafe statements[sql] { return unsafe statement }
-        var made: OpaquePointer?
-        try check(unsafe sqlite3_prepare_v2(connection, sql, -1, &made, nil))
-        guard let statement = unsafe made else { preconditionFailure("no statement: \(sql)") }
+        var newStatement: OpaquePointer?
+        try check(unsafe sqlite3_prepare_v2(connection, sql, -1, &newStatement, nil))
+        guard let statement = unsafe newStatement else { preconditionFailure("no statement: \(sql)") }
         unsafe statements[sql] = statement
         return unsafe statement
     }
 
     private func bind(_ value: Value, to statement: OpaquePointer, at position: Int32) -> Int32 {
-        let copied = unsafe godwit_sqlite_transient()
+        let transientDestructor = unsafe godwit_sqlite_transient()
         return switch value {
         case .integer(let number): unsafe sqlite3_bind_int64(statement, position, number)
         case .real(let number): unsafe sqlite3_bind_double(statement, position, number)
         case .text(nil): unsafe sqlite3_bind_null(statement, position)
         case .text(let text?):
-            unsafe sqlite3_bind_text64(statement, position, text, UInt64(text.utf8.count), copied, UInt8(SQLITE_UTF8))
+            unsafe sqlite3_bind_text64(statement, position, text, UInt64(text.utf8.count), transientDestructor, UInt8(SQLITE_UTF8))
         // An empty array may have no address, which would mean NULL.
         case .bytes([]): unsafe sqlite3_bind_zeroblob(statement, position, 0)
-        case .bytes(let bytes): unsafe sqlite3_bind_blob64(statement, position, bytes, UInt64(bytes.count), copied)
+        case .bytes(let bytes): unsafe sqlite3_bind_blob64(statement, position, bytes, UInt64(bytes.count), transientDestructor)
         }
     }
 

@@ -6,7 +6,7 @@ import Synchronization
 /// Each has its own dispatch queue, because a flush on Swift's cooperative pool would stall other tasks.
 final class DatabasePool: Sendable {
     /// A connection and its serial work queue.
-    private final class Lane: Sendable {
+    private final class Connection: Sendable {
         let queue = DispatchQueue(label: "godwit.state")
         let waitingCount = Atomic(0)
         /// The connection, which is opened at its first use.
@@ -43,23 +43,23 @@ final class DatabasePool: Sendable {
         }
     }
 
-    private let writer: Lane
-    private let readers: (Lane, Lane)
+    private let writer: Connection
+    private let readers: (Connection, Connection)
 
     /// The path of a database without a file, which has one connection for everything.
     static let inMemory = ":memory:"
 
     /// Creates the pool.
     ///
-    /// The first operation must use the writer, which creates the file and runs the SQL in `layout`.
-    init(path: String, layout: String = "") {
+    /// The first operation must use the writer, which creates the file and runs the SQL in `schema`.
+    init(path: String, schema: String = "") {
         // A cache of 2 MiB is enough, because the log is rarely read.
-        let common = "PRAGMA cache_size = -2048; PRAGMA temp_store = MEMORY"
-        let writer = Lane {
+        let commonPragmas = "PRAGMA cache_size = -2048; PRAGMA temp_store = MEMORY"
+        let writer = Connection {
             let database = try Database(path: path)
             // FULL: each commit is flushed, not only each WAL checkpoint.
             try database.run(
-                script: "\(common); PRAGMA synchronous = FULL; PRAGMA journal_size_limit = \(WALReserve.byteLimit)"
+                script: "\(commonPragmas); PRAGMA synchronous = FULL; PRAGMA journal_size_limit = \(WALReserve.byteLimit)"
             )
             guard
                 try path == Self.inMemory || database.rows("PRAGMA journal_mode = WAL", [], { $0.text(0) }) == ["wal"],
@@ -70,13 +70,13 @@ final class DatabasePool: Sendable {
                     "SQLite cannot keep a WAL for \(path) and flush each commit. Use a local disk and the SQLite of your distribution."
                 )
             }
-            try database.run(script: layout)
+            try database.run(script: schema)
             return database
         }
-        func reader() -> Lane {
-            Lane {
+        func reader() -> Connection {
+            Connection {
                 let database = try Database(path: path, isReadOnly: true)
-                try database.run(script: common)
+                try database.run(script: commonPragmas)
                 return database
             }
         }
@@ -107,5 +107,5 @@ final class DatabasePool: Sendable {
     func enqueue(_ body: @escaping @Sendable (Database) -> Void) { writer.queue.async { try? self.writer.use(body) } }
 
     /// Closes the connections after their queued work; the writer closes last, which removes the WAL.
-    func close() async { for lane in [readers.0, readers.1, writer] { await lane.close() } }
+    func close() async { for connection in [readers.0, readers.1, writer] { await connection.close() } }
 }

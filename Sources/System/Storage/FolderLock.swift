@@ -11,13 +11,13 @@ final class FolderLock: Sendable {
     init(folder: String) throws {
         try Self.makeFolder(folder)
         let path = "\(folder)/lock"
-        let opened = unsafe open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
-        guard opened >= 0 else { throw Self.failure("open", path) }
-        guard flock(opened, LOCK_EX | LOCK_NB) == 0 else {
-            let cause = errno
-            let holder = Self.holder(opened)
-            Glibc.close(opened)
-            guard cause == EWOULDBLOCK else { throw Self.failure("lock", path, cause) }
+        let rawDescriptor = unsafe open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
+        guard rawDescriptor >= 0 else { throw Self.failure("open", path) }
+        guard flock(rawDescriptor, LOCK_EX | LOCK_NB) == 0 else {
+            let errorCode = errno
+            let holder = Self.holder(rawDescriptor)
+            Glibc.close(rawDescriptor)
+            guard errorCode == EWOULDBLOCK else { throw Self.failure("lock", path, errorCode) }
             throw StorageError(
                 .inUse,
                 "Another agent\(holder) uses \(folder). Stop it first, or give this one a state folder of its own (folders.state)."
@@ -25,9 +25,9 @@ final class FolderLock: Sendable {
         }
         // The PID serves only the error message; the lock does not depend on it.
         let text = Array("\(getpid())\n".utf8)
-        _ = ftruncate(opened, 0)
-        _ = unsafe text.withUnsafeBytes { bytes in unsafe pwrite(opened, bytes.baseAddress, bytes.count, 0) }
-        descriptor = Mutex(opened)
+        _ = ftruncate(rawDescriptor, 0)
+        _ = unsafe text.withUnsafeBytes { bytes in unsafe pwrite(rawDescriptor, bytes.baseAddress, bytes.count, 0) }
+        descriptor = Mutex(rawDescriptor)
     }
 
     deinit { release() }
@@ -52,25 +52,25 @@ final class FolderLock: Sendable {
 
     private static func makeFolder(_ folder: String) throws {
         let parent = parent(of: folder)
-        var cause = makeOne(folder)
-        if cause == ENOENT, parent != folder, parent != "." {
+        var errorCode = makeSingleFolder(folder)
+        if errorCode == ENOENT, parent != folder, parent != "." {
             try makeFolder(parent)
-            cause = makeOne(folder)
+            errorCode = makeSingleFolder(folder)
         }
-        guard cause == 0 else {
+        guard errorCode == 0 else {
             // If the existing entry is not a folder, opening the lock file reports that.
-            if cause == EEXIST { return }
-            throw failure("make", folder, cause)
+            if errorCode == EEXIST { return }
+            throw failure("make", folder, errorCode)
         }
         // Sync the parent, so that the new folder and its content survive a power failure.
-        let opened = unsafe open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard opened >= 0 else { return }
-        fsync(opened)
-        Glibc.close(opened)
+        let rawDescriptor = unsafe open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard rawDescriptor >= 0 else { return }
+        fsync(rawDescriptor)
+        Glibc.close(rawDescriptor)
     }
 
     /// Creates one folder, and returns 0 or an errno.
-    private static func makeOne(_ folder: String) -> CInt {
+    private static func makeSingleFolder(_ folder: String) -> CInt {
         unsafe mkdir(folder, 0o700) == 0 ? 0 : errno
     }
 
@@ -79,10 +79,10 @@ final class FolderLock: Sendable {
         return folder.hasPrefix("/") ? "/\(parts)" : (parts.isEmpty ? "." : parts)
     }
 
-    private static func failure(_ verb: String, _ path: String, _ cause: CInt = errno) -> StorageError {
+    private static func failure(_ verb: String, _ path: String, _ errorCode: CInt = errno) -> StorageError {
         StorageError(
-            cause == ENOSPC ? .full : .folder,
-            "Cannot \(verb) \(path): \(unsafe String(cString: strerror(cause))). Check its permissions and free space, or choose "
+            errorCode == ENOSPC ? .full : .folder,
+            "Cannot \(verb) \(path): \(unsafe String(cString: strerror(errorCode))). Check its permissions and free space, or choose "
                 + "another folder (folders.state)."
         )
     }

@@ -4,7 +4,7 @@ import Synchronization
 
 /// An in-memory replacement for ``ArchiveTable``.
 final class InMemoryArchive: JobArchive {
-    private let contents = Mutex((jobs: [JobID: ArchivedJob](), settled: RangeSet<UInt64>()))
+    private let contents = Mutex((jobs: [JobID: ArchivedJob](), synced: RangeSet<UInt64>()))
 
     private var all: [ArchivedJob] { contents.withLock { $0.jobs.values.sorted { $0.number < $1.number } } }
 
@@ -12,7 +12,7 @@ final class InMemoryArchive: JobArchive {
         contents.withLock { contents in
             for job in batch.archived { contents.jobs[job.id] = job }
             for job in batch.forgotten { contents.jobs[job] = nil }
-            contents.settled.formUnion(batch.syncedNumbers)
+            contents.synced.formUnion(batch.syncedNumbers)
         }
     }
 
@@ -58,5 +58,5 @@ final class InMemoryArchive: JobArchive {
         all.filter { $0.ended <= time || $0.number < number }.prefix(limit).map(\.id)
     }
 
-    func syncedNumbers() -> RangeSet<UInt64> { contents.withLock { $0.settled } }
+    func syncedNumbers() -> RangeSet<UInt64> { contents.withLock { $0.synced } }
 }

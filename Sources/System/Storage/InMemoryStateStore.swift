@@ -14,10 +14,10 @@ package final class InMemoryStateStore: StateStoring {
     }
 
     private let contents: Mutex<Contents>
-    private let ended = InMemoryArchive()
+    private let jobArchive = InMemoryArchive()
     package let records = RecordStore(folder: nil)
 
-    package var archive: any JobArchive { ended }
+    package var archive: any JobArchive { jobArchive }
 
     /// Creates a store with an initial state.
     package init(_ stored: StoredState = StoredState()) { contents = Mutex(Contents(stored: stored)) }
@@ -48,7 +48,7 @@ package final class InMemoryStateStore: StateStoring {
         try writing { contents in
             let entries = contents.stored.entries
             var range = LogRange(contents.stored)
-            let deletion = try range.take(batch) { index in entries.first { $0.index == index }?.term }
+            let deletion = try range.apply(batch) { index in entries.first { $0.index == index }?.term }
             contents.stored.member = range.member
             if let hardState = batch.hardState { contents.stored.hardState = hardState }
             if let snapshot = batch.snapshot { contents.stored.snapshot = snapshot }
@@ -64,7 +64,7 @@ package final class InMemoryStateStore: StateStoring {
                 contents.decisions[numbered.sequence] = decision
             }
             for sample in batch.samples { contents.samples[sample.job, default: [:]][sample.time] = sample }
-            ended.write(batch)
+            jobArchive.write(batch)
             for job in batch.forgotten {
                 contents.samples[job] = nil
                 contents.decisions = contents.decisions.filter { $0.value.job != job }
@@ -77,7 +77,7 @@ package final class InMemoryStateStore: StateStoring {
     package func save(_ snapshot: StoredSnapshot, keeping count: Int) async throws {
         try writing { contents in
             var range = LogRange(contents.stored)
-            guard let through = try range.take(snapshot, keeping: count) else { return }
+            guard let through = try range.apply(snapshot, keeping: count) else { return }
             let log = contents.stored.retained + contents.stored.entries
             contents.stored.snapshot = snapshot
             contents.stored.retained = log.filter { $0.index > through && $0.index <= snapshot.index }

@@ -30,13 +30,13 @@ struct LogRange: Sendable, Equatable {
     }
 
     /// Validates and applies a batch, or throws and changes nothing; `term` returns the term of a stored entry.
-    mutating func take(_ batch: StateBatch, term: (UInt64) throws -> Term?) throws -> Deletion {
+    mutating func apply(_ batch: StateBatch, term: (UInt64) throws -> Term?) throws -> Deletion {
         var next = self
         var deletion = Deletion()
-        if let number = batch.member { try next.take(member: number) }
+        if let number = batch.member { try next.apply(member: number) }
         if let snapshot = batch.snapshot {
-            try refuse(snapshot.index < snapshotIndex || snapshot.index > UInt64(Int64.max)) {
-                "A leader's snapshot of log index \(snapshot.index) came when one of \(snapshotIndex) was stored."
+            try reject(if: snapshot.index < snapshotIndex || snapshot.index > UInt64(Int64.max)) {
+                "A leader's snapshot of log index \(snapshot.index) conflicts with the stored one of index \(snapshotIndex)."
             }
             let isContinued = try continues(snapshot, term: term)
             deletion.through = isContinued ? snapshot.index : UInt64(Int64.max)
@@ -45,17 +45,17 @@ struct LogRange: Sendable, Equatable {
             next.lastIndex = isContinued ? max(lastIndex, snapshot.index) : snapshot.index
         }
         if let first = batch.entries.first {
-            try refuse(first.index <= next.snapshotIndex) {
-                "Log entry \(first.index) came when the snapshot holds everything up to \(next.snapshotIndex)."
+            try reject(if: first.index <= next.snapshotIndex) {
+                "Log entry \(first.index) is already covered by the snapshot of index \(next.snapshotIndex)."
             }
-            try refuse(first.index > next.lastIndex + 1) {
-                "Log entry \(first.index) came when \(next.lastIndex + 1) was expected: an entry before it was not written. "
+            try reject(if: first.index > next.lastIndex + 1) {
+                "Log entry \(first.index) was received, but \(next.lastIndex + 1) was expected: an entry before it was not written. "
                     + "Go back to the last durable state and apply again."
             }
             for (offset, entry) in batch.entries.enumerated() where entry.index != first.index + UInt64(offset) {
                 throw StorageError(
                     .outOfOrder,
-                    "Log entry \(entry.index) came within a batch when \(first.index + UInt64(offset)) was expected."
+                    "Log entry \(entry.index) was found in a batch where \(first.index + UInt64(offset)) was expected."
                 )
             }
             if first.index <= next.lastIndex, deletion.through != UInt64(Int64.max) { deletion.from = first.index }
@@ -67,11 +67,10 @@ struct LogRange: Sendable, Equatable {
 
     /// Validates and applies a snapshot that this member took itself.
     ///
-    /// - Returns: up to where the log is to be deleted; nil when the stored snapshot is newer, and this one is not to
-    ///   be written.
-    mutating func take(_ snapshot: StoredSnapshot, keeping count: Int) throws -> UInt64? {
-        try refuse(snapshot.index > lastIndex) {
-            "A snapshot of log index \(snapshot.index) came when \(lastIndex) was the last durable one."
+    /// - Returns: the last log index to delete; nil if the stored snapshot is newer, so this one must be skipped.
+    mutating func apply(_ snapshot: StoredSnapshot, keeping count: Int) throws -> UInt64? {
+        try reject(if: snapshot.index > lastIndex) {
+            "A snapshot of log index \(snapshot.index) is beyond the last durable index \(lastIndex)."
         }
         guard snapshot.index >= snapshotIndex else { return nil }
         snapshotIndex = snapshot.index
@@ -79,7 +78,7 @@ struct LogRange: Sendable, Equatable {
         return snapshot.index - min(snapshot.index, UInt64(max(0, count)))
     }
 
-    private mutating func take(member number: UInt64) throws {
+    private mutating func apply(member number: UInt64) throws {
         guard number != 0, member == nil || member == number else {
             throw StorageError(
                 .otherMember,
@@ -97,7 +96,7 @@ struct LogRange: Sendable, Equatable {
         return try term(snapshot.index) == snapshot.term
     }
 
-    private func refuse(_ condition: Bool, _ sentence: () -> String) throws {
-        if condition { throw StorageError(.outOfOrder, sentence()) }
+    private func reject(if condition: Bool, _ message: () -> String) throws {
+        if condition { throw StorageError(.outOfOrder, message()) }
     }
 }

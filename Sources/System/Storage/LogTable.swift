@@ -9,10 +9,10 @@ enum LogTable {
     /// Writes one batch within a transaction, after the deletion that `LogRange` found necessary.
     static func write(_ batch: StateBatch, deleting deletion: LogRange.Deletion, to database: Database) throws {
         if let member = batch.member {
-            try writeOnly("member (only, checksum, number)", bytes(of: member), to: database)
+            try writeSingleRow("member (only, checksum, number)", bytes(of: member), to: database)
         }
         if let hardState = batch.hardState {
-            try writeOnly("hardState (only, checksum, bytes)", hardState, to: database)
+            try writeSingleRow("hardState (only, checksum, bytes)", hardState, to: database)
         }
         if let snapshot = batch.snapshot { try write(snapshot, to: database) }
         if let through = deletion.through { try delete("position <= ?", through, from: database) }
@@ -65,7 +65,7 @@ enum LogTable {
         )
     }
 
-    private static func writeOnly(_ columns: String, _ bytes: [UInt8], to database: Database) throws {
+    private static func writeSingleRow(_ columns: String, _ bytes: [UInt8], to database: Database) throws {
         try database.execute("INSERT OR REPLACE INTO \(columns) VALUES (1, ?, ?)", checksum(bytes), .bytes(bytes))
     }
 
@@ -103,8 +103,8 @@ enum LogTable {
         try database.forEachRow("SELECT position, term, checksum, command FROM log ORDER BY position") { row in
             let index = UInt64(row.integer(0))
             // Entries that were retained from before the snapshot may start at any index.
-            let isFollowing = index == expected ?? min(index, snapshotIndex + 1)
-            guard isFollowing else {
+            let isContiguous = index == expected ?? min(index, snapshotIndex + 1)
+            guard isContiguous else {
                 let missing = expected ?? snapshotIndex + 1
                 throw StorageError.damaged(file: file, detail: "log entry \(missing) is missing before \(index)")
             }

@@ -19,35 +19,35 @@ package struct PackedParts {
 
     /// Adds a value.
     package mutating func append(_ value: some Encodable) throws {
-        let plain = try StateCoding.encode(value)
-        let length = Int32(clamping: plain.count)
-        let capacity = LZ4_compressBound(Int32(clamping: plain.count))
+        let uncompressed = try StateCoding.encode(value)
+        let length = Int32(clamping: uncompressed.count)
+        let capacity = LZ4_compressBound(Int32(clamping: uncompressed.count))
         var block = [UInt8](repeating: 0, count: Int(capacity))
-        let packed = unsafe LZ4_compress_default(plain, &block, length, capacity)
-        guard packed > 0 else { throw StorageError(.failed, "\(plain.count) bytes are too many to be compressed.") }
-        for number in [length, packed] { bytes += [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: number >> $0) } }
-        bytes += block[..<Int(packed)]
+        let compressedLength = unsafe LZ4_compress_default(uncompressed, &block, length, capacity)
+        guard compressedLength > 0 else { throw StorageError(.failed, "\(uncompressed.count) bytes are too many to be compressed.") }
+        for number in [length, compressedLength] { bytes += [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: number >> $0) } }
+        bytes += block[..<Int(compressedLength)]
     }
 
     /// Reads the next value; nil after the last.
     package mutating func next<Value: Decodable>(_ type: Value.Type) throws -> Value? {
         guard offset < bytes.count else { return nil }
         let length = try number()
-        let packed = try number()
-        let block = Array(try take(Int(packed)))
+        let compressedLength = try number()
+        let block = Array(try take(Int(compressedLength)))
         // The compression ratio of LZ4 is at most 255.
-        guard (0...255 * block.count).contains(Int(length)) else { throw damage }
-        var plain = [UInt8](repeating: 0, count: Int(length))
-        guard unsafe LZ4_decompress_safe(block, &plain, packed, length) == length else { throw damage }
-        return try StateCoding.decode(type, from: plain)
+        guard (0...255 * block.count).contains(Int(length)) else { throw corruptionError }
+        var uncompressed = [UInt8](repeating: 0, count: Int(length))
+        guard unsafe LZ4_decompress_safe(block, &uncompressed, compressedLength, length) == length else { throw corruptionError }
+        return try StateCoding.decode(type, from: uncompressed)
     }
 
-    private var damage: StorageError { StorageError(.damaged, "The snapshot is damaged near byte \(offset).") }
+    private var corruptionError: StorageError { StorageError(.damaged, "The snapshot is damaged near byte \(offset).") }
 
     private mutating func number() throws -> Int32 { try take(4).reduce(0) { $0 << 8 | Int32($1) } }
 
     private mutating func take(_ count: Int) throws -> ArraySlice<UInt8> {
-        guard (0...bytes.count - offset).contains(count) else { throw damage }
+        guard (0...bytes.count - offset).contains(count) else { throw corruptionError }
         offset += count
         return bytes[offset - count..<offset]
     }

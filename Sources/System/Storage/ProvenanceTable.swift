@@ -5,7 +5,7 @@ package import StateCore
 ///
 /// They never expire.
 enum ProvenanceTable {
-    static let layout = """
+    static let schema = """
         CREATE TABLE IF NOT EXISTS provenance (
             number INTEGER PRIMARY KEY, job TEXT NOT NULL, name TEXT NOT NULL, user TEXT NOT NULL, record BLOB NOT NULL
         );

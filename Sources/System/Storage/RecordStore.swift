@@ -10,26 +10,26 @@ package final class RecordStore: Sendable {
     private let pool: DatabasePool
     private let file: String
 
-    private static let layout = """
+    private static let schema = """
         CREATE TABLE IF NOT EXISTS held (series TEXT NOT NULL, first INTEGER NOT NULL, beyond INTEGER NOT NULL);
-        \(AuditTable.layout)
-        \(UsageTable.layout)
-        \(ProvenanceTable.layout)
+        \(AuditTable.schema)
+        \(UsageTable.schema)
+        \(ProvenanceTable.schema)
         """
 
     /// Without a folder, the records are kept in memory.
     init(folder: String?) {
         file = folder.map { "\($0)/records.sqlite" } ?? DatabasePool.inMemory
-        pool = DatabasePool(path: file, layout: Self.layout)
+        pool = DatabasePool(path: file, schema: Self.schema)
     }
 
     /// Stores the records whose numbers are new, and returns when they are durable.
     package func write(_ page: RecordPage) async throws {
-        try await using("write") { pool in
+        try await withPool("write") { pool in
             try await pool.write { database in
                 for series in RecordSeries.allCases where !page.numbers(of: series).isEmpty {
-                    let held = try Self.held(series, in: database)
-                    let new = page.numbers(of: series).subtracting(held)
+                    let covered = try Self.coveredRanges(series, in: database)
+                    let new = page.numbers(of: series).subtracting(covered)
                     guard !new.isEmpty else { continue }
                     switch series {
                     case .audit: try AuditTable.write(page.audit.filter { new.contains($0.sequence) }, to: database)
@@ -41,7 +41,7 @@ package final class RecordStore: Sendable {
                         )
                     }
                     try database.execute("DELETE FROM held WHERE series = ?", .text(series.rawValue))
-                    for range in held.union(new).ranges {
+                    for range in covered.union(new).ranges {
                         try database.execute(
                             "INSERT INTO held VALUES (?, ?, ?)",
                             .text(series.rawValue),
@@ -56,14 +56,14 @@ package final class RecordStore: Sendable {
 
     /// The numbers that need not be fetched from other agents, because their records are here, unused or expired.
     package func numbers(of series: RecordSeries) async throws -> RangeSet<UInt64> {
-        try await reading { try Self.held(series, in: $0) }
+        try await reading { try Self.coveredRanges(series, in: $0) }
     }
 
     /// Returns the first stored records in `wanted` that fit into one message; nil if the store covers none of that
     /// range.
     package func page(of series: RecordSeries, in wanted: Range<UInt64>) async throws -> RecordPage? {
         try await reading { database in
-            guard let range = try Self.held(series, in: database).intersection(RangeSet(wanted)).ranges.first else {
+            guard let range = try Self.coveredRanges(series, in: database).intersection(RangeSet(wanted)).ranges.first else {
                 return nil
             }
             var page = RecordPage()
@@ -102,7 +102,7 @@ package final class RecordStore: Sendable {
     /// Deletes the audit entries and usage records from before the day of `time`, in short transactions.
     package func expire(before time: Timestamp) async throws {
         let start = Timestamp(day: time.day)
-        try await using("tidy up") { pool in
+        try await withPool("prune") { pool in
             while !Task.isCancelled,
                 try await pool.write({
                     try AuditTable.expire(before: start, in: $0) + UsageTable.expire(before: start, in: $0) > 0
@@ -122,7 +122,7 @@ package final class RecordStore: Sendable {
 
     func close() async { await pool.close() }
 
-    private static func held(_ series: RecordSeries, in database: Database) throws -> RangeSet<UInt64> {
+    private static func coveredRanges(_ series: RecordSeries, in database: Database) throws -> RangeSet<UInt64> {
         let sql = "SELECT first, beyond FROM held WHERE series = ? AND 0 <= first AND first < beyond"
         return RangeSet(
             try database.rows(sql, [.text(series.rawValue)]) { UInt64($0.integer(0))..<UInt64($0.integer(1)) }
@@ -132,14 +132,14 @@ package final class RecordStore: Sendable {
     func reading<Value: Sendable>(
         _ body: @escaping @Sendable (Database) throws -> Value
     ) async throws -> Value {
-        try await using("read") { pool in
+        try await withPool("read") { pool in
             // The writer creates the file.
             try await pool.writeWithoutTransaction { _ in }
             return try await pool.read(body)
         }
     }
 
-    private func using<Value>(_ verb: String, _ body: (DatabasePool) async throws -> Value) async throws -> Value {
+    private func withPool<Value>(_ verb: String, _ body: (DatabasePool) async throws -> Value) async throws -> Value {
         do { return try await body(pool) } catch {
             let failure = StorageError.from(error, doing: verb, file: file)
             guard failure.code == .damaged else { throw failure }

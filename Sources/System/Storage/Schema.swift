@@ -1,29 +1,29 @@
 /// The database schema and its migrations.
 enum Schema {
     /// Checks the file's integrity, and applies missing migrations.
-    static func bringUp(_ pool: DatabasePool, file: String) async throws {
-        let verdict = try await pool.writeWithoutTransaction { database in
+    static func migrate(_ pool: DatabasePool, file: String) async throws {
+        let checkResult = try await pool.writeWithoutTransaction { database in
             try database.rows("PRAGMA quick_check(1)") { $0.text(0) }.first ?? "no answer"
         }
-        guard verdict == "ok" else { throw StorageError.damaged(file: file, detail: verdict) }
+        guard checkResult == "ok" else { throw StorageError.damaged(file: file, detail: checkResult) }
         try await pool.write { database in
             // Every release looks for the table under this name.
             try database.run(
                 script: "CREATE TABLE IF NOT EXISTS grdb_migrations (identifier TEXT NOT NULL PRIMARY KEY)"
             )
-            let done = Set(try database.rows("SELECT identifier FROM grdb_migrations") { $0.text(0) })
-            guard done.isSubset(of: migrations.map(\.key)) else {
+            let appliedMigrations = Set(try database.rows("SELECT identifier FROM grdb_migrations") { $0.text(0) })
+            guard appliedMigrations.isSubset(of: migrations.map(\.key)) else {
                 throw StorageError(
                     .tooNew,
                     "\(file) was written by a newer version of godwitd than this one. Start that version, or restore a copy of the "
                         + "folder from before the upgrade."
                 )
             }
-            for (name, script) in migrations where !done.contains(name) {
+            for (name, script) in migrations where !appliedMigrations.contains(name) {
                 try database.run(script: script)
                 try database.execute("INSERT INTO grdb_migrations VALUES (?)", .text(name))
             }
-            try database.run(script: ArchiveTable.layout)
+            try database.run(script: ArchiveTable.schema)
             try DecisionTable.addReasonColumn(to: database)
         }
     }

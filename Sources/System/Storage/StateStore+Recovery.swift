@@ -6,14 +6,14 @@ import Synchronization
 extension StateStore {
     /// Copies the store durably into a new folder, which can be opened as a separate store.
     ///
-    /// - Throws: `StorageError` when the folder is there already or cannot be written.
+    /// - Throws: `StorageError` if the folder already exists or cannot be written.
     @concurrent
     package func copy(to folder: String) async throws {
         guard unsafe mkdir(folder, 0o700) == 0 else {
-            let cause = errno
+            let errorCode = errno
             throw StorageError(
-                cause == ENOSPC ? .full : .folder,
-                "Cannot make \(folder): \(unsafe String(cString: strerror(cause))). Nothing was changed."
+                errorCode == ENOSPC ? .full : .folder,
+                "Cannot make \(folder): \(unsafe String(cString: strerror(errorCode))). Nothing was changed."
             )
         }
         let copy = "\(folder)/state.sqlite"
@@ -30,13 +30,13 @@ extension StateStore {
     }
 
     static func flush(_ path: String) throws {
-        let opened = unsafe Glibc.open(path, O_RDONLY | O_CLOEXEC)
-        defer { if opened >= 0 { Glibc.close(opened) } }
-        guard opened >= 0, fsync(opened) == 0 else {
-            let cause = errno
+        let descriptor = unsafe Glibc.open(path, O_RDONLY | O_CLOEXEC)
+        defer { if descriptor >= 0 { Glibc.close(descriptor) } }
+        guard descriptor >= 0, fsync(descriptor) == 0 else {
+            let errorCode = errno
             throw StorageError(
                 .failed,
-                "Cannot flush \(path): \(unsafe String(cString: strerror(cause))). Check the disk."
+                "Cannot flush \(path): \(unsafe String(cString: strerror(errorCode))). Check the disk."
             )
         }
     }
@@ -47,7 +47,7 @@ extension StateStore {
     /// are lost, which is safe only because its ID is never used again.
     ///
     /// - Parameter batch: must have a member, a hard state and a snapshot, and no entries.
-    /// - Throws: `StorageError`; then everything is as before.
+    /// - Throws: `StorageError`, in which case nothing has changed.
     @concurrent
     package func resetHistory(_ batch: StateBatch) async throws {
         precondition(batch.member != nil && batch.hardState != nil && batch.snapshot != nil && batch.entries.isEmpty)

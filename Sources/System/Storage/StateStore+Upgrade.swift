@@ -6,34 +6,34 @@ extension StateStore {
     /// With `keepsCopy`, the first call for a version makes an atomic backup next to the store's folder beforehand. The
     /// backup is useful only in a single-agent cluster, because a member that reverted to it would forget its votes.
     ///
-    /// - Returns: the folder of the copy, when one was made now.
-    /// - Throws: `StorageError`; then nothing is noted, and the next call tries again.
+    /// - Returns: the backup's folder, if this call made one.
+    /// - Throws: `StorageError`, in which case the version is not recorded and the next call tries again.
     @concurrent
     package func upgrade(to version: Int, keepsCopy: Bool) async throws -> String? {
         do {
             // Use a header field that older releases ignore; a migration for a new table would make them refuse the
             // file.
-            let noted = try await pool.read { try $0.integer("PRAGMA user_version") } ?? 0
-            guard noted < version else { return nil }
-            let kept = keepsCopy ? try await keepCopy(suffix: ".before-version-\(version)") : nil
+            let storedVersion = try await pool.read { try $0.integer("PRAGMA user_version") } ?? 0
+            guard storedVersion < version else { return nil }
+            let backupFolder = keepsCopy ? try await makeBackup(suffix: ".before-version-\(version)") : nil
             try await pool.write { try $0.run(script: "PRAGMA user_version = \(version)") }
-            return kept
+            return backupFolder
         } catch {
             throw StorageError.from(error, doing: "upgrade", file: file)
         }
     }
 
-    private func keepCopy(suffix: String) async throws -> String {
+    private func makeBackup(suffix: String) async throws -> String {
         let folder = URL(filePath: file).deletingLastPathComponent()
-        let kept = folder.path + suffix
+        let backupFolder = folder.path + suffix
         let partial = folder.path + suffix + ".partial"
         try? FileManager.default.removeItem(atPath: partial)
         defer { try? FileManager.default.removeItem(atPath: partial) }
         try await copy(to: partial)
         // An existing copy is from an upgrade that was rolled back, and is out of date.
-        try? FileManager.default.removeItem(atPath: kept)
-        try FileManager.default.moveItem(atPath: partial, toPath: kept)
+        try? FileManager.default.removeItem(atPath: backupFolder)
+        try FileManager.default.moveItem(atPath: partial, toPath: backupFolder)
         try Self.flush(folder.deletingLastPathComponent().path)
-        return kept
+        return backupFolder
     }
 }

@@ -58,25 +58,25 @@ extension StateStore {
             switch next {
             case .nothing: break
             case .refuse: continuation.resume(throwing: StorageError(.closed, "The store is closed."))
-            case .write: pool.enqueue { [self] in writeWaiting($0) }
+            case .write: pool.enqueue { [self] in commitWaitingWrites($0) }
             }
         }
     }
 
     /// Commits the waiting writes in one transaction.
-    private func writeWaiting(_ database: Database) {
-        let (taken, durable) = queue.withLock { queue in
-            let taken = queue.waiting.prefix(Self.batchesPerTransaction)
-            queue.waiting.removeFirst(taken.count)
-            return (Array(taken), queue.range)
+    private func commitWaitingWrites(_ database: Database) {
+        let (waiters, durableRange) = queue.withLock { queue in
+            let waiters = queue.waiting.prefix(Self.batchesPerTransaction)
+            queue.waiting.removeFirst(waiters.count)
+            return (Array(waiters), queue.range)
         }
-        var range = durable
+        var range = durableRange
         var outcomes: [StorageError?] = []
         do {
             try database.transaction {
-                for waiter in taken { outcomes.append(try write(waiter.work, following: &range, to: database)) }
+                for waiter in waiters { outcomes.append(try write(waiter.work, following: &range, to: database)) }
             }
-            let batches = zip(taken, outcomes).compactMap { waiter, outcome -> StateBatch? in
+            let batches = zip(waiters, outcomes).compactMap { waiter, outcome -> StateBatch? in
                 guard outcome == nil, case .batch(let batch) = waiter.work else { return nil }
                 return batch
             }
@@ -86,28 +86,28 @@ extension StateStore {
                 queue.batches += batches.count
             }
             maintenance.withLock { maintenance in
-                for batch in batches { maintenance.note(batch) }
+                for batch in batches { maintenance.record(batch) }
             }
         } catch {
             let failure = StorageError.from(error, doing: "write", file: file)
             // A refused batch keeps its own error.
-            outcomes = taken.indices.map { $0 < outcomes.count ? outcomes[$0] ?? failure : failure }
+            outcomes = waiters.indices.map { $0 < outcomes.count ? outcomes[$0] ?? failure : failure }
         }
-        for (waiter, outcome) in zip(taken, outcomes) {
+        for (waiter, outcome) in zip(waiters, outcomes) {
             if let outcome { waiter.continuation.resume(throwing: outcome) } else { waiter.continuation.resume() }
         }
-        let isMore = queue.withLock { queue in
+        let hasMore = queue.withLock { queue in
             queue.isWriting = !queue.waiting.isEmpty
             return queue.isWriting
         }
         // Queue again rather than loop, so that maintenance and closing get their turn under any load.
-        if isMore { pool.enqueue { [self] in writeWaiting($0) } }
+        if hasMore { pool.enqueue { [self] in commitWaitingWrites($0) } }
     }
 
     /// Writes one piece of work within a transaction.
     ///
-    /// - Returns: why it was refused, and nothing of it written; nil when it was written.
-    /// - Throws: when the transaction must be given up.
+    /// - Returns: nil on success, or the validation error if the work was rejected without writing anything.
+    /// - Throws: a database error, after which the transaction must be rolled back.
     private func write(
         _ work: WriteQueue.Work,
         following range: inout LogRange,
@@ -117,17 +117,17 @@ extension StateStore {
         case .batch(let batch):
             let deletion: LogRange.Deletion
             do {
-                deletion = try range.take(batch) { try LogTable.term(of: $0, in: database) }
-            } catch let refusal as StorageError {
-                return refusal
+                deletion = try range.apply(batch) { try LogTable.term(of: $0, in: database) }
+            } catch let rejection as StorageError {
+                return rejection
             }
             try LogTable.write(batch, deleting: deletion, to: database)
         case .compaction(let snapshot, let count):
             let through: UInt64?
             do {
-                through = try range.take(snapshot, keeping: count)
-            } catch let refusal as StorageError {
-                return refusal
+                through = try range.apply(snapshot, keeping: count)
+            } catch let rejection as StorageError {
+                return rejection
             }
             if let through { try LogTable.save(snapshot, deletingThrough: through, to: database) }
         }

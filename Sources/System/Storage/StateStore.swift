@@ -32,7 +32,7 @@ package final class StateStore: StateStoring {
         let file = "\(folder)/state.sqlite"
         let pool = DatabasePool(path: file)
         do {
-            try await Schema.bringUp(pool, file: file)
+            try await Schema.migrate(pool, file: file)
             try await pool.writeWithoutTransaction { _ in WALReserve.fill(database: file) }
             let state = try await pool.read { try LogTable.load($0, file: file) }
             let records = RecordStore(folder: folder)

@@ -20,9 +20,8 @@ package protocol StateStoring: Sendable {
     /// It is ordered with the batches of `commit`. A snapshot older than the stored one is ignored.
     ///
     /// - Parameters:
-    ///   - snapshot: of an index that the log holds already. One from a leader belongs into a batch.
-    ///   - keeping: how many of the replaced entries stay nevertheless, the newest: followers that are a little behind
-    ///     need them.
+    ///   - snapshot: a local snapshot, whose index is already in the log. Use `commit` for a leader's snapshot.
+    ///   - keeping: the number of compacted entries to retain for followers that are slightly behind.
     /// - Throws: `outOfOrder` when the log does not reach the snapshot's index.
     func save(_ snapshot: StoredSnapshot, keeping: Int) async throws
 
@@ -63,8 +62,8 @@ extension StateStoring {
     /// Repeating the call with the same ID has no effect. The binding exists because two members that shared a log
     /// would vote twice.
     ///
-    /// - Parameter member: not 0.
-    /// - Throws: `otherMember` when it is another one than before.
+    /// - Parameter member: the Raft member ID, which must not be 0.
+    /// - Throws: `otherMember` if the log is already bound to a different member.
     package func bind(toMember member: UInt64) async throws { try await commit(StateBatch(member: member)) }
 }
 

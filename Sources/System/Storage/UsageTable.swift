@@ -15,7 +15,7 @@ enum UsageTable {
         .joined(separator: ", ")
     private static let placeholders = String(repeating: ", ?", count: 4 + figures.count)
 
-    static let layout = """
+    static let schema = """
         CREATE TABLE IF NOT EXISTS usage (
             number INTEGER PRIMARY KEY, began INTEGER NOT NULL, ended INTEGER NOT NULL, \(columns)
         );
@@ -26,8 +26,8 @@ enum UsageTable {
         ) WITHOUT ROWID;
         """
 
-    private static let insertion = "INSERT INTO usage VALUES (?, ?, ?\(placeholders))"
-    private static let addition = """
+    private static let insertRecordSQL = "INSERT INTO usage VALUES (?, ?, ?\(placeholders))"
+    private static let addToDaySQL = """
         INSERT INTO usageDay VALUES (?\(placeholders)) ON CONFLICT (day, user, account, site, currency)
         DO UPDATE SET \(figures.map { "\($0) = \($0) + excluded.\($0)" }.joined(separator: ", "))
         """
@@ -36,18 +36,18 @@ enum UsageTable {
         var sums: [UsageReport.Key: UsageAmounts] = [:]
         for numbered in usage {
             let record = numbered.record
-            let head: [Database.Value] = [
+            let keyValues: [Database.Value] = [
                 .number(numbered.number), .integer(record.start.rawValue), .integer(record.end.rawValue),
             ]
             let names = [record.user.rawValue, record.account, record.site, record.currency]
-            try database.forEachRow(insertion, head + values(names, record.amounts)) { _ in }
+            try database.forEachRow(insertRecordSQL, keyValues + values(names, record.amounts)) { _ in }
             for (key, amounts) in record.days(in: .epoch..<Timestamp(day: record.end.day + 1)) {
                 sums[key, default: UsageAmounts()] += amounts
             }
         }
         for (key, amounts) in sums {
             let names = [key.user, key.account, key.site, key.currency]
-            try database.forEachRow(addition, [.integer(key.day)] + values(names, amounts)) { _ in }
+            try database.forEachRow(addToDaySQL, [.integer(key.day)] + values(names, amounts)) { _ in }
         }
     }
 
@@ -78,11 +78,11 @@ enum UsageTable {
         }
         // The daily sums include records that are newer than the caller's state, so those are subtracted.
         try database.forEachRow("SELECT * FROM usage WHERE number >= ?", [.number(number)]) { row in
-            var late = record(row)
-            late.amounts = late.amounts.scaled(resources: -1, outcomes: -1)
-            report.add(late, in: Timestamp(day: days.lowerBound)..<Timestamp(day: days.upperBound))
+            var newerRecord = record(row)
+            newerRecord.amounts = newerRecord.amounts.scaled(resources: -1, outcomes: -1)
+            report.add(newerRecord, in: Timestamp(day: days.lowerBound)..<Timestamp(day: days.upperBound))
         }
-        let ends =
+        let partialDays =
             days.isEmpty
             ? [period]
             : [
@@ -90,13 +90,13 @@ enum UsageTable {
                 Timestamp(day: days.upperBound)..<period.upperBound,
             ]
         // Bound `ended` by the longest record's duration, or the query for the first day would scan the whole index.
-        let longest = try database.integer("SELECT max(ended - began) FROM usage") ?? 0
-        for part in ends where !part.isEmpty {
+        let longestDuration = try database.integer("SELECT max(ended - began) FROM usage") ?? 0
+        for part in partialDays where !part.isEmpty {
             try database.forEachRow(
                 "SELECT * FROM usage INDEXED BY usage_by_end WHERE ended >= ?1 AND ended < ?2 + ?3 AND began < ?2 "
                     + "AND number < ?4",
                 [
-                    .integer(part.lowerBound.rawValue), .integer(part.upperBound.rawValue), .integer(longest),
+                    .integer(part.lowerBound.rawValue), .integer(part.upperBound.rawValue), .integer(longestDuration),
                     .number(number),
                 ]
             ) { report.add(record($0), in: part) }

@@ -11,7 +11,7 @@ enum WALReserve {
     /// The size to which SQLite truncates a WAL that a large transaction has grown.
     static let byteLimit = 16 << 20
     /// Preallocation requires this many times its size in free space.
-    private static let largestShare = 16
+    private static let freeSpaceFactor = 16
 
     /// Extends the WAL with zeros, at which SQLite stops reading.
     ///
@@ -22,7 +22,7 @@ enum WALReserve {
         defer { close(file) }
         var space = statvfs()
         guard unsafe fstatvfs(file, &space) == 0 else { return }
-        guard UInt64(space.f_bavail) * UInt64(space.f_frsize) / UInt64(largestShare) >= UInt64(byteCount) else {
+        guard UInt64(space.f_bavail) * UInt64(space.f_frsize) / UInt64(freeSpaceFactor) >= UInt64(byteCount) else {
             return
         }
         let end = Int(lseek(file, 0, SEEK_END))

@@ -43,8 +43,8 @@ package struct UDPPort: Sendable {
     /// Returns the next datagram and the hop for a reply; nil if none is waiting.
     package func receive() -> (bytes: [UInt8], hop: Hop)? {
         socket.receive().map { bytes, address, control in
-            let own = IPv4Address(rawValue: UInt32(native: control[Self.sourceRange]).bigEndian)
-            return (bytes, Hop(from: own, to: UDPEndpoint(socketAddress: address)))
+            let localAddress = IPv4Address(rawValue: UInt32(native: control[Self.sourceRange]).bigEndian)
+            return (bytes, Hop(from: localAddress, to: UDPEndpoint(socketAddress: address)))
         }
     }
 }
@@ -86,11 +86,11 @@ package struct EchoPort: Sendable {
         let address: [UInt8] = Int(AF_INET6).native + target.address + target.link.native
         // Set the source through `in6_pktinfo`, because the kernel might choose an address that the peer does not
         // allow.
-        let head: [UInt8] = Self.controlBytes.native + Int32(IPPROTO_IPV6).native + IPV6_PKTINFO.native
+        let controlHeader: [UInt8] = Self.controlBytes.native + Int32(IPPROTO_IPV6).native + IPV6_PKTINFO.native
         socket.send(
             [Self.echoRequest] + [UInt8](repeating: 0, count: bytes - Self.ipHeaderBytes - 1),
             to: address,
-            control: head + source.bytes + 0.native
+            control: controlHeader + source.bytes + 0.native
         )
     }
 
@@ -112,10 +112,10 @@ extension EchoPort.Target {
 package enum PollingThread {
     /// Waits until a descriptor is readable or the time is up, and returns the readable ones.
     package static func wait(for descriptors: [Int32], within limit: Duration) -> [Int32] {
-        var queries = descriptors.map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
+        var pollDescriptors = descriptors.map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
         let milliseconds = Int32(clamping: (max(0, limit.nanoseconds) + 999_999) / 1_000_000)
-        _ = unsafe poll(&queries, nfds_t(descriptors.count), milliseconds)
-        return queries.filter { $0.revents != 0 }.map(\.fd)
+        _ = unsafe poll(&pollDescriptors, nfds_t(descriptors.count), milliseconds)
+        return pollDescriptors.filter { $0.revents != 0 }.map(\.fd)
     }
 
     /// Gives the calling thread real-time priority if possible; it must then work only briefly between waits.

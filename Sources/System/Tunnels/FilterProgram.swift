@@ -18,17 +18,17 @@ enum FilterProgram {
     ) async throws -> String {
         guard let program = find(name) else {
             let package = name == "nft" ? "nftables" : "iptables"
-            throw Failure(description: "There is no \(name). Install it: apt-get install \(package)")
+            throw Failure(description: "\(name) is not installed. Install it: apt-get install \(package)")
         }
         let result = try await ProcessRunner.run(.tool(program, arguments), input: Array(input.utf8), timeout: timeout)
         if result.isSuccess { return result.outputText }
         if result.hasTimedOut {
             throw Failure(
                 description:
-                    "\(name) did not end within \(timeout.text); the machine may be overloaded. It is tried again."
+                    "\(name) did not end within \(timeout.text); the machine may be overloaded. It will be retried."
             )
         }
-        let said = result.errorMessage.split(separator: "\n").prefix(2).joined(separator: ": ").prefix(300)
-        throw Failure(description: "\(name) failed (\(said)). It needs root and a kernel with nf_tables.")
+        let detail = result.errorMessage.split(separator: "\n").prefix(2).joined(separator: ": ").prefix(300)
+        throw Failure(description: "\(name) failed (\(detail)). It needs root and a kernel with nf_tables.")
     }
 }

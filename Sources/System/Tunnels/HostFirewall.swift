@@ -17,10 +17,10 @@ package struct HostRule: Sendable, Equatable {
     }
 
     /// The comment that identifies Godwit's rules.
-    static let mark = ["-m", "comment", "--comment", "godwit"]
+    static let commentArguments = ["-m", "comment", "--comment", "godwit"]
 
     /// The arguments that follow `-I` or `-D`.
-    var words: [String] { [chain] + match + Self.mark + ["-j", "ACCEPT"] }
+    var words: [String] { [chain] + match + Self.commentArguments + ["-j", "ACCEPT"] }
 }
 
 /// The host firewalls that other programs, such as Docker and ufw, maintain.
@@ -45,30 +45,30 @@ package actor SystemHostFirewall: HostFirewall {
         var problem: (any Error)?
     }
 
-    private var last: Check?
+    private var lastCheck: Check?
 
     package init() {}
 
     package func allow(_ rules: [HostRule]) async throws {
         let generation = Self.generation()
-        let isStale = last.map { check in
+        let isStale = lastCheck.map { check in
             check.rules != rules || check.generation != generation
                 || check.at.duration(to: .now) > Self.legacyInterval && (check.problem != nil || Self.hasLegacyTables)
         }
         if isStale ?? true {
             var check = Check(rules: rules, generation: generation, at: .now)
             do { try await Self.apply(rules) } catch { check.problem = error }
-            last = check
+            lastCheck = check
         }
-        if let problem = last?.problem { throw problem }
+        if let problem = lastCheck?.problem { throw problem }
     }
 
     private static func apply(_ rules: [HostRule]) async throws {
         for program in ["iptables", "ip6tables"] where FilterProgram.find(program) != nil {
             // If the kernel lacks IPv6 or this backend's modules, there is no such firewall to open.
-            guard let listed = try? await FilterProgram.run(program, ["-w", "10", "-S"]) else { continue }
+            guard let listing = try? await FilterProgram.run(program, ["-w", "10", "-S"]) else { continue }
             let wanted = rules.filter { program == "iptables" || !$0.isIPv4Only }
-            for change in IPTablesRules(listed).changes(toHave: wanted) {
+            for change in IPTablesRules(listing).changes(toHave: wanted) {
                 _ = try await FilterProgram.run(program, ["-w", "10"] + change)
             }
         }
@@ -81,8 +81,8 @@ package actor SystemHostFirewall: HostFirewall {
     ///
     /// The agent leaves it alone: such a chain is written by an administrator, and is loaded from a file.
     static func blockingChain() async -> NftChain? {
-        let listed = (try? await FilterProgram.run("nft", ["list", "chains"])) ?? ""
-        for chain in NftChain.droppingForwardChains(in: listed) {
+        let listing = (try? await FilterProgram.run("nft", ["list", "chains"])) ?? ""
+        for chain in NftChain.droppingForwardChains(in: listing) {
             let rules = try? await FilterProgram.run("nft", ["list", "chain", chain.family, chain.table, chain.name])
             if rules?.contains("\"godwit") == false { return chain }
         }
@@ -91,12 +91,12 @@ package actor SystemHostFirewall: HostFirewall {
 
     /// Reads the generation counter of nftables, which changes with every transaction, without starting nft(8).
     private static func generation() -> UInt32? {
-        let answer = try? NetlinkSocket(.netfilter).request(
+        let response = try? NetlinkSocket(.netfilter).request(
             NFT.getGeneration,
             body: [0, 0, 0, 0],
             doing: "read nftables"
         )
-        return answer?.first.flatMap {
+        return response?.first.flatMap {
             NetlinkAttributes(parsing: $0.dropFirst(NFT.headerBytes)).integer(NFT.generationID)
         }
     }
@@ -118,15 +118,15 @@ struct IPTablesRules {
     ///
     /// No rules are added to a chain that accepts everything, so a machine without a firewall stays unchanged.
     func changes(toHave wanted: [HostRule]) -> [[String]] {
-        let own = lines.filter { $0.first == "-A" && $0.contains(HostRule.mark) }.map { Array($0.dropFirst()) }
-        let needed = wanted.filter { mayDrop($0.chain) }.map(\.words)
-        return own.filter { !needed.contains($0) }.map { ["-D"] + $0 }
-            + needed.filter { !own.contains($0) }.map { ["-I"] + $0 }
+        let existingRules = lines.filter { $0.first == "-A" && $0.contains(HostRule.commentArguments) }.map { Array($0.dropFirst()) }
+        let neededRules = wanted.filter { mayDrop($0.chain) }.map(\.words)
+        return existingRules.filter { !neededRules.contains($0) }.map { ["-D"] + $0 }
+            + neededRules.filter { !existingRules.contains($0) }.map { ["-I"] + $0 }
     }
 
     private func mayDrop(_ chain: String) -> Bool {
         lines.contains {
-            $0 == ["-P", chain, "DROP"] || $0.starts(with: ["-A", chain]) && !$0.contains(HostRule.mark)
+            $0 == ["-P", chain, "DROP"] || $0.starts(with: ["-A", chain]) && !$0.contains(HostRule.commentArguments)
         }
     }
 }
@@ -151,8 +151,8 @@ struct NftChain: Equatable {
                 table = words[2]
             }
             if words.count > 1, words[0] == "chain" { name = words[1] }
-            let isOfIPTables = family != "inet" && table == "filter" && name == "FORWARD"
-            if words.contains(["hook", "forward"]), words.contains(["policy", "drop;"]), !isOfIPTables,
+            let isManagedByIPTables = family != "inet" && table == "filter" && name == "FORWARD"
+            if words.contains(["hook", "forward"]), words.contains(["policy", "drop;"]), !isManagedByIPTables,
                 ["inet", "ip", "ip6"].contains(family)
             {
                 found.append(NftChain(family: family, table: table, name: name))

@@ -118,8 +118,11 @@ package struct KernelLink: Sendable, Equatable {
 ///
 /// The raw value is the route's metric, so the lowest wins among equal prefixes.
 package enum RouteOwner: UInt32, Sendable, CaseIterable {
+    /// Routes to VPN clients.
     case guests = 10
+    /// Routes through the tunnels to other sites.
     case paths = 20
+    /// Routes within this site.
     case site = 30
 }
 

@@ -47,7 +47,7 @@ package actor Dnsmasq: NameServer {
 
     package func stop() {
         if let process { bestEffort("stop dnsmasq") { try Pidfd(of: process).signal(SIGTERM) } }
-        for file in [addressFile, processFile, hostsFile, hostsFile + ".next"] {
+        for file in [addressFile, pidFile, hostsFile, hostsFile + ".next"] {
             bestEffort("delete dnsmasq's files") { try FileSystem.removeAll(file) }
         }
         served = nil
@@ -61,36 +61,36 @@ package actor Dnsmasq: NameServer {
         try FileSystem.move(hostsFile + ".next", to: hostsFile)
     }
 
-    private var processFile: String { addressFile + ".pid" }
+    private var pidFile: String { addressFile + ".pid" }
 
     /// The running server, recognised by its arguments because its PID may have been reused.
     private var process: ProcessIdentity? {
-        guard let number = try? Int32(FileSystem.readLine(processFile)), let identity = ProcessIdentity(of: number),
-            let words = try? FileSystem.readText("/proc/\(number)/cmdline")
+        guard let number = try? Int32(FileSystem.readLine(pidFile)), let identity = ProcessIdentity(of: number),
+            let commandLine = try? FileSystem.readText("/proc/\(number)/cmdline")
         else { return nil }
-        return words.split(separator: "\0").contains("--pid-file=\(processFile)") ? identity : nil
+        return commandLine.split(separator: "\0").contains("--pid-file=\(pidFile)") ? identity : nil
     }
 
     private func start(at address: IPv4Address) async throws {
-        func failing(_ reason: String) -> Failure {
+        func recordFailure(_ reason: String) -> Failure {
             stop()
             let error = Failure(description: "Names below godwit do not resolve: \(reason)")
             failure = (error, .now + .seconds(5))
             return error
         }
         guard let program = ProcessRunner.find("dnsmasq") else {
-            throw failing("there is no dnsmasq. Install it: apt-get install dnsmasq-base")
+            throw recordFailure("there is no dnsmasq. Install it: apt-get install dnsmasq-base")
         }
         let arguments = [
-            "--conf-file=/dev/null", "--pid-file=\(processFile)", "--user=nobody", "--bind-interfaces",
+            "--conf-file=/dev/null", "--pid-file=\(pidFile)", "--user=nobody", "--bind-interfaces",
             "--listen-address=\(address)", "--port=\(port)",
             "--no-hosts", "--addn-hosts=\(hostsFile)", "--local=/godwit/",
         ]
         // dnsmasq daemonises once it is listening.
         let result = try await ProcessRunner.run(.tool(program, arguments), timeout: .seconds(20))
-        if result.hasTimedOut { throw failing("dnsmasq did not start within 20 s; the machine may be overloaded.") }
+        if result.hasTimedOut { throw recordFailure("dnsmasq did not start within 20 s; the machine may be overloaded.") }
         guard result.isSuccess else {
-            throw failing(
+            throw recordFailure(
                 "\(result.errorMessage.prefix(200)). Have other name servers of this machine listen on their own addresses only."
             )
         }

@@ -33,16 +33,16 @@ package final class NetlinkSocket {
         let number = Glibc.socket(AF_NETLINK, Int32(SOCK_RAW.rawValue | SOCK_CLOEXEC.rawValue), family.rawValue)
         guard number >= 0 else { throw .last("open", "a netlink socket") }
         socket = OwnedDescriptor(owning: number)
-        var limit = timeval(tv_sec: 5, tv_usec: 0)
-        var yes = Int32(1)
-        unsafe setsockopt(number, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
+        var timeout = timeval(tv_sec: 5, tv_usec: 0)
+        var enabled = Int32(1)
+        unsafe setsockopt(number, SOL_SOCKET, SO_RCVTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
         // Errors must not echo the request, which may hold keys. Strict checking makes dumps honour their filters.
         for option in [NetlinkOption.shortErrors, NetlinkOption.strictChecking] {
-            unsafe setsockopt(number, NetlinkOption.level, option, &yes, socklen_t(MemoryLayout<Int32>.size))
+            unsafe setsockopt(number, NetlinkOption.level, option, &enabled, socklen_t(MemoryLayout<Int32>.size))
         }
     }
 
-    /// Sends one message and returns the bodies of the answers; `doing` is the verb phrase of the error.
+    /// Sends one message and returns the bodies of the responses; `doing` is the verb phrase of the error.
     @discardableResult
     package func request(
         _ type: UInt16,
@@ -53,7 +53,7 @@ package final class NetlinkSocket {
         sequence += 1
         let message = Self.message(type, flags: flags.rawValue | NLMF.acknowledge, sequence: sequence, body: body)
         try socket.write(message, path: "to netlink")
-        var answers: [[UInt8]] = []
+        var responses: [[UInt8]] = []
         while true {
             var rest = try socket.read(upTo: 32_768)[...]
             while rest.count >= NLMSG.headerBytes {
@@ -62,12 +62,12 @@ package final class NetlinkSocket {
                 guard UInt32(native: message.dropFirst(NLMSG.sequenceOffset)) == sequence else { continue }
                 // An acknowledgement is an error message with code 0.
                 guard [NLMSG.error, NLMSG.done].contains(UInt16(native: message.dropFirst(NLMSG.typeOffset))) else {
-                    answers.append(Array(message.dropFirst(NLMSG.headerBytes)))
+                    responses.append(Array(message.dropFirst(NLMSG.headerBytes)))
                     continue
                 }
                 let code = Int32(native: message.dropFirst(NLMSG.headerBytes))
                 guard code >= 0 else { throw SystemError(doing(), "", code: -code) }
-                return answers
+                return responses
             }
         }
     }
@@ -86,8 +86,8 @@ package final class NetlinkSocket {
         query.add(GENL.familyName, name)
         let version: UInt8 = 1
         let body = [GENL.getFamily, version, 0, 0] + query.bytes
-        let answer = try request(GENL.controller, body: body, doing: "find \(name) in the kernel")
-        return NetlinkAttributes(parsing: (answer.first ?? []).dropFirst(GENL.headerBytes)).integer(GENL.familyID) ?? 0
+        let response = try request(GENL.controller, body: body, doing: "find \(name) in the kernel")
+        return NetlinkAttributes(parsing: (response.first ?? []).dropFirst(GENL.headerBytes)).integer(GENL.familyID) ?? 0
     }
 }
 

@@ -26,22 +26,22 @@ package protocol PacketFilter: Sendable {
 ///
 /// Calls for the same table must not overlap.
 package actor Nftables: PacketFilter {
-    private var written: [String: String] = [:]
+    private var appliedBodies: [String: String] = [:]
 
     package init() {}
 
     package func replace(_ table: FilterTable) async throws {
         // Check that the table still exists, because reloading another firewall may remove all tables.
-        if written[table.name] == table.body, Self.exists(table.name) { return }
-        written[table.name] = nil
+        if appliedBodies[table.name] == table.body, Self.exists(table.name) { return }
+        appliedBodies[table.name] = nil
         // Adding the table first lets the deletion succeed whether or not it existed.
-        let head = "table inet godwit-\(table.name)"
-        try await run("add \(head)\ndelete \(head)\n\(head) {\n\(table.body)\n}\n")
-        written[table.name] = table.body
+        let declaration = "table inet godwit-\(table.name)"
+        try await run("add \(declaration)\ndelete \(declaration)\n\(declaration) {\n\(table.body)\n}\n")
+        appliedBodies[table.name] = table.body
     }
 
     package func remove(_ name: String) async throws {
-        written[name] = nil
+        appliedBodies[name] = nil
         if Self.exists(name) { try await run("delete table inet godwit-\(name)\n") }
     }
 

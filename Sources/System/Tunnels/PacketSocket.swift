@@ -22,6 +22,7 @@ final class PacketSocket: FramePort {
     }
 
     func send(_ frame: [UInt8], through link: String) {
+        // Bytes 12 and 13 of a frame are its EtherType.
         let address = Self.address(of: unsafe if_nametoindex(link), type: frame[12..<14])
         _ = unsafe sendto(socket.rawValue, frame, frame.count, 0, address, Self.address.length)
     }
@@ -30,8 +31,8 @@ final class PacketSocket: FramePort {
         let index = unsafe if_nametoindex(link)
         // Binding keeps a flood on another interface from waking the caller. Protocol 0 keeps the socket's EtherType.
         if index != 0 { _ = unsafe bind(socket.rawValue, Self.address(of: index, type: [0, 0]), Self.address.length) }
-        var query = pollfd(fd: socket.rawValue, events: Int16(POLLIN), revents: 0)
-        guard unsafe poll(&query, 1, Int32(max(0, limit / .milliseconds(1)).rounded(.up))) > 0 else { return [] }
+        var pollDescriptor = pollfd(fd: socket.rawValue, events: Int16(POLLIN), revents: 0)
+        guard unsafe poll(&pollDescriptor, 1, Int32(max(0, limit / .milliseconds(1)).rounded(.up))) > 0 else { return [] }
         var frames = [[UInt8]]()
         var buffer = [UInt8](repeating: 0, count: 128)
         for _ in 0..<1024 {
@@ -39,10 +40,10 @@ final class PacketSocket: FramePort {
             var length = Self.address.length
             let count = unsafe recvfrom(socket.rawValue, &buffer, 128, 0, &address, &length)
             guard count >= 0 else { break }
-            let from = unsafe address.withUnsafeBytes {
+            let sourceIndex = unsafe address.withUnsafeBytes {
                 unsafe $0.loadUnaligned(fromByteOffset: Self.address.index, as: UInt32.self)
             }
-            if from == index { frames.append(Array(buffer[..<count])) }
+            if sourceIndex == index { frames.append(Array(buffer[..<count])) }
         }
         return frames
     }

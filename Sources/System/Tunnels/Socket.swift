@@ -7,7 +7,7 @@ final class Socket: Sendable {
 
     init(_ family: Int32, _ type: __socket_type, protocol kind: Int32 = 0) throws(SystemError) {
         let number = socket(family, Int32(type.rawValue | SOCK_CLOEXEC.rawValue), kind)
-        guard number >= 0 else { throw .last("open", family == AF_INET6 ? "a socket of IPv6" : "a socket") }
+        guard number >= 0 else { throw .last("open", family == AF_INET6 ? "an IPv6 socket" : "a socket") }
         descriptor = OwnedDescriptor(owning: number)
     }
 
@@ -39,8 +39,8 @@ final class Socket: Sendable {
 
     @discardableResult
     func send(_ bytes: [UInt8], to address: [UInt8], control: [UInt8] = [], flags: Int = MSG_DONTWAIT) -> Bool {
-        var all = control + address + bytes
-        let count = unsafe withHeader(&all, control.count, address.count) {
+        var buffer = control + address + bytes
+        let count = unsafe withHeader(&buffer, control.count, address.count) {
             unsafe sendmsg(descriptor.rawValue, &$0, Int32(flags | MSG_NOSIGNAL))
         }
         return count == bytes.count
@@ -48,17 +48,18 @@ final class Socket: Sendable {
 
     /// Receives a datagram without blocking, truncated to 4 KiB.
     func receive() -> (bytes: [UInt8], address: [UInt8], control: [UInt8])? {
-        var all = [UInt8](repeating: 0, count: 64 + 4096)
-        let count = unsafe withHeader(&all, 32, 32) { unsafe recvmsg(descriptor.rawValue, &$0, Int32(MSG_DONTWAIT)) }
-        return count < 0 ? nil : (Array(all[64..<64 + count]), Array(all[32..<64]), Array(all[..<32]))
+        // 32 bytes each for the control message and the address, followed by the payload.
+        var buffer = [UInt8](repeating: 0, count: 64 + 4096)
+        let count = unsafe withHeader(&buffer, 32, 32) { unsafe recvmsg(descriptor.rawValue, &$0, Int32(MSG_DONTWAIT)) }
+        return count < 0 ? nil : (Array(buffer[64..<64 + count]), Array(buffer[32..<64]), Array(buffer[..<32]))
     }
 
-    /// Calls `call` with a `msghdr` over `all`, which holds the control messages, the address and the payload.
-    private func withHeader(_ all: inout [UInt8], _ control: Int, _ address: Int, _ call: (inout msghdr) -> Int) -> Int
+    /// Calls `call` with a `msghdr` over `buffer`, which holds the control messages, the address and the payload.
+    private func withHeader(_ buffer: inout [UInt8], _ control: Int, _ address: Int, _ call: (inout msghdr) -> Int) -> Int
     {
-        unsafe all.withUnsafeMutableBytes { all in
-            guard let base = all.baseAddress else { return -1 }
-            var payload = unsafe iovec(iov_base: base + control + address, iov_len: all.count - control - address)
+        unsafe buffer.withUnsafeMutableBytes { buffer in
+            guard let base = buffer.baseAddress else { return -1 }
+            var payload = unsafe iovec(iov_base: base + control + address, iov_len: buffer.count - control - address)
             return unsafe withUnsafeMutablePointer(to: &payload) { payload in
                 var header = unsafe msghdr(
                     msg_name: base + control,

@@ -26,7 +26,7 @@ package struct SteeringTable: Sendable {
     /// The name of its ``FilterTable``.
     package static let name = "paths"
     /// A sentinel element, whose absence shows that another program has recreated the table.
-    private static let witness = Element(set: "witness", key: [0, 1])
+    private static let sentinel = Element(set: "witness", key: [0, 1])
 
     private let socket: Socket
     private var targets: [UInt32: Target] = [:]
@@ -47,8 +47,8 @@ package struct SteeringTable: Sendable {
         // After the UDP header come the message type, which is 4 for data, and the receiver index.
         let data = "@th,64,32 0x04000000"
         let index = "@th,96,32"
-        let guests = WireGuardNames.vpnClientPort
-        let onward = "ip daddr set \(index) map @address udp dport set \(index) map @port udp sport set \(port)"
+        let vpnPort = WireGuardNames.vpnClientPort
+        let forwardAction = "ip daddr set \(index) map @address udp dport set \(index) map @port udp sport set \(port)"
         let source = "ip saddr set \(index) map @source"
         let body = """
             map address { typeof \(index) : ip daddr; }
@@ -59,7 +59,7 @@ package struct SteeringTable: Sendable {
             set listeners { type inet_service; }
             set witness { type inet_service; }
             chain arriving { type filter hook prerouting priority raw
-                udp dport \(port) \(data) fib daddr type local \(onward) notrack
+                udp dport \(port) \(data) fib daddr type local \(forwardAction) notrack
             }
             chain relayed { type filter hook forward priority 200
                 udp sport \(port) ct state untracked \(source)
@@ -67,14 +67,14 @@ package struct SteeringTable: Sendable {
             chain received { type filter hook input priority 200
                 udp dport \(port) \(data) udp dport set \(index) map @listener udp sport set \(index) map @sender \
             ip saddr set ip daddr accept
-                udp dport \(port) @th,64,8 1-4 udp dport set \(guests) accept
+                udp dport \(port) @th,64,8 1-4 udp dport set \(vpnPort) accept
                 udp dport @listeners iif != lo drop
             }
             chain sent { type route hook output priority raw
-                udp sport @listeners \(data) \(onward) \(source) ip frag-off set 0 accept
+                udp sport @listeners \(data) \(forwardAction) \(source) ip frag-off set 0 accept
                 udp sport @listeners \(data) drop
                 udp sport @listeners ip daddr set 127.0.0.1 ip saddr set 127.0.0.1
-                udp sport \(guests) udp sport set \(port)
+                udp sport \(vpnPort) udp sport set \(port)
             }
             chain leaving { type filter hook postrouting priority 200
                 udp sport \(port) @th,64,32 { 0x04000000, 0x67770001 } oifname "\(WireGuardNames.tunnelPrefix)*" drop
@@ -84,12 +84,12 @@ package struct SteeringTable: Sendable {
     }
 
     /// Whether the kernel has all entries; if not, the caller writes the rules again and calls `fill`.
-    package var isIntact: Bool { !hasFailed && code(of: Self.message(NFT.getElement, Self.witness)) == 0 }
+    package var isIntact: Bool { !hasFailed && sendRequest(Self.message(NFT.getElement, Self.sentinel)) == 0 }
 
     /// Writes all entries into empty maps.
     package mutating func fill() throws(SystemError) {
         hasFailed = false
-        let all = targets.map(Self.elements) + [listeners.map(Self.element) + [Self.witness]]
+        let all = targets.map(Self.elements) + [listeners.map(Self.element) + [Self.sentinel]]
         let code = commit(all.map { ([], $0) })
         guard code == 0 else { throw SystemError("fill the table godwit-\(Self.name) of", "nftables", code: code) }
     }
@@ -134,10 +134,10 @@ package struct SteeringTable: Sendable {
         for start in stride(from: 0, to: steps.count, by: 64) where !hasFailed {
             var batch = NetlinkSocket.message(NFT.batchBegin, body: [0, 0, 0, NFT.subsystem])
             for (old, new) in steps[start...].prefix(64) {
-                for gone in old where !new.contains(gone) { batch += Self.message(NFT.deleteElement, gone) }
+                for removed in old where !new.contains(removed) { batch += Self.message(NFT.deleteElement, removed) }
                 for added in new where !old.contains(added) { batch += Self.message(NFT.addElement, added) }
             }
-            let code = code(of: batch + NetlinkSocket.message(NFT.batchEnd, body: [0, 0, 0, NFT.subsystem]))
+            let code = sendRequest(batch + NetlinkSocket.message(NFT.batchEnd, body: [0, 0, 0, NFT.subsystem]))
             hasFailed = code != 0
             if hasFailed { return code }
         }
@@ -145,12 +145,12 @@ package struct SteeringTable: Sendable {
     }
 
     /// Sends a request and returns 0 or an errno; the kernel has processed it by the time `send` returns.
-    private func code(of request: [UInt8]) -> Int32 {
+    private func sendRequest(_ request: [UInt8]) -> Int32 {
         var code = socket.send(request, to: []) ? 0 : errno
         // A read fails once if the errors have overflowed the receive buffer.
-        while let answer = (socket.receive() ?? socket.receive())?.bytes {
-            if UInt16(native: answer.dropFirst(NLMSG.typeOffset)) == NLMSG.error {
-                code = -Int32(native: answer.dropFirst(NLMSG.headerBytes))
+        while let response = (socket.receive() ?? socket.receive())?.bytes {
+            if UInt16(native: response.dropFirst(NLMSG.typeOffset)) == NLMSG.error {
+                code = -Int32(native: response.dropFirst(NLMSG.headerBytes))
             }
         }
         return code

@@ -12,8 +12,8 @@ extension SystemNetwork {
         peerNamespace: String
     ) throws(SystemError) {
         let namespace = try OwnedDescriptor(opening: peerNamespace, O_RDONLY)
-        var message = Self.naming(name)
-        var peer = Self.naming("eth0")
+        var message = Self.linkMessage(name)
+        var peer = Self.linkMessage("eth0")
         peer.attributes.add(IFLA.address, peerAddress)
         peer.attributes.add(IFLA.namespace, namespace.rawValue)
         message.attributes.add(IFLA.address, hardwareAddress)
@@ -21,13 +21,13 @@ extension SystemNetwork {
             $0.add(IFLA.kind, "veth")
             $0.nest(IFLA.data) { $0.add(IFLA.peer, peer.bytes) }
         }
-        try change(.link, .create, making: [("the interface \(name)", message)])
+        try change(.link, .create, adding: [("the interface \(name)", message)])
         _ = consume namespace
     }
 
     /// Removes a veth pair by one of its ends, if it exists.
     package func removeVethPair(_ name: String) throws(SystemError) {
-        try change(.link, [], making: [], removing: [("the interface \(name)", Self.naming(name))])
+        try change(.link, [], adding: [], removing: [("the interface \(name)", Self.linkMessage(name))])
     }
 
     /// Applies the given settings to any interface, even one that is not marked as Godwit's, and brings it up.
@@ -38,13 +38,13 @@ extension SystemNetwork {
         queueLength: UInt32? = nil,
         bridge: String? = nil
     ) throws(SystemError) {
-        var message = Self.naming(name)
+        var message = Self.linkMessage(name)
         message.setLinkUp()
         if let mtu { message.attributes.add(IFLA.mtu, UInt32(mtu)) }
         if let hardwareAddress { message.attributes.add(IFLA.address, hardwareAddress) }
         if let queueLength { message.attributes.add(IFLA.queue, queueLength) }
         if let bridge { message.attributes.add(IFLA.master, try index(bridge)) }
-        try change(.link, [], making: [("the interface \(name) work", message)])
+        try change(.link, [], verb: "bring up", adding: [("the interface \(name)", message)])
     }
 
     /// Fixes the hardware address of a bridge without ports, which would otherwise adopt that of its first port.
@@ -54,9 +54,9 @@ extension SystemNetwork {
         guard !all.contains(where: { $0.attributes[IFLA.master] == bridge.native }),
             let address = all.first(where: { $0.number(at: IFLA.indexOffset) == bridge })?.attributes[IFLA.address]
         else { return }
-        var message = Self.naming(name)
+        var message = Self.linkMessage(name)
         message.attributes.add(IFLA.address, address)
-        try change(.link, [], making: [("\(name) keep its address", message)])
+        try change(.link, [], verb: "pin", adding: [("the address of \(name)", message)])
     }
 
     /// Enables or disables a bridge port; fails until the kernel has seen the port's carrier.
@@ -79,12 +79,12 @@ extension SystemNetwork {
 
     /// Adds a static forwarding entry to a bridge; a sticky one stays even if the address is seen on another port.
     package func addForwardingEntry(_ hardwareAddress: [UInt8], to port: String, isSticky: Bool = false) throws(SystemError) {
-        try change(.neighbour, .replace, making: [try entry(hardwareAddress, at: port, isSticky: isSticky)])
+        try change(.neighbour, .replace, adding: [try entry(hardwareAddress, at: port, isSticky: isSticky)])
     }
 
     /// Removes a static forwarding entry.
     package func removeForwardingEntry(_ hardwareAddress: [UInt8], at port: String) throws(SystemError) {
-        try change(.neighbour, [], making: [], removing: [try entry(hardwareAddress, at: port, isSticky: false)])
+        try change(.neighbour, [], adding: [], removing: [try entry(hardwareAddress, at: port, isSticky: false)])
     }
 
     private func entry(
@@ -105,7 +105,7 @@ extension SystemNetwork {
     package func addAddress(_ address: IPAddress, length: Int, on link: String) throws(SystemError) {
         var message = Message(header: [address.family, UInt8(length), UInt8(IFA.noDAD), 0] + (try index(link)).native)
         message.attributes.add(IFA.local, address.bytes)
-        try change(.address, .create, making: [("the address \(address) on \(link)", message)])
+        try change(.address, .create, adding: [("the address \(address) on \(link)", message)])
     }
 
     /// Adds a default route through a gateway, which need not be in a network of the interface.
@@ -115,6 +115,6 @@ extension SystemNetwork {
         ])
         message.attributes.add(RTA.via, gateway.bytes)
         message.attributes.add(RTA.device, try index(link))
-        try change(.route, .create, making: [("the default route", message)])
+        try change(.route, .create, adding: [("the default route", message)])
     }
 }

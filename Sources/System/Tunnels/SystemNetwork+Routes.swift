@@ -9,12 +9,12 @@ extension SystemNetwork {
     package func machineRoutes() throws(SystemError) -> [KernelRoute] { try routes(in: RTA.mainTable) { _ in true } }
 
     /// Lists the routes of a table, except default routes.
-    private func routes(in table: UInt32, where counts: (Message) -> Bool) throws(SystemError) -> [KernelRoute] {
+    private func routes(in table: UInt32, where isIncluded: (Message) -> Bool) throws(SystemError) -> [KernelRoute] {
         var query = Message(header: [])
         query.attributes.add(RTA.table, table)
         var names: [UInt32: String] = [:]
         return try list(.route, query).compactMap { message in
-            guard message.attributes[RTA.table] == table.native, counts(message),
+            guard message.attributes[RTA.table] == table.native, isIncluded(message),
                 let address = message.address(RTA.destination)
             else { return nil }
             let index: UInt32 = message.attributes.integer(RTA.device) ?? 0
@@ -35,8 +35,8 @@ extension SystemNetwork {
     }
 
     /// Sets one owner's routes, replacing each changed route atomically.
-    package func setRoutes(_ wanted: [KernelRoute], of owner: RouteOwner) throws(SystemError) {
-        let found = Set(
+    package func setRoutes(_ desired: [KernelRoute], of owner: RouteOwner) throws(SystemError) {
+        let existing = Set(
             try routes(in: Self.mark) {
                 $0.header[RTM.protocolOffset] == Self.origin && $0.attributes[RTA.metric] == owner.rawValue.native
             }
@@ -58,27 +58,27 @@ extension SystemNetwork {
             if let source = route.source { message.attributes.add(RTA.source, source.bytes) }
             return ("the route to \(prefix)", message)
         }
-        let prefixes = Set(wanted.map(\.prefix))
+        let prefixes = Set(desired.map(\.prefix))
         try change(
             .route,
             .replace,
-            making: wanted.filter { !found.contains($0) }.map(message),
-            removing: found.filter { !prefixes.contains($0.prefix) }.map(message)
+            adding: desired.filter { !existing.contains($0) }.map(message),
+            removing: existing.filter { !prefixes.contains($0.prefix) }.map(message)
         )
     }
 
     // MARK: Rules
 
     /// Sets the routing rules; exceptions take precedence over the others.
-    package func setRules(_ wanted: Set<KernelRule>) throws(SystemError) {
-        let found = try list(.rule, Message(header: [])).filter { $0.attributes[FRA.origin] == [Self.origin] }.map(
+    package func setRules(_ desired: Set<KernelRule>) throws(SystemError) {
+        let existing = try list(.rule, Message(header: [])).filter { $0.attributes[FRA.origin] == [Self.origin] }.map(
             Self.rule
         )
         try change(
             .rule,
             .append,
-            making: wanted.subtracting(found).map(Self.message),
-            removing: found.filter { !wanted.contains($0) }.map(Self.message)
+            adding: desired.subtracting(existing).map(Self.message),
+            removing: existing.filter { !desired.contains($0) }.map(Self.message)
         )
     }
 
@@ -128,9 +128,9 @@ extension SystemNetwork {
         try set(remotes, on: link, areRemotes: true)
     }
 
-    private func set(_ wanted: Set<Neighbour>, on link: String, areRemotes: Bool) throws(SystemError) {
+    private func set(_ desired: Set<Neighbour>, on link: String, areRemotes: Bool) throws(SystemError) {
         let index = try index(link)
-        var found: Set<Neighbour> = []
+        var existing: Set<Neighbour> = []
         for message in try list(
             .neighbour,
             Message(header: areRemotes ? [UInt8(AF_BRIDGE), 0, 0, 0] + index.native : [])
@@ -138,7 +138,7 @@ extension SystemNetwork {
             guard message.number(at: NDA.indexOffset) == index, message.header[NDA.stateOffset] & NDA.permanent != 0,
                 let address = message.address(NDA.address), let hardware = message.attributes[NDA.hardwareAddress]
             else { continue }
-            found.insert(Neighbour(address, hardware))
+            existing.insert(Neighbour(address, hardware))
         }
         func message(_ neighbour: Neighbour) -> (String, Message) {
             let (family, flags) = areRemotes ? (UInt8(AF_BRIDGE), NDA.own) : (neighbour.address.family, 0)
@@ -148,7 +148,7 @@ extension SystemNetwork {
             return ("the neighbour \(neighbour.address) on \(link)", message)
         }
         // Remove first: the kernel identifies an entry by only one of its two addresses.
-        try change(.neighbour, [], making: [], removing: found.subtracting(wanted).map(message))
-        try change(.neighbour, areRemotes ? .append : .replace, making: wanted.subtracting(found).map(message))
+        try change(.neighbour, [], adding: [], removing: existing.subtracting(desired).map(message))
+        try change(.neighbour, areRemotes ? .append : .replace, adding: desired.subtracting(existing).map(message))
     }
 }

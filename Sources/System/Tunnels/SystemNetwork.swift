@@ -71,15 +71,16 @@ package struct SystemNetwork: KernelNetwork {
     func change(
         _ object: Object,
         _ flags: NetlinkSocket.Flags,
-        making: [(name: String, message: Message)],
+        verb: String = "make",
+        adding: [(name: String, message: Message)],
         removing: [(name: String, message: Message)] = []
     ) throws(SystemError) {
-        guard !making.isEmpty || !removing.isEmpty else { return }
+        guard !adding.isEmpty || !removing.isEmpty else { return }
         let socket = try NetlinkSocket(.route)
         let hasIPv6 = FileSystem.exists("/proc/sys/net/ipv6")
         var failure: SystemError?
-        for (name, message) in making where hasIPv6 || message.header[RTM.familyOffset] != AF_INET6 {
-            do { try socket.request(object.newType, flags: flags, body: message.bytes, doing: "make \(name)") } catch {
+        for (name, message) in adding where hasIPv6 || message.header[RTM.familyOffset] != AF_INET6 {
+            do { try socket.request(object.newType, flags: flags, body: message.bytes, doing: "\(verb) \(name)") } catch {
                 failure = failure ?? error
             }
         }
@@ -102,10 +103,10 @@ package struct SystemNetwork: KernelNetwork {
     package func links() throws(SystemError) -> [KernelLink] { try list(.link, Message(header: [])).map(Self.link) }
 
     package func link(_ name: String) throws(SystemError) -> KernelLink? {
-        try list(.link, Self.naming(name), flags: []).first.map(Self.link)
+        try list(.link, Self.linkMessage(name), flags: []).first.map(Self.link)
     }
 
-    static func naming(_ name: String) -> Message {
+    static func linkMessage(_ name: String) -> Message {
         var message = Message(header: [UInt8](repeating: 0, count: Object.link.headerBytes))
         message.attributes.add(IFLA.name, name)
         return message
@@ -139,7 +140,7 @@ package struct SystemNetwork: KernelNetwork {
     }
 
     package func addLink(_ name: String, _ kind: LinkKind, hardwareAddress: [UInt8]?) throws(SystemError) {
-        var message = Self.naming(name)
+        var message = Self.linkMessage(name)
         var data = NetlinkAttributes()
         message.attributes.add(IFLA.group, Self.mark)
         if let hardwareAddress { message.attributes.add(IFLA.address, hardwareAddress) }
@@ -161,24 +162,24 @@ package struct SystemNetwork: KernelNetwork {
             $0.add(IFLA.kind, module)
             if !data.all.isEmpty { $0.nest(IFLA.data) { $0 = data } }
         }
-        do { try change(.link, .create, making: [("the interface \(name)", message)]) } catch {
+        do { try change(.link, .create, adding: [("the interface \(name)", message)]) } catch {
             let remedy = error.code == EOPNOTSUPP ? "Load the kernel's module (`modprobe \(module)`)." : nil
             throw SystemError(error.operation, "", code: error.code, remedy: remedy)
         }
     }
 
     package func bringUpLink(_ name: String, mtu: Int, alias: String?) throws(SystemError) {
-        var message = Self.naming(name)
+        var message = Self.linkMessage(name)
         message.setLinkUp()
         message.attributes.add(IFLA.group, Self.mark)
         message.attributes.add(IFLA.mtu, UInt32(mtu))
         if let alias { message.attributes.add(IFLA.alias, alias) }
-        try change(.link, [], making: [("the interface \(name) work", message)])
+        try change(.link, [], verb: "bring up", adding: [("the interface \(name)", message)])
     }
 
     package func removeLink(_ name: String) throws(SystemError) {
         guard try link(name)?.isOurs == true else { return }
-        try change(.link, [], making: [], removing: [("the interface \(name)", Self.naming(name))])
+        try change(.link, [], adding: [], removing: [("the interface \(name)", Self.linkMessage(name))])
     }
 
     // MARK: Addresses
@@ -213,9 +214,9 @@ package struct SystemNetwork: KernelNetwork {
         }
     }
 
-    private func set(_ wanted: [IPAddress], on link: String, floatingFor seconds: UInt32?) throws(SystemError) {
+    private func set(_ desired: [IPAddress], on link: String, floatingFor seconds: UInt32?) throws(SystemError) {
         let index = try index(link)
-        let found = try addresses(of: index, floating: seconds != nil)
+        let existing = try addresses(of: index, floating: seconds != nil)
         func message(_ address: IPAddress) -> (String, Message) {
             var message = Message(header: [address.family, UInt8(address.bytes.count * 8), 0, 0] + index.native)
             message.attributes.add(IFA.local, address.bytes)
@@ -226,8 +227,8 @@ package struct SystemNetwork: KernelNetwork {
         try change(
             .address,
             .replace,
-            making: wanted.filter { seconds != nil || !found.contains($0) }.map(message),
-            removing: found.filter { !wanted.contains($0) }.map(message)
+            adding: desired.filter { seconds != nil || !existing.contains($0) }.map(message),
+            removing: existing.filter { !desired.contains($0) }.map(message)
         )
     }
 
@@ -236,7 +237,7 @@ package struct SystemNetwork: KernelNetwork {
     package func setting(_ path: String) -> String? { try? FileSystem.readLine("/proc/sys/net/" + path) }
 
     package func set(_ path: String, to value: String) throws(SystemError) {
-        if let found = setting(path), found != value { try FileSystem.writeValue(value, to: "/proc/sys/net/" + path) }
+        if let existing = setting(path), existing != value { try FileSystem.writeValue(value, to: "/proc/sys/net/" + path) }
     }
 
     package func frames(ofType type: UInt16) throws(SystemError) -> any FramePort { try PacketSocket(type) }

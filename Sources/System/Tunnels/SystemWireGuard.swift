@@ -39,12 +39,12 @@ package struct SystemWireGuard: WireGuard {
         }
         try kernel.claimLink(name, mtu: mtu)
         let control = try control(name)
-        // wireguard-go has a port only when it has noticed that the interface is up.
+        // wireguard-go has a port only when it has noticed that the interface is up, so poll for up to 3 s.
         for _ in 0..<600 {
-            let present = try control.read().port
-            if present != 0 {
-                try control.apply([.identify(secret: secret, port: port == present ? 0 : port)])
-                return port == 0 ? present : port
+            let currentPort = try control.read().port
+            if currentPort != 0 {
+                try control.apply([.identify(secret: secret, port: port == currentPort ? 0 : port)])
+                return port == 0 ? currentPort : port
             }
             MonotonicClock.sleepThread(for: .milliseconds(5))
         }
@@ -64,25 +64,25 @@ package struct SystemWireGuard: WireGuard {
 
     package func setPeers(_ peers: [WireGuardPeer], on name: String) throws(SystemError) {
         let control = try control(name)
-        var found = Dictionary(try control.read().peers.map { ($0.key, Set($0.allowed)) }) { first, _ in first }
+        var existingPeers = Dictionary(try control.read().peers.map { ($0.key, Set($0.allowed)) }) { first, _ in first }
         var changes = [WireGuardChange]()
-        var stale = Set<IPPrefix>()
+        var stalePrefixes = Set<IPPrefix>()
         for var peer in peers {
-            if let known = found.removeValue(forKey: peer.key) {
-                stale.formUnion(known)
-                peer = WireGuardPeer(key: peer.key, allowed: peer.allowed.filter { !known.contains($0.network) })
+            if let existingPrefixes = existingPeers.removeValue(forKey: peer.key) {
+                stalePrefixes.formUnion(existingPrefixes)
+                peer = WireGuardPeer(key: peer.key, allowed: peer.allowed.filter { !existingPrefixes.contains($0.network) })
                 if peer.allowed.isEmpty { continue }
             }
             changes.append(.add(peer))
         }
-        stale.subtract(peers.flatMap(\.allowed).map(\.network))
+        stalePrefixes.subtract(peers.flatMap(\.allowed).map(\.network))
         // Replacing a peer's prefixes would drop all of them for a moment. Instead, the stale ones are moved to a dummy
         // peer, which is then removed.
         let dummyPeer = [UInt8](repeating: 0x55, count: 32)
-        if !stale.isEmpty {
-            changes += [.add(WireGuardPeer(key: dummyPeer, allowed: Array(stale))), .remove(dummyPeer)]
+        if !stalePrefixes.isEmpty {
+            changes += [.add(WireGuardPeer(key: dummyPeer, allowed: Array(stalePrefixes))), .remove(dummyPeer)]
         }
-        try control.apply(found.keys.map(WireGuardChange.remove) + changes)
+        try control.apply(existingPeers.keys.map(WireGuardChange.remove) + changes)
     }
 
     package func peers(on name: String) throws(SystemError) -> [WireGuardPeer] { try control(name).read().peers }

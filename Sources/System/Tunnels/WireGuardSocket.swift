@@ -12,7 +12,7 @@ struct WireGuardSocket: WireGuardControl {
     func read() throws(SystemError) -> (port: UInt16, peers: [WireGuardPeer]) {
         var port = UInt16(0)
         var peers = [WireGuardPeer]()
-        for line in try ask(["get=1"]) {
+        for line in try exchangeLines(["get=1"]) {
             let value = String(line.drop { $0 != "=" }.dropFirst())
             switch line.prefix(while: { $0 != "=" }) {
             case "listen_port": port = UInt16(value) ?? 0
@@ -45,10 +45,10 @@ struct WireGuardSocket: WireGuardControl {
             case .remove(let key): lines += ["public_key=\(hex(key))", "remove=true"]
             }
         }
-        _ = try ask(lines)
+        _ = try exchangeLines(lines)
     }
 
-    private func ask(_ lines: [String]) throws(SystemError) -> [Substring] {
+    private func exchangeLines(_ lines: [String]) throws(SystemError) -> [Substring] {
         let socket = try Socket(AF_UNIX, SOCK_STREAM)
         let timeout = 2.native + 0.native  // A `timeval` of two seconds.
         for option in [SO_RCVTIMEO, SO_SNDTIMEO] { socket.set(SOL_SOCKET, option, timeout) }
@@ -56,17 +56,17 @@ struct WireGuardSocket: WireGuardControl {
         guard socket.connect(to: UInt16(AF_UNIX).native + path.utf8), socket.send(query, to: [], flags: 0) else {
             throw .last("reach wireguard-go at", path)
         }
-        var answer: [UInt8] = []
-        while !answer.suffix(2).elementsEqual("\n\n".utf8) {
-            let more = (try? socket.descriptor.read(upTo: 65_536)) ?? []
-            guard !more.isEmpty, answer.count < 64 << 20 else {
-                throw SystemError("hear wireguard-go at", path, code: EIO)
+        var response: [UInt8] = []
+        while !response.suffix(2).elementsEqual("\n\n".utf8) {
+            let chunk = (try? socket.descriptor.read(upTo: 65_536)) ?? []
+            guard !chunk.isEmpty, response.count < 64 << 20 else {
+                throw SystemError("read from wireguard-go at", path, code: EIO)
             }
-            answer += more
+            response += chunk
         }
-        let found = String(decoding: answer, as: UTF8.self).split(separator: "\n")
-        let code = found.last.flatMap { Int32($0.drop { !$0.isNumber }) } ?? EPROTO
+        let responseLines = String(decoding: response, as: UTF8.self).split(separator: "\n")
+        let code = responseLines.last.flatMap { Int32($0.drop { !$0.isNumber }) } ?? EPROTO
         guard code == 0 else { throw SystemError("configure", name, code: code) }
-        return found
+        return responseLines
     }
 }

@@ -10,15 +10,15 @@ package enum YAMLDocument {
     /// The maximum nesting depth.
     package static let depthLimit = 32
     /// The maximum number of nodes, after aliases are expanded.
-    package static let partLimit = 100_000
+    package static let nodeLimit = 100_000
     /// The maximum number of bytes that alias expansion may add.
-    package static let repeatedByteLimit = 4 << 20
+    package static let aliasByteLimit = 4 << 20
 
     /// Parses input that holds a single document.
     ///
     /// Empty input gives an empty scalar.
     ///
-    /// - Throws: the place and the remedy.
+    /// - Throws: `DocumentProblems` with the position of the error and how to fix it.
     package static func read(_ bytes: [UInt8], byteLimit: Int = byteLimit) throws(DocumentProblems) -> DocumentNode {
         let text = try checkedText(bytes, byteLimit: byteLimit)
         var tree: YAMLTree
@@ -38,7 +38,7 @@ package enum YAMLDocument {
         }
         var text: String
         do { text = try TextDecoder.read(bytes) } catch { throw DocumentProblems([error]) }
-        if isJSON(text) { text = withoutPairs(text) }
+        if isJSON(text) { text = decodingSurrogatePairs(text) }
         return text
     }
 
@@ -46,7 +46,7 @@ package enum YAMLDocument {
 
     /// Replaces JSON's escaped surrogate pairs (`\ud83d\udcbb`) with their characters, because YAML does not support
     /// them.
-    private static func withoutPairs(_ text: String) -> String {
+    private static func decodingSurrogatePairs(_ text: String) -> String {
         guard text.utf8.contains(UInt8(ascii: "\\")) else { return text }
         return text.replacing(/\\(?:u([dD][89abAB][0-9a-fA-F]{2})\\u([dD][c-fC-F][0-9a-fA-F]{2})|.)/) { match in
             guard let high = match.1.flatMap({ UInt16($0, radix: 16) }),

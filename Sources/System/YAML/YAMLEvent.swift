@@ -28,10 +28,10 @@ struct YAMLEvent {
 
         var events = [YAMLEvent]()
         var depth = 0
-        var partCount = 0
-        while depth <= YAMLDocument.depthLimit, partCount <= YAMLDocument.partLimit * 2 {
+        var nodeCount = 0
+        while depth <= YAMLDocument.depthLimit, nodeCount <= YAMLDocument.nodeLimit * 2 {
             var raw = unsafe yaml_event_t()
-            guard unsafe yaml_parser_parse(parser, &raw) == 1 else { throw unsafe complaint(of: parser, in: text) }
+            guard unsafe yaml_parser_parse(parser, &raw) == 1 else { throw unsafe parseError(of: parser, in: text) }
             defer { unsafe yaml_event_delete(&raw) }
             if unsafe raw.type == YAML_STREAM_END_EVENT { break }
             if unsafe raw.type == YAML_DOCUMENT_START_EVENT, !events.isEmpty {
@@ -39,8 +39,8 @@ struct YAMLEvent {
             }
             guard let event = unsafe YAMLEvent(raw) else { continue }
             depth += event.kind == .end ? -1 : event.kind == .sequence || event.kind == .mapping ? 1 : 0
-            // This count includes mapping keys, which `partLimit` excludes, so the loop allows twice that limit.
-            partCount += event.kind == .end ? 0 : 1
+            // This count includes mapping keys, which `nodeLimit` excludes, so the loop allows twice that limit.
+            nodeCount += event.kind == .end ? 0 : 1
             events.append(event)
         }
         return events
@@ -80,18 +80,18 @@ struct YAMLEvent {
         }
     }
 
-    private static func complaint(of parser: UnsafeMutablePointer<yaml_parser_t>, in text: String) -> YAMLParseError {
+    private static func parseError(of parser: UnsafeMutablePointer<yaml_parser_t>, in text: String) -> YAMLParseError {
         let state = unsafe parser.pointee
         let problem = unsafe state.problem.map { unsafe String(cString: $0) } ?? "memory is exhausted"
         guard unsafe state.error != YAML_READER_ERROR else {
             let place = TextDecoder.place(ofByte: unsafe state.problem_offset, in: Array(text.utf8))
             return YAMLParseError(problem: problem, place: place, isInvalidCharacter: true)
         }
-        var complaint = YAMLParseError(problem: problem, place: unsafe SourcePosition(state.problem_mark))
-        complaint.context = unsafe state.context.map {
+        var error = YAMLParseError(problem: problem, place: unsafe SourcePosition(state.problem_mark))
+        error.context = unsafe state.context.map {
             unsafe (String(cString: $0), SourcePosition(state.context_mark))
         }
-        return complaint
+        return error
     }
 }
 

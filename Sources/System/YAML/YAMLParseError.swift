@@ -17,7 +17,7 @@ struct YAMLParseError: Error {
         if line.hasPrefix("```") {
             return "the lines with ``` belong to the page that this was copied from; remove them"
         }
-        if text.hasPrefix("//") { return "line 1 begins with //, which is no comment in JSON or YAML; remove it" }
+        if text.hasPrefix("//") { return "line 1 begins with //, which does not start a comment in JSON or YAML; remove it" }
         if YAMLDocument.isJSON(text),
             let comment = lines.prefix(place.line).firstIndex(where: { $0.drop { $0 == " " }.hasPrefix("//") })
         {
@@ -48,7 +48,7 @@ struct YAMLParseError: Error {
             return "a bracket\(opened) is not closed, or a comma is missing before this"
         }
         if problem.contains("another document") {
-            return "a second document begins here; a file holds one, remove the rest from ---"
+            return "a second document begins here; only one is allowed, so remove everything from --- on"
         }
         if problem.contains("unexpected end of stream"), context?.text.contains("quoted scalar") == true {
             return "the quotes opened in line \(context?.place.line ?? 1) are not closed; close them"

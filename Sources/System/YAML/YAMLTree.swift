@@ -6,11 +6,11 @@ struct YAMLTree {
 
     /// The remaining events, in reverse order.
     private var events: [YAMLEvent]
-    private var partCount = 0
-    private var repeatedBytes = 0
-    /// The range of each anchored node's events in `taken`, with nested aliases already expanded.
+    private var nodeCount = 0
+    private var aliasBytes = 0
+    /// The range of each anchored node's events in `consumedEvents`, with nested aliases already expanded.
     private var anchors: [String: Range<Int>] = [:]
-    private var taken: [YAMLEvent] = []
+    private var consumedEvents: [YAMLEvent] = []
 
     init(_ events: [YAMLEvent]) { self.events = events.reversed() }
 
@@ -20,13 +20,13 @@ struct YAMLTree {
             return DocumentNode(content: .scalar(text: "", isQuoted: false), place: .start)
         }
         let place = event.place
-        let first = taken.count - 1
-        partCount += 1
-        guard partCount <= YAMLDocument.partLimit else {
+        let first = consumedEvents.count - 1
+        nodeCount += 1
+        guard nodeCount <= YAMLDocument.nodeLimit else {
             throw DocumentProblems(
                 place,
                 path: path,
-                "the document has more than \(YAMLDocument.partLimit) parts, counting what its aliases repeat; make it smaller"
+                "the document has more than \(YAMLDocument.nodeLimit) parts, counting what its aliases repeat; make it smaller"
             )
         }
         guard depth <= YAMLDocument.depthLimit else {
@@ -36,7 +36,7 @@ struct YAMLTree {
                 "lists and mappings are nested more than \(YAMLDocument.depthLimit) deep; make them flatter"
             )
         }
-        defer { if let anchor = event.anchor { anchors[anchor] = first..<taken.count } }
+        defer { if let anchor = event.anchor { anchors[anchor] = first..<consumedEvents.count } }
         switch event.kind {
         case .scalar(let text, let isPlain):
             try check(event, allowing: ["str", "int", "float", "bool", "null", "timestamp"], path)
@@ -46,7 +46,7 @@ struct YAMLTree {
         case .sequence:
             try check(event, allowing: ["seq"], path)
             var elements: [DocumentNode] = []
-            while try !takeEnd() { elements.append(try node(depth: depth + 1, path: "\(path)[\(elements.count)]")) }
+            while try !consumeEnd() { elements.append(try node(depth: depth + 1, path: "\(path)[\(elements.count)]")) }
             return DocumentNode(content: .sequence(elements), place: place)
         case .mapping, .alias, .end:
             try check(event, allowing: ["map"], path)
@@ -60,11 +60,11 @@ struct YAMLTree {
     ) throws(DocumentProblems) -> [(key: DocumentKey, value: DocumentNode)] {
         var pairs = [(key: DocumentKey, value: DocumentNode)]()
         var keys = Set<String>()
-        while try !takeEnd(), let key = try next(path) {
+        while try !consumeEnd(), let key = try next(path) {
             guard case .scalar(let text, let isPlain) = key.kind else {
                 throw DocumentProblems(key.place, path: path, "a key must be a text, not a list or a mapping")
             }
-            if let anchor = key.anchor { anchors[anchor] = taken.count - 1..<taken.count }
+            if let anchor = key.anchor { anchors[anchor] = consumedEvents.count - 1..<consumedEvents.count }
             // Truncate the key, because every node below it copies its path.
             let name = String(text.unicodeScalars.prefix(256))
             let full = path.isEmpty ? name : "\(path).\(name)"
@@ -87,7 +87,7 @@ struct YAMLTree {
     private mutating func next(_ path: String) throws(DocumentProblems) -> YAMLEvent? {
         guard let event = events.popLast() else { return nil }
         guard case .alias(let name) = event.kind else {
-            taken.append(event)
+            consumedEvents.append(event)
             return event
         }
         guard let range = anchors[name] else {
@@ -97,19 +97,19 @@ struct YAMLTree {
                 "*\(name) has no &\(name) before it; put a text that begins with * into quotes"
             )
         }
-        for case .scalar(let text, _) in taken[range].lazy.map(\.kind) { repeatedBytes += text.utf8.count }
-        guard repeatedBytes <= YAMLDocument.repeatedByteLimit else {
+        for case .scalar(let text, _) in consumedEvents[range].lazy.map(\.kind) { aliasBytes += text.utf8.count }
+        guard aliasBytes <= YAMLDocument.aliasByteLimit else {
             throw DocumentProblems(
                 event.place,
-                "the aliases (*name) repeat more than 4 MiB of text; put what is long into a file, and name that"
+                "the aliases (*name) repeat more than 4 MiB of text; put long text into a file, and refer to that file"
             )
         }
-        events += taken[range].reversed().map { YAMLEvent(kind: $0.kind, place: $0.place, tag: $0.tag) }
+        events += consumedEvents[range].reversed().map { YAMLEvent(kind: $0.kind, place: $0.place, tag: $0.tag) }
         return try next(path)
     }
 
     /// Whether a sequence or mapping ends here.
-    private mutating func takeEnd() throws(DocumentProblems) -> Bool {
+    private mutating func consumeEnd() throws(DocumentProblems) -> Bool {
         guard events.last?.kind ?? .end == .end else { return false }
         _ = try next("")
         return true

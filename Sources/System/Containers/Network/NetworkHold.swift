@@ -12,7 +12,7 @@ final class NetworkHold: Sendable {
     /// The TAP device, until the reader thread takes ownership.
     private let device: Mutex<TapDevice?>
     private let frameSocket: FrameSocket
-    private let stop: OwnedDescriptor
+    private let stopEvent: OwnedDescriptor
     private let hardwareAddress: [UInt8]
     private let ring: Mutex<FrameRing>
     private let reader = Mutex(Reader())
@@ -26,7 +26,7 @@ final class NetworkHold: Sendable {
     init(_ link: ContainerLink, hardwareAddress: [UInt8], limit: ByteCount) throws(SystemError) {
         device = Mutex(try TapDevice(link.hold))
         frameSocket = try FrameSocket(link.host)
-        stop = try OwnedDescriptor.event()
+        stopEvent = try OwnedDescriptor.event()
         self.hardwareAddress = hardwareAddress
         ring = Mutex(FrameRing(limit: Int(limit.rawValue)))
     }
@@ -48,14 +48,14 @@ final class NetworkHold: Sendable {
     private func readFrames(_ tap: consuming TapDevice) {
         var buffer = [UInt8](repeating: 0, count: TapDevice.frameLimit)
         while true {
-            var queries = [
+            var pollDescriptors = [
                 pollfd(fd: tap.rawValue, events: Int16(POLLIN), revents: 0),
-                pollfd(fd: stop.rawValue, events: Int16(POLLIN), revents: 0),
+                pollfd(fd: stopEvent.rawValue, events: Int16(POLLIN), revents: 0),
             ]
-            let ready = unsafe poll(&queries, 2, -1)
+            let ready = unsafe poll(&pollDescriptors, 2, -1)
             if ready < 0, errno != EINTR { return }
             // Drain the device once more after the stop request.
-            let isLast = queries[1].revents != 0
+            let isStopping = pollDescriptors[1].revents != 0
             do throws(SystemError) {
                 while let frame = try tap.read(&buffer) {
                     // Skip broadcasts, which the container receives directly.
@@ -65,7 +65,7 @@ final class NetworkHold: Sendable {
                     ring.withLock { $0.append(frame) }
                 }
             } catch { return }
-            if isLast { return }
+            if isStopping { return }
         }
     }
 
@@ -90,7 +90,7 @@ final class NetworkHold: Sendable {
 
     /// Stops the reader and returns the remaining frames; call this after redirecting the bridge.
     func end() async -> HeldFrames {
-        bestEffort("stop a frame reader") { try stop.write([1, 0, 0, 0, 0, 0, 0, 0]) }
+        bestEffort("stop a frame reader") { try stopEvent.write([1, 0, 0, 0, 0, 0, 0, 0]) }
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             let hasEnded = reader.withLock { reader in
                 if !reader.hasEnded { reader.waiting.append(continuation) }

@@ -2,7 +2,8 @@ internal import Glibc
 internal import JobModel
 internal import LinuxSystem
 
-// Handles file locks and unflushed data in mounts, which the restored container will use too.
+// During a migration, the old and the new container share the job's mounts. These functions handle the file locks and
+// unflushed data in them.
 extension ContainerRuntime {
     func processFiles(of id: ContainerID) throws -> [ProcessFile] {
         ProcessFile.all(of: try ownProcesses(of: id), try folder(of: id).readSpecification())
@@ -62,10 +63,10 @@ extension ContainerRuntime {
 
     private func requireUncontended(_ files: [ProcessFile], of id: ContainerID) throws {
         let locks = FileLock.parse(try FileSystem.readText("/proc/locks", limit: 64 << 20))
-        let own = Set(try group(of: id).processes())
+        let containerPIDs = Set(try group(of: id).processes())
         // A lock that flock(1) took for a shell still shows that program's PID after it has exited.
         try MountedFiles.requireUncontended(files, among: locks) {
-            !own.contains($0) && FileSystem.exists("/proc/\($0)")
+            !containerPIDs.contains($0) && FileSystem.exists("/proc/\($0)")
         }
     }
 
@@ -74,17 +75,17 @@ extension ContainerRuntime {
         let group = try group(of: id)
         let log = try folder(of: id).criuWork + "/restore.log"
         let watch = Task(name: "restore.locks") { () async throws -> String? in
-            var earlier: Set<LockWait> = []
+            var previousWaits: Set<LockWait> = []
             while true {
                 try await Task.sleep(for: .milliseconds(500))
                 let waits = Set(((try? group.processes()) ?? []).compactMap { LockWait(of: $0) })
-                if let wait = waits.intersection(earlier).first {
+                if let wait = waits.intersection(previousWaits).first {
                     // After the resume, it is the job itself that waits for the lock.
                     guard !CRIULog.mayHaveResumed(log), !Task.isCancelled else { return nil }
                     _ = Glibc.kill(wait.process, SIGKILL)
                     return wait.path
                 }
-                earlier = waits
+                previousWaits = waits
             }
         }
         defer { watch.cancel() }
@@ -92,7 +93,7 @@ extension ContainerRuntime {
             watch.cancel()
             let path = try? await watch.value
             // For an open file description (OFD) lock, CRIU fails instead of waiting.
-            let isOFD = (error as? ContainerError)?.details.map(CRIULog.saysLockIsTaken) ?? false
+            let isOFD = (error as? ContainerError)?.details.map(CRIULog.reportsLockConflict) ?? false
             guard path != nil || isOFD else { throw error }
             throw ContainerError(
                 .restoreObstructed,
@@ -104,7 +105,7 @@ extension ContainerRuntime {
 }
 
 extension CRIULog {
-    fileprivate static func saysLockIsTaken(_ lines: String) -> Bool { lines.contains("Can not set ofd lock") }
+    fileprivate static func reportsLockConflict(_ lines: String) -> Bool { lines.contains("Can not set ofd lock") }
 }
 
 /// A process that is blocked on a file lock.
@@ -115,15 +116,15 @@ struct LockWait: Sendable, Hashable {
     let path: String
 
     #if arch(x86_64)
-    private static let calls = (flock: 73, fcntl: 72)
+    private static let syscallNumbers = (flock: 73, fcntl: 72)
     #else
-    private static let calls = (flock: 32, fcntl: 25)
+    private static let syscallNumbers = (flock: 32, fcntl: 25)
     #endif
 
     init?(of process: Int32) {
-        let words = ((try? FileSystem.readLine("/proc/\(process)/syscall")) ?? "").split(separator: " ")
-        guard words.count > 2, let call = Int(words[0]), let descriptor = Int32(words[1].dropFirst(2), radix: 16),
-            call == Self.calls.flock || call == Self.calls.fcntl && Int32(words[2].dropFirst(2), radix: 16) == F_SETLKW,
+        let fields = ((try? FileSystem.readLine("/proc/\(process)/syscall")) ?? "").split(separator: " ")
+        guard fields.count > 2, let call = Int(fields[0]), let descriptor = Int32(fields[1].dropFirst(2), radix: 16),
+            call == Self.syscallNumbers.flock || call == Self.syscallNumbers.fcntl && Int32(fields[2].dropFirst(2), radix: 16) == F_SETLKW,
             let path = FileSystem.linkTarget("/proc/\(process)/fd/\(descriptor)")
         else { return nil }
         self.process = process

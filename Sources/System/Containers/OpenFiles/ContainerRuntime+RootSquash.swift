@@ -20,7 +20,7 @@ extension ContainerRuntime {
         guard let program = criu?.tool.path, !jobUserVariables(of: id).isEmpty,
             !FileSystem.exists(FileSystem.parent(of: program) + "/../root-squash.so")
         else { return }
-        guard let file = await onThread({ files.first { $0.isClosedToRoot() } }) else { return }
+        guard let file = await onThread({ files.first { $0.deniesRootAccess() } }) else { return }
         throw ContainerError(
             .checkpointObstructed,
             "The file server does not let root open \(file.path), so this node's CRIU could not restore the job.",
@@ -30,7 +30,7 @@ extension ContainerRuntime {
 }
 
 extension ProcessFile {
-    fileprivate func isClosedToRoot() -> Bool {
+    fileprivate func deniesRootAccess() -> Bool {
         guard place == .mount || place == .readOnlyMount else { return false }
         return unsafe access("/proc/\(process)/root\(path)", isWritable ? W_OK : R_OK) != 0 && errno == EACCES
     }

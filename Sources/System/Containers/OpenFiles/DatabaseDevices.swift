@@ -7,7 +7,7 @@ internal import LinuxSystem
 /// SQLite matches a process's connections by device and inode, so after a change it treats a new connection as another
 /// file.
 enum DatabaseDevices {
-    /// The file's name beside CRIU's images, and in the restored container's folder until it has been checked.
+    /// The name of the JSON file, which is stored with CRIU's images and copied to the restored container's folder.
     fileprivate static let name = "godwit-database-devices.json"
 
     static func write(_ files: [ProcessFile], in images: String) throws {
@@ -45,7 +45,7 @@ extension ContainerRuntime {
             let paths = Set(files.map(\.path))
             var moved: [String: Bool] = [:]
             for file in files {
-                guard let before = devices[file.path], let now = file.status()?.device, now != before else { continue }
+                guard let oldDevice = devices[file.path], let newDevice = file.status()?.device, newDevice != oldDevice else { continue }
                 moved[file.path] = paths.contains(file.path + "-wal")
             }
             return moved

@@ -10,15 +10,15 @@ struct FileLock: Sendable, Equatable {
     /// The flock, POSIX and OFD locks among the lines of a text.
     static func parse(_ text: String) -> [FileLock] {
         text.split(separator: "\n").compactMap { line in
-            let words = line.split(whereSeparator: \.isWhitespace)
-            guard let kind = words.firstIndex(where: { $0 == "FLOCK" || $0 == "POSIX" || $0 == "OFDLCK" }),
-                words.count > kind + 4, let process = Int32(words[kind + 3])
+            let fields = line.split(whereSeparator: \.isWhitespace)
+            guard let typeIndex = fields.firstIndex(where: { $0 == "FLOCK" || $0 == "POSIX" || $0 == "OFDLCK" }),
+                fields.count > typeIndex + 4, let process = Int32(fields[typeIndex + 3])
             else { return nil }
             return FileLock(
-                file: String(words[kind + 4]),
+                file: String(fields[typeIndex + 4]),
                 process: process,
-                isExclusive: words[kind + 2] == "WRITE",
-                isWaiting: words.contains("->")
+                isExclusive: fields[typeIndex + 2] == "WRITE",
+                isWaiting: fields.contains("->")
             )
         }
     }

@@ -20,7 +20,9 @@ struct InodeImage {
         add([0], at: blockCount * block - 1)
         let erofsMagic: UInt64 = 0xE0F5_E1E2
         let superblockOffset: UInt64 = 1024
+        // magic, checksum and features, log2 of the block size, root inode
         var superblock = Self.fields((erofsMagic, 4), (0, 8), (UInt64(block.trailingZeroBitCount), 1), (0, 3))
+        // inode count, build time, block count, first block of the inodes
         superblock += Self.fields((UInt64(files.count + 1), 8), (0, 12), (blockCount, 4), (2, 4))
         add(superblock, at: superblockOffset)
 
@@ -29,6 +31,7 @@ struct InodeImage {
         var names: [UInt8] = []
         for (name, number) in entries {
             let nameOffset = UInt64(12 * entries.count + names.count)
+            // A 12-byte `erofs_dirent`: inode number, name offset, file type (1 is a file, 2 a folder).
             table += Self.fields((number, 8), (nameOffset, 2), (number == 0 ? 2 : 1, 2))
             names += name.utf8
         }
@@ -39,7 +42,7 @@ struct InodeImage {
 
     private mutating func add(_ bytes: [UInt8], at offset: UInt64) { extents.append((Int64(offset), bytes)) }
 
-    /// A compact inode whose data, if any, is block 1.
+    /// Encodes an `erofs_inode_compact` (format, mode, links, size, reserved, data block) whose data is in block 1.
     private static func inode(mode: UInt64, links: UInt64, size: Int) -> [UInt8] {
         fields((0, 4), (mode, 2), (links, 2), (UInt64(size), 4), (0, 4), (1, 4))
     }

@@ -22,10 +22,10 @@ struct KeptInodes: Sendable, Codable {
 
     /// The name prefix of placeholders, whose whiteouts are excluded from checkpoints.
     static let prefix = ".godwit-inode-"
-    /// The file's name beside CRIU's images.
+    /// The name of the JSON file that is stored with CRIU's images.
     private static let name = "godwit-inodes.json"
     private static let fileLimit = 512
-    private static let hasWorked = Atomic(false)
+    private static let hasMountedEROFS = Atomic(false)
 
     /// Finds the databases of a container; throws if one of them would not survive a restore.
     static func find(among open: [ProcessFile], in folder: ContainerFolder) async throws -> KeptInodes {
@@ -34,7 +34,7 @@ struct KeptInodes: Sendable, Codable {
         for file in open where file.place == .layer || file.place == .memory {
             guard let kind = file.database(), let inode = file.status()?.inode, seen.insert(file.path).inserted
             else { continue }
-            let obstacle: String? =
+            let problem: String? =
                 if file.place == .memory { "it is in a tmpfs" } else if !file.hasSingleLink() {
                     "it has several hard links"
                 } else if file.path.unicodeScalars.contains("\u{FFFD}") {
@@ -42,16 +42,16 @@ struct KeptInodes: Sendable, Codable {
                 } else if !InodeImage.numbers.contains(inode) {
                     "its inode number is too large"
                 } else if kept.files.count == fileLimit { "more than \(fileLimit) are open" } else { nil }
-            if let obstacle {
-                if kind == .certain { throw refusal(.checkpointObstructed, file.path, because: obstacle) }
+            if let problem {
+                if kind == .certain { throw readOnlyError(.checkpointObstructed, file.path, because: problem) }
             } else {
                 kept.files.append(File(path: file.path, inode: inode, isRequired: kind == .certain))
             }
         }
-        if let file = kept.files.first(where: \.isRequired), !hasWorked.load(ordering: .relaxed) {
+        if let file = kept.files.first(where: \.isRequired), !hasMountedEROFS.load(ordering: .relaxed) {
             defer { clear(folder) }
             do { try await mount([:], as: 0, in: folder) } catch {
-                throw refusal(.checkpointObstructed, file.path, because: erofsProblem, error)
+                throw readOnlyError(.checkpointObstructed, file.path, because: erofsProblem, error)
             }
         }
         return kept
@@ -77,37 +77,37 @@ struct KeptInodes: Sendable, Codable {
         }
         let bytes = try FileSystem.read("\(images)/\(name)", limit: 16 << 20)
         let listed = try JSONDecoder().decode(Self.self, from: Data(bytes)).files.prefix(fileLimit)
-        var files = listed.filter { InodeImage.numbers.contains($0.inode) && isPlainFile($0.path, in: folder.upper) }
+        var files = listed.filter { InodeImage.numbers.contains($0.inode) && isRegularFile($0.path, in: folder.upper) }
         // The name is random, so that it cannot collide with a file of the job.
-        let stem = "\(prefix)\(UInt64.random(in: 0 ... .max))-"
+        let namePrefix = "\(prefix)\(UInt64.random(in: 0 ... .max))-"
         // The overlay keeps its own references to the EROFS mounts.
         defer { clear(folder) }
         do {
-            for (index, layer) in layers(of: files, stem: stem).enumerated() {
+            for (index, layer) in layers(of: files, namePrefix: namePrefix).enumerated() {
                 try await mount(layer, as: index, in: folder)
             }
         } catch {
             if let file = files.first(where: \.isRequired) {
-                throw refusal(.restoreObstructed, file.path, because: erofsProblem, error)
+                throw readOnlyError(.restoreObstructed, file.path, because: erofsProblem, error)
             }
             clear(folder)
             files = []
         }
         try mountRoot()
-        var held: [HeldFile] = []
+        var heldFiles: [HeldFile] = []
         for (index, file) in files.enumerated() {
-            held.append(try await replace(file, by: "\(folder.rootMount)/\(stem)\(index)", in: folder))
+            heldFiles.append(try await replace(file, by: "\(folder.rootMount)/\(namePrefix)\(index)", in: folder))
         }
-        return held
+        return heldFiles
     }
 
     /// Distributes the placeholders over images; after an earlier restore, two files can have the same inode number.
-    private static func layers(of files: [File], stem: String) -> [[String: UInt64]] {
+    private static func layers(of files: [File], namePrefix: String) -> [[String: UInt64]] {
         var layers: [[String: UInt64]] = []
         for (index, file) in files.enumerated() {
             let free = layers.firstIndex { $0.count < InodeImage.fileLimit && !$0.values.contains(file.inode) }
             if free == nil { layers.append([:]) }
-            layers[free ?? layers.count - 1]["\(stem)\(index)"] = file.inode
+            layers[free ?? layers.count - 1]["\(namePrefix)\(index)"] = file.inode
         }
         return layers
     }
@@ -117,26 +117,26 @@ struct KeptInodes: Sendable, Codable {
         by placeholder: String,
         in folder: ContainerFolder
     ) async throws -> HeldFile {
-        let held = try HeldFile(placeholder)
+        let placeholderFile = try HeldFile(placeholder)
         let path = folder.rootMount + file.path
         let result = try await Tool("cp", package: "coreutils").run(["-a", path, placeholder], timeout: .seconds(600))
-        guard result.isSuccess, held.status?.inode == file.inode else {
-            let why = result.isSuccess ? "this kernel does not keep its inode number" : "it could not be copied"
-            throw refusal(reportsFullDisk(result.errorMessage) ? .diskFull : .restoreObstructed, file.path, because: why)
+        guard result.isSuccess, placeholderFile.status?.inode == file.inode else {
+            let reason = result.isSuccess ? "this kernel does not keep its inode number" : "it could not be copied"
+            throw readOnlyError(reportsFullDisk(result.errorMessage) ? .diskFull : .restoreObstructed, file.path, because: reason)
         }
         try FileSystem.move(placeholder, to: path, durably: false)
-        return held
+        return placeholderFile
     }
 
     /// Whether a path is a regular file inside the layer; a checkpoint from a user's own node is untrusted.
-    private static func isPlainFile(_ path: String, in upper: String) -> Bool {
+    private static func isRegularFile(_ path: String, in upper: String) -> Bool {
         guard path.utf8.first == UInt8(ascii: "/"), !path.utf8.contains(0) else { return false }
-        var place = upper
+        var currentPath = upper
         for name in path.utf8.split(separator: UInt8(ascii: "/")).map({ String(decoding: $0, as: UTF8.self) }) {
-            guard name != "..", FileSystem.status(place)?.kind == .folder else { return false }
-            place += "/" + name
+            guard name != "..", FileSystem.status(currentPath)?.kind == .folder else { return false }
+            currentPath += "/" + name
         }
-        return FileSystem.status(place)?.kind == .file
+        return FileSystem.status(currentPath)?.kind == .file
     }
 
     private static func mount(_ files: [String: UInt64], as index: Int, in folder: ContainerFolder) async throws {
@@ -152,7 +152,7 @@ struct KeptInodes: Sendable, Codable {
         }
         let result = try await Tool("mount").run(["-t", "erofs", "-o", "loop,ro", path, target], timeout: .seconds(30))
         guard result.isSuccess else { throw ContainerError(.toolMissing, result.errorMessage, remedy: "") }
-        hasWorked.store(true, ordering: .relaxed)
+        hasMountedEROFS.store(true, ordering: .relaxed)
     }
 
     private static func clear(_ folder: ContainerFolder) { Mounts.removeMountPoints(in: folder.inodeLayers) }
@@ -160,15 +160,15 @@ struct KeptInodes: Sendable, Codable {
     private static let erofsProblem =
         "this node cannot mount an EROFS image, which needs root and the modules erofs and loop"
 
-    private static func refusal(
+    private static func readOnlyError(
         _ code: ContainerError.Code,
         _ path: String,
-        because why: String,
+        because reason: String,
         _ cause: (any Error)? = nil
     ) -> ContainerError {
         ContainerError(
             code,
-            "An open SQLite database would be read-only after a restore, because \(why): \(path).",
+            "An open SQLite database would be read-only after a restore, because \(reason): \(path).",
             remedy: "Keep the database in a volume or a mounted folder.",
             details: cause.map { "\($0)" }
         )

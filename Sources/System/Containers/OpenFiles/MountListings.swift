@@ -7,7 +7,7 @@ internal import LinuxSystem
 ///
 /// Device and inode numbers cannot be used for this, because they may differ between the clients of one file server.
 struct MountListings: Codable {
-    /// The file's name beside CRIU's images.
+    /// The name of the JSON file that is stored with CRIU's images.
     static let name = "godwit-mount-listings.json"
     private static let limit = 500
 
@@ -24,9 +24,9 @@ struct MountListings: Codable {
     ///
     /// Smaller losses are tolerated, because other programs may have deleted a few files.
     func replacedSource(since earlier: MountListings) -> String? {
-        names.first { source, present in
-            guard let before = earlier.names[source], present.count < Self.limit else { return false }
-            return 2 * before.intersection(present).count < before.count
+        names.first { source, current in
+            guard let before = earlier.names[source], current.count < Self.limit else { return false }
+            return 2 * before.intersection(current).count < before.count
         }?.key
     }
 }
@@ -49,8 +49,8 @@ extension ContainerRuntime {
     package func requireSameMounts(_ mounts: [JobSpecification.Mount], as unixUser: UnixUser?, images: String) throws {
         guard let bytes = try? FileSystem.read("\(images)/\(MountListings.name)", limit: 8 << 20) else { return }
         let earlier = try JSONDecoder().decode(MountListings.self, from: Data(bytes))
-        let present = try unixUser?.withCredentials { MountListings(mounts) } ?? MountListings(mounts)
-        guard let source = present.replacedSource(since: earlier) else { return }
+        let current = try unixUser?.withCredentials { MountListings(mounts) } ?? MountListings(mounts)
+        guard let source = current.replacedSource(since: earlier) else { return }
         throw ContainerError(
             .restoreObstructed,
             "A mounted folder has other files on this node: \(source).",

@@ -15,7 +15,7 @@ struct MountedFiles: Sendable, Codable, Equatable {
     /// The stamps, by path in the container.
     var stamps: [String: Stamp] = [:]
 
-    /// The file's name beside CRIU's images.
+    /// The name of the JSON file that is stored with CRIU's images.
     private static let name = "godwit-mounted-files.json"
 
     init(_ files: [ProcessFile]) {
@@ -45,16 +45,16 @@ struct MountedFiles: Sendable, Codable, Equatable {
     /// Throws if a file differs from its stamp.
     func verify(_ files: [ProcessFile]) throws {
         for file in files {
-            guard let stamp = stamps[file.path], let now = file.status() else { continue }
-            if let inode = stamp.inode, inode != now.inode {
+            guard let stamp = stamps[file.path], let current = file.status() else { continue }
+            if let inode = stamp.inode, inode != current.inode {
                 throw ContainerError(
                     .restoreObstructed,
                     "SQLite would refuse to write, because its database has another inode number here: \(file.path).",
                     remedy: "Keep it on a file system that has the same inode numbers on all nodes."
                 )
             }
-            let isResized = stamp.size.map { $0 != now.size.rawValue } ?? false
-            if isResized || stamp.modified.map({ $0 != now.modified.rawValue }) == true {
+            let isResized = stamp.size.map { $0 != current.size.rawValue } ?? false
+            if isResized || stamp.modified.map({ $0 != current.modified.rawValue }) == true {
                 throw ContainerError(
                     .restoreObstructed,
                     "Another process has changed a file that the job had locked: \(file.path).",

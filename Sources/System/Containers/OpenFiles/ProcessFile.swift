@@ -39,14 +39,14 @@ struct ProcessFile: Sendable {
 
     /// Lists the open files that are not deleted; it reads only /proc, so a hung file server cannot block it.
     static func all(of processes: [Int32], _ specification: RuntimeSpecification) -> [ProcessFile] {
-        let own = Set(specification.mounts.filter { $0.type != "bind" }.map(\.destination))
+        let privateMountPoints = Set(specification.mounts.filter { $0.type != "bind" }.map(\.destination))
         var places: [UInt64: Place] = [:]
         for process in processes where places.isEmpty {
             guard let text = try? FileSystem.read("/proc/\(process)/mountinfo", limit: 64 << 20) else { continue }
             for mount in (try? MountEntry.parse(text.span)) ?? [] {
                 if mount.mountPoint == "/" {
                     places[mount.id] = .layer
-                } else if own.contains(mount.mountPoint) || specification.isPortable && mount.mountPoint == "/dev/shm" {
+                } else if privateMountPoints.contains(mount.mountPoint) || specification.isPortable && mount.mountPoint == "/dev/shm" {
                     if mount.fileSystem == "tmpfs" { places[mount.id] = .memory }
                 } else {
                     places[mount.id] = mount.options.contains("ro") ? .readOnlyMount : .mount
@@ -63,8 +63,8 @@ struct ProcessFile: Sendable {
             path.utf8.first == UInt8(ascii: "/"), !path.hasSuffix(" (deleted)"),
             let text = try? FileSystem.readText("/proc/\(process)/fdinfo/\(name)", limit: 16 << 20)
         else { return nil }
-        let words = text.prefix(200).split(whereSeparator: \.isWhitespace)
-        func value(_ key: String) -> Substring { words.drop { $0 != key }.dropFirst().first ?? "" }
+        let fields = text.prefix(200).split(whereSeparator: \.isWhitespace)
+        func value(_ key: String) -> Substring { fields.drop { $0 != key }.dropFirst().first ?? "" }
         guard let flags = Int32(value("flags:"), radix: 8), let mount = UInt64(value("mnt_id:")),
             let place = places[mount]
         else { return nil }
@@ -94,16 +94,16 @@ struct ProcessFile: Sendable {
     func database() -> Database? {
         guard flags & O_ACCMODE == O_RDWR, let status = status(), status.size.rawValue % 512 == 0 else { return nil }
         let magic = Array("SQLite format 3\0".utf8)
-        var head = [UInt8](repeating: 0, count: magic.count)
+        var header = [UInt8](repeating: 0, count: magic.count)
         if let copy = duplicate() {
-            _ = unsafe pread(copy, &head, magic.count, 0)
+            _ = unsafe pread(copy, &header, magic.count, 0)
             close(copy)
         }
-        if head == magic { return .certain }
-        let isCompanion = ["-wal", "-shm", "-journal"].contains { path.hasSuffix($0) }
+        if header == magic { return .certain }
+        let isJournalFile = ["-wal", "-shm", "-journal"].contains { path.hasSuffix($0) }
         // Python opens its temporary files in the same way.
         let isTemporary = status.mode == 0o600 && status.size > .zero && locks.isEmpty
-        return flags & O_NOFOLLOW != 0 && !isCompanion && !isTemporary ? .possible : nil
+        return flags & O_NOFOLLOW != 0 && !isJournalFile && !isTemporary ? .possible : nil
     }
 
     /// Flushes the process's writes to the file server.
@@ -115,10 +115,10 @@ struct ProcessFile: Sendable {
 
     /// Duplicates the process's descriptor, because root may not be allowed to reopen the file on NFS.
     private func duplicate() -> Int32? {
-        let owner = godwit_pidfd_open(process)
-        guard owner >= 0 else { return nil }
-        defer { close(owner) }
-        let copy = godwit_pidfd_getfd(owner, descriptor)
+        let pidfd = godwit_pidfd_open(process)
+        guard pidfd >= 0 else { return nil }
+        defer { close(pidfd) }
+        let copy = godwit_pidfd_getfd(pidfd, descriptor)
         return copy >= 0 ? copy : nil
     }
 }

@@ -97,11 +97,11 @@ package struct TaskChannel: Sendable {
 
     private static func lines(in bytes: [UInt8]) -> [Line] {
         bytes.split(separator: UInt8(ascii: "\n")).compactMap { line in
-            let words = line.split(separator: UInt8(ascii: " ")).map { String(decoding: $0, as: UTF8.self) }
-            guard words.count == 5, ["began", "ended", "shutdown"].contains(words[0]), let time = Int64(words[2]),
-                let value = Int64(words[3])
+            let fields = line.split(separator: UInt8(ascii: " ")).map { String(decoding: $0, as: UTF8.self) }
+            guard fields.count == 5, ["began", "ended", "shutdown"].contains(fields[0]), let time = Int64(fields[2]),
+                let value = Int64(fields[3])
             else { return nil }
-            return Line(kind: words[0], task: .init(rawValue: words[1]), time: Timestamp(rawValue: time), value: value)
+            return Line(kind: fields[0], task: .init(rawValue: fields[1]), time: Timestamp(rawValue: time), value: value)
         }
     }
 }

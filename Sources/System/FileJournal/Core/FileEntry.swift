@@ -26,7 +26,7 @@ struct FileEntry: Equatable, Sendable {
     /// The birth time, or 0 where the file system has none.
     ///
     /// The journal does not store it.
-    var born: Int64 = 0
+    var birthTime: Int64 = 0
 
     var id: FileID { version.id }
     var size: Int64 { version.size }

@@ -9,15 +9,18 @@ struct FileHistory: Sendable {
         var offset: Int64
     }
 
-    private(set) var before: [MountPath: FileEntry] = [:]
-    /// A path of each file in ``before``.
-    private(set) var pathsBefore: [FileID: MountPath] = [:]
+    /// The metadata of each path at the checkpoint.
+    private(set) var originalEntries: [MountPath: FileEntry] = [:]
+    /// A path of each file in ``originalEntries``.
+    private(set) var originalPaths: [FileID: MountPath] = [:]
     /// Paths that the job has created.
     private(set) var absent: Set<MountPath> = []
+    /// The folders whose entries were all recorded.
     private(set) var listed: Set<MountPath> = []
     /// The folders that were first listed after the job had resumed, with their modification times then.
     private(set) var lateListings: [MountPath: Int64] = [:]
     private(set) var workFolders: Set<MountPath> = []
+    /// The files that the job wrote before the checkpoint.
     private(set) var owned: [FileID: Ownership] = [:]
     /// The files that were open at the checkpoint, or were opened since.
     private(set) var used: Set<FileID> = []
@@ -29,9 +32,13 @@ struct FileHistory: Sendable {
     private(set) var writes: [FileID: WriteAccess] = [:]
     private(set) var appended: Set<FileID> = []
     private(set) var copies: [FileVersion: Copy] = [:]
+    /// A hash of each version's last bytes, to check later that the file was only appended to.
     private(set) var samples: [FileVersion: UInt64] = [:]
+    /// The files that a process outside the job has written.
     private(set) var shared: Set<FileID> = []
+    /// The files that another process had open for writing.
     private(set) var exposed: Set<FileID> = []
+    /// The files that another machine could have written unnoticed.
     private(set) var unwatched: Set<FileID> = []
     private(set) var closedSizes: [FileID: Int64] = [:]
 
@@ -50,27 +57,27 @@ struct FileHistory: Sendable {
     ///
     /// `incarnations` is the number of incarnations (starts or restores of the job) that they should cover.
     init(_ segments: [Segment], incarnations: Int, isStopped: Bool) {
-        let ofContainers = segments.filter { !$0.id.isRollback }
-        let isUnbroken =
+        let containerSegments = segments.filter { !$0.id.isRollback }
+        let isContiguous =
             Set(segments.map(\.id.incarnation)).count >= incarnations
-            && zip(ofContainers, ofContainers.dropFirst()).allSatisfy { earlier, later in
+            && zip(containerSegments, containerSegments.dropFirst()).allSatisfy { earlier, later in
                 later.previous == (later.id.incarnation == earlier.id.incarnation ? earlier.id.number : 0)
             }
         began = segments.first?.began ?? 0
-        hasRun = !(isStopped && isUnbroken && ofContainers.count == 1)
+        hasRun = !(isStopped && isContiguous && containerSegments.count == 1)
         isComplete =
-            isUnbroken
-            && ofContainers.dropFirst(isStopped ? 1 : 0).allSatisfy { $0.ended != nil && !$0.records.contains(.gap) }
-        ended = ofContainers.last?.ended
+            isContiguous
+            && containerSegments.dropFirst(isStopped ? 1 : 0).allSatisfy { $0.ended != nil && !$0.records.contains(.gap) }
+        ended = containerSegments.last?.ended
         let isOrigin = segments.first?.attempt != nil
         for (index, segment) in segments.enumerated() {
-            let replaced = segments[index...].first { $0.id.incarnation > segment.id.incarnation }?.began ?? .max
+            let successorStart = segments[index...].first { $0.id.incarnation > segment.id.incarnation }?.began ?? .max
             var hasResumed = index > 0
             for record in segment.records {
                 switch record {
                 // A frozen container can still exist when its successor starts, and records the successor's writes as
                 // foreign.
-                case .shared(_, let time) where time >= replaced: break
+                case .shared(_, let time) where time >= successorStart: break
                 // The segment in which the job created the file may have been pruned.
                 case .owned(let path, let id, let ownership) where isOrigin && ownership.contains(.created):
                     add(.created(path, id), of: segment)
@@ -83,16 +90,16 @@ struct FileHistory: Sendable {
                 }
             }
             if index == 0 {
-                coversMount = !before.isEmpty && before.allSatisfy { $1.kind != .folder || listed.contains($0) }
+                coversMount = !originalEntries.isEmpty && originalEntries.allSatisfy { $1.kind != .folder || listed.contains($0) }
             }
         }
     }
 
     /// Whether the path is known not to have existed at the checkpoint.
     func wasAbsent(_ path: MountPath) -> Bool {
-        guard before[path] == nil, let parent = path.parent else { return false }
+        guard originalEntries[path] == nil, let parent = path.parent else { return false }
         if absent.contains(path) || listed.contains(parent) { return true }
-        return before[parent].map { $0.kind != .folder } ?? wasAbsent(parent)
+        return originalEntries[parent].map { $0.kind != .folder } ?? wasAbsent(parent)
     }
 
     /// Whether the job has ever written the file, or has had it open since the checkpoint.
@@ -101,12 +108,12 @@ struct FileHistory: Sendable {
     private mutating func add(_ record: JournalRecord, of segment: Segment) {
         switch record {
         case .seen(let path, let entry):
-            guard before[path] == nil, !wasAbsent(path) else { return }
+            guard originalEntries[path] == nil, !wasAbsent(path) else { return }
             if created.contains(entry.id) {
                 absent.insert(path)
             } else {
-                before[path] = entry
-                pathsBefore[entry.id] = pathsBefore[entry.id] ?? path
+                originalEntries[path] = entry
+                originalPaths[entry.id] = originalPaths[entry.id] ?? path
             }
         case .listed(let path): listed.insert(path)
         case .worksIn(let path): workFolders.insert(path)
@@ -114,10 +121,10 @@ struct FileHistory: Sendable {
         case .read(let id): used.insert(id)
         case .input(let id): inputs.insert(id)
         case .created(let path, let id):
-            guard pathsBefore[id] == nil else { return }
+            guard originalPaths[id] == nil else { return }
             created.insert(id)
             used.insert(id)
-            if before[path] == nil { absent.insert(path) }
+            if originalEntries[path] == nil { absent.insert(path) }
         case .writes(_, let version, let access): addWrite(to: version, access, isRollback: segment.id.isRollback)
         case .copied(let version, let offset):
             guard copies[version] == nil, version.size == 0 || version.size <= segment.dataSize - offset else { return }
@@ -136,7 +143,7 @@ struct FileHistory: Sendable {
         let closedSize = closedSizes.removeValue(forKey: id)
         // NFS can truncate a file before the open is reported.
         if !isRollback, version.size > 0 {
-            let expected = writes[id] == nil ? pathsBefore[id].flatMap { before[$0] }?.version : nil
+            let expected = writes[id] == nil ? originalPaths[id].flatMap { originalEntries[$0] }?.version : nil
             if expected ?? version != version || closedSize ?? version.size != version.size { shared.insert(id) }
         }
         used.insert(id)

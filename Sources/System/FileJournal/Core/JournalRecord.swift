@@ -8,6 +8,7 @@ enum JournalRecord: Equatable, Sendable {
     case begin(time: Int64, previous: UInt32)
     /// The job starts from the beginning here.
     case origin(attempt: String)
+    /// A path's metadata when it was first observed in this segment.
     case seen(MountPath, FileEntry)
     /// The preceding records were made while the job was frozen.
     case resumed
@@ -17,6 +18,7 @@ enum JournalRecord: Equatable, Sendable {
     case listed(MountPath)
     /// The job has written in the folder, or has it as its working directory.
     case worksIn(MountPath)
+    /// The job wrote the file before the checkpoint.
     case owned(MountPath, FileID, Ownership)
     case read(FileID)
     /// The job read the file before the checkpoint.

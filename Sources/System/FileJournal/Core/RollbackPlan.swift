@@ -18,7 +18,7 @@ struct MountScan: Sendable {
     /// Each member restores or reports its own files.
     var writtenByMembers: Set<FileID> = []
     /// How far the file system's clock may be from the node's, in nanoseconds.
-    var clockSlack: Int64 = 0
+    var clockTolerance: Int64 = 0
 }
 
 /// The steps that roll a mount back to a checkpoint, and the differences that will remain.
@@ -30,7 +30,7 @@ struct RollbackPlan: Equatable, Sendable {
         case recreated(FileHistory.Copy)
     }
 
-    /// The new entries to remove, except folders; files are set aside.
+    /// The new entries to remove, except folders; files are moved to a backup.
     var removals: Set<MountPath> = []
     var newFolders: Set<MountPath> = []
     var missingFolders: Set<MountPath> = []

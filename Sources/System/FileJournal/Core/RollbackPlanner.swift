@@ -1,8 +1,8 @@
 /// Decides which differences between a mount and a checkpoint are the job's own, and how to undo them.
 ///
-/// Each difference is undone, reported as a conflict (the job's own change, which cannot be undone), reported as a
-/// doubt (the author is unknown), or ignored as another writer's change that does not concern the job. The invariant is
-/// that no step touches a file that somebody else may have written.
+/// Each difference is undone, reported as a conflict (the job's own change, which cannot be undone), reported as
+/// uncertain (the writer is unknown), or ignored as another writer's change that does not concern the job. The
+/// invariant is that no step touches a file that somebody else may have written.
 struct RollbackPlanner {
     private let history: FileHistory
     private let now: MountScan
@@ -21,7 +21,7 @@ struct RollbackPlanner {
     }
 
     private mutating func findChangesWhileStopped() {
-        for (path, entry) in history.before where history.isUsedByJob(entry.id) {
+        for (path, entry) in history.originalEntries where history.isUsedByJob(entry.id) {
             if now.entries[path]?.version.hasSameSizeAndTime(entry.version) != true { plan.uncertainPaths.insert(path) }
         }
         plan.uncertainPaths.formUnion(history.absent.filter { now.entries[$0] != nil })
@@ -29,37 +29,37 @@ struct RollbackPlanner {
 
     private mutating func planRollback() {
         let newEntries = now.entries.filter { path, entry in
-            guard let old = history.before[path] else { return history.wasAbsent(path) }
+            guard let old = history.originalEntries[path] else { return history.wasAbsent(path) }
             return !isSame(old, entry)
         }.sorted { $0.key < $1.key }
         for (path, entry) in newEntries { newPaths[entry.id] = path }
         plan.shared = Set(now.entries.values.filter { history.writes[$0.id] != nil && isKnownShared($0) }.map(\.id))
-        let files = history.before.filter { $0.value.kind == .file }.sorted { $0.key < $1.key }
-        for (path, old) in files { putBack(old, at: path) }
+        let files = history.originalEntries.filter { $0.value.kind == .file }.sorted { $0.key < $1.key }
+        for (path, old) in files { restoreFile(old, at: path) }
         let moved = Set(plan.moves.values)
-        var isAlone = !hasOtherWriters
+        var isOnlyWriter = !hasOtherWriters
         for (path, entry) in newEntries where entry.kind == .file && !moved.contains(path) {
             removeNewFile(entry, at: path)
-            if !history.isUsedByJob(entry.id), !plan.removals.contains(path) { isAlone = false }
+            if !history.isUsedByJob(entry.id), !plan.removals.contains(path) { isOnlyWriter = false }
         }
-        planFoldersAndLinks(newEntries.filter { $0.value.kind != .file }, isAlone: isAlone)
+        planFoldersAndLinks(newEntries.filter { $0.value.kind != .file }, isOnlyWriter: isOnlyWriter)
         dropBlockedSteps()
-        findBlindSpots()
+        reportUntrackedChanges()
     }
 
-    private func isSame(_ old: FileEntry, _ present: FileEntry) -> Bool {
-        guard old.kind == present.kind else { return false }
-        guard old.kind == .file else { return old.target == present.target }
+    private func isSame(_ old: FileEntry, _ current: FileEntry) -> Bool {
+        guard old.kind == current.kind else { return false }
+        guard old.kind == .file else { return old.target == current.target }
         // Some file systems report a different file ID on each node.
-        return old.id == present.id
-            || old.version.hasSameSizeAndTime(present.version) && history.writes[old.id] != .maps
-                && !history.used.contains(present.id) && history.pathsBefore[present.id] == nil
+        return old.id == current.id
+            || old.version.hasSameSizeAndTime(current.version) && history.writes[old.id] != .maps
+                && !history.used.contains(current.id) && history.originalPaths[current.id] == nil
     }
 
     // MARK: Who wrote a file
 
     private func isLeftToOtherMember(_ path: MountPath) -> Bool {
-        let files = [history.before[path], now.entries[path]].compactMap { $0?.id }
+        let files = [history.originalEntries[path], now.entries[path]].compactMap { $0?.id }
         return !files.isEmpty
             && files.allSatisfy { id in
                 let isOwn = history.writes[id] != nil || history.owned[id] != nil || history.created.contains(id)
@@ -69,7 +69,7 @@ struct RollbackPlanner {
 
     private func isKnownShared(_ entry: FileEntry) -> Bool {
         history.shared.contains(entry.id) || history.closedSizes[entry.id] ?? entry.size != entry.size
-            || history.ended.map { entry.version.modified > $0 &+ now.clockSlack } ?? false
+            || history.ended.map { entry.version.modified > $0 &+ now.clockTolerance } ?? false
     }
 
     private func mayBeShared(_ entry: FileEntry) -> Bool {
@@ -79,8 +79,8 @@ struct RollbackPlanner {
         if history.isComplete, !history.unwatched.contains(id) { return false }
         let ownership = history.owned[id] ?? []
         let isCreator = ownership.contains(.created) || history.created.contains(id)
-        let suitsSharing = !isCreator || history.appended.contains(id) || now.databases.contains(id)
-        return ownership.contains(.shared) || hasOtherWriters && now.writtenByOtherJobs?.contains(id) ?? suitsSharing
+        let isLikelyShared = !isCreator || history.appended.contains(id) || now.databases.contains(id)
+        return ownership.contains(.shared) || hasOtherWriters && now.writtenByOtherJobs?.contains(id) ?? isLikelyShared
     }
 
     /// How the job has written a file; nil if it has not.
@@ -95,17 +95,17 @@ struct RollbackPlanner {
 
     // MARK: Files
 
-    private mutating func putBack(_ old: FileEntry, at path: MountPath) {
-        if let present = now.entries[path], isSame(old, present) {
-            return putBackContent(old, of: present, at: path)
+    private mutating func restoreFile(_ old: FileEntry, at path: MountPath) {
+        if let current = now.entries[path], isSame(old, current) {
+            return restoreContent(old, of: current, at: path)
         }
         // Another task may have claimed this input by renaming or deleting it.
-        let mayBeTaken = hasOtherWriters && history.owned[old.id] == nil && history.writes[old.id] == nil
-        if let source = newPaths.removeValue(forKey: old.id), let present = now.entries[source] {
+        let mayBeClaimed = hasOtherWriters && history.owned[old.id] == nil && history.writes[old.id] == nil
+        if let source = newPaths.removeValue(forKey: old.id), let current = now.entries[source] {
             let isKnown = history.isUsedByJob(old.id) || history.inputs.contains(old.id)
-            guard isKnown, !mayBeTaken, !mayBeShared(present) else { return markUncertain(path) }
+            guard isKnown, !mayBeClaimed, !mayBeShared(current) else { return markUncertain(path) }
             plan.moves[path] = source
-            return putBackContent(old, of: present, at: path)
+            return restoreContent(old, of: current, at: path)
         }
         if let occupant = now.entries[path], !history.isUsedByJob(occupant.id) {
             if history.isUsedByJob(old.id) || !isForeign(occupant) { markUncertain(path) }
@@ -113,7 +113,7 @@ struct RollbackPlanner {
             markUncertain(path)
         } else if let copy = history.copies[old.version] {
             plan.contents[path] = .recreated(copy)
-            if mayBeTaken { markUncertain(path) }
+            if mayBeClaimed { markUncertain(path) }
             if history.open.contains(old.id), !path.isDatabaseJournal { plan.renumbered.insert(path) }
         } else if history.used.contains(old.id) {
             plan.conflicts.insert(path)
@@ -122,19 +122,19 @@ struct RollbackPlanner {
         }
     }
 
-    private mutating func putBackContent(_ old: FileEntry, of present: FileEntry, at path: MountPath) {
-        let isChanged = !old.version.hasSameSizeAndTime(present.version) || history.writes[old.id] == .maps
+    private mutating func restoreContent(_ old: FileEntry, of current: FileEntry, at path: MountPath) {
+        let isChanged = !old.version.hasSameSizeAndTime(current.version) || history.writes[old.id] == .maps
         guard let access = access(to: old.id) else {
             // truncate(2) causes no open event, so the job may have shrunk the file without a journal record.
-            let mayBeOwn = !history.isComplete || present.size < old.size
+            let mayBeOwn = !history.isComplete || current.size < old.size
             if isChanged, mayBeOwn || history.isUsedByJob(old.id) { markUncertain(path) }
             return
         }
-        if mayBeShared(present) {
+        if mayBeShared(current) {
             if isChanged { markUncertain(path) }
             return
         }
-        if old.mode != present.mode { plan.modes.insert(path) }
+        if old.mode != current.mode { plan.modes.insert(path) }
         if let copy = history.copies[old.version] {
             // Rewrite even a file that looks unchanged, because some file systems store times in whole seconds.
             plan.contents[path] = .rewritten(copy)
@@ -149,15 +149,15 @@ struct RollbackPlanner {
     }
 
     private mutating func removeNewFile(_ entry: FileEntry, at path: MountPath) {
-        let keepsName = history.pathsBefore[entry.id].map { now.entries[$0]?.id == entry.id || plan.moves[$0] != nil }
+        let keepsName = history.originalPaths[entry.id].map { now.entries[$0]?.id == entry.id || plan.moves[$0] != nil }
         let isNewLink = keepsName == true && history.isUsedByJob(entry.id)
         let replacesLostFile =
-            history.before[path]?.kind == .file && plan.moves[path] == nil && plan.contents[path] == nil
+            history.originalEntries[path]?.kind == .file && plan.moves[path] == nil && plan.contents[path] == nil
         // If the job is killed while its open waits, the kernel drops the event and leaves an empty file.
-        let lastMoments: Int64 = 2_000_000_000
+        let killWindowNanoseconds: Int64 = 2_000_000_000
         let isLastOpen =
             entry.size == 0 && !hasOtherWriters && history.isComplete && !now.busy.contains(entry.id)
-            && history.ended.map { entry.version.modified > max(history.began, $0 &- lastMoments) } == true
+            && history.ended.map { entry.version.modified > max(history.began, $0 &- killWindowNanoseconds) } == true
         if history.created.contains(entry.id) || isNewLink || isLastOpen, !mayBeShared(entry), !replacesLostFile {
             plan.removals.insert(path)
         } else if !isForeign(entry) {
@@ -179,21 +179,21 @@ struct RollbackPlanner {
     /// Plans the steps for folders and links, whose creation and deletion cause no events.
     ///
     /// They are attributed to the job if they are in its working folders and nobody else writes there.
-    private mutating func planFoldersAndLinks(_ newEntries: [(key: MountPath, value: FileEntry)], isAlone: Bool) {
-        let work = Set(history.workFolders.flatMap { [$0] + $0.ancestors })
-        let leaving = plan.removals.union(plan.moves.values)
-        let vacated = Set(leaving.flatMap(\.ancestors))
+    private mutating func planFoldersAndLinks(_ newEntries: [(key: MountPath, value: FileEntry)], isOnlyWriter: Bool) {
+        let workFolders = Set(history.workFolders.flatMap { [$0] + $0.ancestors })
+        let vacatedPaths = plan.removals.union(plan.moves.values)
+        let vacatedFolders = Set(vacatedPaths.flatMap(\.ancestors))
         func isOwn(_ path: MountPath) -> Bool {
             let isInNewWorkFolder = ([path] + path.ancestors).contains {
-                history.wasAbsent($0) && (work.contains($0) || vacated.contains($0))
+                history.wasAbsent($0) && (workFolders.contains($0) || vacatedFolders.contains($0))
             }
-            let base = path.ancestors.first { history.before[$0] != nil && now.entries[$0] != nil } ?? .top
-            return isAlone && (isInNewWorkFolder || base == .top || work.contains(base))
+            let base = path.ancestors.first { history.originalEntries[$0] != nil && now.entries[$0] != nil } ?? .top
+            return isOnlyWriter && (isInNewWorkFolder || base == .top || workFolders.contains(base))
         }
         var childCounts: [MountPath?: Int] = [:]
-        for path in now.entries.keys where !leaving.contains(path) { childCounts[path.parent, default: 0] += 1 }
+        for path in now.entries.keys where !vacatedPaths.contains(path) { childCounts[path.parent, default: 0] += 1 }
         for (path, entry) in newEntries.reversed() where childCounts[path, default: 0] == 0 {
-            let isUsed = entry.kind == .folder && (work.contains(path) || vacated.contains(path))
+            let isUsed = entry.kind == .folder && (workFolders.contains(path) || vacatedFolders.contains(path))
             guard isUsed || isOwn(path), !now.unreadable.contains(path) else {
                 markUncertain(path)
                 continue
@@ -201,8 +201,8 @@ struct RollbackPlanner {
             if entry.kind == .folder { plan.newFolders.insert(path) } else { plan.removals.insert(path) }
             childCounts[path.parent, default: 0] -= 1
         }
-        let needed = work.union((Array(plan.moves.keys) + plan.contents.keys).flatMap(\.ancestors))
-        for (path, old) in history.before where old.kind != .file && now.entries[path].map({ isSame(old, $0) }) != true
+        let needed = workFolders.union((Array(plan.moves.keys) + plan.contents.keys).flatMap(\.ancestors))
+        for (path, old) in history.originalEntries where old.kind != .file && now.entries[path].map({ isSame(old, $0) }) != true
         {
             switch old.kind {
             case .folder where needed.contains(path) || isOwn(path):
@@ -214,7 +214,7 @@ struct RollbackPlanner {
         }
     }
 
-    // MARK: What remains
+    // MARK: Changes that cannot be undone
 
     /// Drops steps whose target path stays occupied, repeatedly, because a file that cannot move may block another.
     private mutating func dropBlockedSteps() {
@@ -236,17 +236,17 @@ struct RollbackPlanner {
         }
     }
 
-    private mutating func findBlindSpots() {
+    private mutating func reportUntrackedChanges() {
         if !history.isComplete && !history.coversMount || now.unlistedFolders == nil { markUncertain(.top) }
         plan.uncertainPaths.formUnion(now.unreadable)
         // chmod(2) causes no event, so a user may have changed the mode. Undoing that could expose the file.
-        for (path, old) in history.before where !plan.modes.contains(path) {
-            guard let present = now.entries[plan.moves[path] ?? path], isSame(old, present) else { continue }
-            if present.mode != old.mode { markUncertain(path) }
+        for (path, old) in history.originalEntries where !plan.modes.contains(path) {
+            guard let current = now.entries[plan.moves[path] ?? path], isSame(old, current) else { continue }
+            if current.mode != old.mode { markUncertain(path) }
         }
         // Without an earlier listing, only a folder's time shows that something in it was made, renamed or deleted.
         for (path, modified) in history.lateListings.merging(now.unlistedFolders ?? [:], uniquingKeysWith: max) {
-            if modified > history.began &- now.clockSlack { markUncertain(path) }
+            if modified > history.began &- now.clockTolerance { markUncertain(path) }
         }
     }
 

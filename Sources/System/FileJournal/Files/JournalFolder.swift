@@ -45,9 +45,9 @@ package struct JournalFolder: Sendable, Codable {
     /// Copies the newest segments of a frozen container, and appends an end record to the copy of the last one.
     func exportAll(to prefix: String) throws {
         let newest = Array(ids.reversed())
-        var left = Self.migrationLimit
-        for name in newest.map(\.recordsName) + newest.map(\.dataName) where size(name) <= left {
-            left -= size(name)
+        var remainingBytes = Self.migrationLimit
+        for name in newest.map(\.recordsName) + newest.map(\.dataName) where size(name) <= remainingBytes {
+            remainingBytes -= size(name)
             try copy(name, limit: Self.migrationLimit, to: prefix)
             guard name == newest.first?.recordsName else { continue }
             let end = JournalRecord.end(time: WallClock.now().rawValue)

@@ -38,7 +38,7 @@ struct MountTree: Sendable {
         skippingFiles: Bool = false
     ) throws -> [(path: MountPath, entry: FileEntry)] {
         try asUser {
-            let folder = try reach(path, Self.pathOnly | O_DIRECTORY)
+            let folder = try openBeneath(path, Self.pathOnly | O_DIRECTORY)
             return try folder.names(limit: limit, skippingFiles: skippingFiles).compactMap { name in
                 let child = path.appending(name)
                 if hidden.contains(child) { return nil }
@@ -53,12 +53,12 @@ struct MountTree: Sendable {
     func open(_ path: MountPath, _ flags: Int32 = O_RDONLY, id: FileID? = nil) throws -> OpenFile {
         try asUser {
             // Check the type first, because opening a device or a pipe has side effects.
-            let found = try reach(path, Self.pathOnly)
+            let found = try openBeneath(path, Self.pathOnly)
             let entry = try found.entry()
             guard entry.kind == .file, id ?? entry.id == entry.id else {
                 throw SystemError("open a file", "", code: ESTALE)
             }
-            return try MountTree(top: found).reach(.top, flags)
+            return try MountTree(top: found).openBeneath(.top, flags)
         }
     }
 
@@ -71,10 +71,10 @@ struct MountTree: Sendable {
     }
 
     func subtree(_ path: MountPath) throws -> MountTree {
-        MountTree(top: try asUser { try reach(path, Self.pathOnly | O_DIRECTORY) }, user: user)
+        MountTree(top: try asUser { try openBeneath(path, Self.pathOnly | O_DIRECTORY) }, user: user)
     }
 
-    func createFile(_ path: MountPath) throws -> OpenFile { try asUser { try reach(path, O_RDWR | O_CREAT | O_EXCL) } }
+    func createFile(_ path: MountPath) throws -> OpenFile { try asUser { try openBeneath(path, O_RDWR | O_CREAT | O_EXCL) } }
 
     func createFolder(_ path: MountPath) throws {
         _ = try inParent(of: path) { try checked("make a folder", unsafe mkdirat($0.descriptor, $1, 0o700)) }
@@ -110,7 +110,7 @@ struct MountTree: Sendable {
     /// Sets the mode, but never a file's set-ID bits, which a forged checkpoint could ask for.
     func setMode(of path: MountPath, to mode: UInt32) throws {
         try asUser {
-            let file = try reach(path, Self.pathOnly)
+            let file = try openBeneath(path, Self.pathOnly)
             defer { withExtendedLifetime(file) {} }
             let allowed = try file.entry().kind == .folder ? mode : mode & 0o777
             try checked("change a mode", unsafe chmod("/proc/self/fd/\(file.descriptor)", allowed))
@@ -131,12 +131,12 @@ struct MountTree: Sendable {
     /// Calls `body` with the path's parent folder, and its name as a C string.
     private func inParent<Result>(of path: MountPath, _ body: (OpenFile, [UInt8]) throws -> Result) throws -> Result {
         try asUser {
-            let folder = try path.parent.map { try reach($0, Self.pathOnly | O_DIRECTORY) } ?? top
+            let folder = try path.parent.map { try openBeneath($0, Self.pathOnly | O_DIRECTORY) } ?? top
             return try withExtendedLifetime(folder) { try body(folder, path.name + [0]) }
         }
     }
 
-    private func reach(_ path: MountPath, _ flags: Int32) throws -> OpenFile {
+    private func openBeneath(_ path: MountPath, _ flags: Int32) throws -> OpenFile {
         let name = path.relativeBytes + [0]
         return OpenFile(
             owning: try checked("open a file", unsafe godwit_open_beneath(top.descriptor, name, flags, 0o600))

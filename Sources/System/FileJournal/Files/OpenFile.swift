@@ -46,7 +46,7 @@ final class OpenFile: Sendable {
             user: raw.user,
             group: raw.group,
             target: kind == .link ? Self.linkTarget(name, in: descriptor) ?? [] : [],
-            born: raw.born
+            birthTime: raw.born
         )
     }
 
@@ -96,9 +96,9 @@ final class OpenFile: Sendable {
     func begins(with count: Int64, of other: OpenFile, at offset: Int64) throws -> Bool {
         try stride(from: 0, to: count, by: Int(Self.chunkSize)).allSatisfy { position in
             let length = min(Self.chunkSize, count - position)
-            let own = try read(at: position, count: length)
-            let theirs = try other.read(at: offset + position, count: length)
-            return unsafe own.count == theirs.count && memcmp(own, theirs, own.count) == 0
+            let ownBytes = try read(at: position, count: length)
+            let otherBytes = try other.read(at: offset + position, count: length)
+            return unsafe ownBytes.count == otherBytes.count && memcmp(ownBytes, otherBytes, ownBytes.count) == 0
         }
     }
 

@@ -50,7 +50,7 @@ package struct RollbackResult: Sendable {
 package struct MountRollback: Sendable {
     private let mount: TrackedMount
     private let incarnation: UInt32
-    private var comparison: (history: FileHistory, survey: MountScan)?
+    private var comparison: (history: FileHistory, scanResult: MountScan)?
     private var plan = RollbackPlan()
 
     /// Plans the rollback without changing the mount; `members` are the gang's other jobs, which roll back too.
@@ -60,11 +60,11 @@ package struct MountRollback: Sendable {
         // Always write a segment, so that an attempt that ends before it has a container leaves no gap in the journal.
         if !mount.isExempt { try SegmentWriter(.rollback(of: incarnation), in: mount.journal).flush() }
         if !mount.isExempt, let history = Self.history(in: mount.journal, from: point) {
-            var survey = try mount.tree.survey(for: history)
-            survey.writtenByOtherJobs = otherWriters.writtenFiles(journaledIn: mount.sharedFolder)
-            survey.writtenByMembers = OtherWriters.jobs(members).writtenFiles(journaledIn: mount.sharedFolder) ?? []
-            comparison = (history, survey)
-            plan = RollbackPlanner.plan(history, now: survey, hasOtherWriters: otherWriters != .jobs([]))
+            var scanResult = try mount.tree.scan(for: history)
+            scanResult.writtenByOtherJobs = otherWriters.writtenFiles(journaledIn: mount.sharedFolder)
+            scanResult.writtenByMembers = OtherWriters.jobs(members).writtenFiles(journaledIn: mount.sharedFolder) ?? []
+            comparison = (history, scanResult)
+            plan = RollbackPlanner.plan(history, now: scanResult, hasOtherWriters: otherWriters != .jobs([]))
         } else if Self.mayHaveRun(since: point) {
             plan.uncertainPaths = Set([.top] + mount.tree.filesModified(after: point.time.rawValue))
         }
@@ -74,9 +74,9 @@ package struct MountRollback: Sendable {
     ///
     /// Files that the job uses come first. A trailing slash means everything in that folder.
     package var uncertainPaths: [String] {
-        guard let (history, survey) = comparison else { return names(plan.uncertainPaths) }
+        guard let (history, scanResult) = comparison else { return names(plan.uncertainPaths) }
         let used = plan.uncertainPaths.filter { path in
-            [history.before[path], survey.entries[path]].contains { $0.map { history.isUsedByJob($0.id) } ?? false }
+            [history.originalEntries[path], scanResult.entries[path]].contains { $0.map { history.isUsedByJob($0.id) } ?? false }
         }
         return names(used) + names(plan.uncertainPaths.subtracting(used))
     }
@@ -88,11 +88,11 @@ package struct MountRollback: Sendable {
 
     /// Undoes the job's own changes.
     package func apply() throws -> RollbackResult {
-        guard let (history, survey) = comparison else { return RollbackResult() }
+        guard let (history, scanResult) = comparison else { return RollbackResult() }
         let writer = try SegmentWriter(.rollback(of: incarnation), in: mount.journal)
         for id in plan.shared { writer.add(.shared(id, time: writer.began)) }
-        let aside = RollbackBackup(for: mount, bytes: bytesToSetAside(history, survey))
-        var run = RollbackRun(mount: mount, history: history, survey: survey, plan: plan, writer: writer, aside: aside)
+        let backup = RollbackBackup(for: mount, bytes: backupSize(history, scanResult))
+        var run = RollbackRun(mount: mount, history: history, scanResult: scanResult, plan: plan, writer: writer, backup: backup)
         run.run()
         writer.flush()
         return RollbackResult(
@@ -100,16 +100,16 @@ package struct MountRollback: Sendable {
             failed: names(run.failed),
             failure: run.failure,
             renumbered: names(plan.renumbered.intersection(run.changed)),
-            backupOnNode: aside.isInMount ? nil : aside.place,
-            backupInMount: aside.isInMount ? aside.place : nil
+            backupOnNode: backup.isInMount ? nil : backup.displayPath,
+            backupInMount: backup.isInMount ? backup.displayPath : nil
         )
     }
 
-    private func bytesToSetAside(_ history: FileHistory, _ survey: MountScan) -> Int64 {
-        let removed = plan.removals.map { survey.entries[$0]?.size ?? 0 }
+    private func backupSize(_ history: FileHistory, _ scanResult: MountScan) -> Int64 {
+        let removed = plan.removals.map { scanResult.entries[$0]?.size ?? 0 }
         let replaced = plan.contents.map { path, content in
-            let size = survey.entries[plan.moves[path] ?? path]?.size ?? 0
-            return content == .truncated ? size - (history.before[path]?.size ?? 0) : size
+            let size = scanResult.entries[plan.moves[path] ?? path]?.size ?? 0
+            return content == .truncated ? size - (history.originalEntries[path]?.size ?? 0) : size
         }
         // The sum saturates, because sparse files can have any size.
         return (removed + replaced).reduce(0) { $0 + min(max(0, $1), .max - $0) }
@@ -117,8 +117,8 @@ package struct MountRollback: Sendable {
 
     private func names(_ paths: Set<MountPath>) -> [String] {
         paths.sorted().map { path in
-            let entry = comparison?.survey.entries[path] ?? comparison?.history.before[path]
-            let isUnlisted = comparison?.survey.unlistedFolders?[path] != nil
+            let entry = comparison?.scanResult.entries[path] ?? comparison?.history.originalEntries[path]
+            let isUnlisted = comparison?.scanResult.unlistedFolders?[path] != nil
             let isFolder = entry.map { $0.kind == .folder } ?? (path == .top || isUnlisted)
             return mount.target + path.readable + (isFolder ? "/" : "")
         }

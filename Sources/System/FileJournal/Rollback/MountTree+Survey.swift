@@ -2,54 +2,54 @@ internal import Glibc
 internal import LinuxSystem
 
 extension MountTree {
-    private static let surveyLimit = 500_000
+    private static let scanLimit = 500_000
     private static let searchLimit = 5000
     private static let folderSearchLimit = (folders: 100_000, nanoseconds: Int64(10_000_000_000))
-    private static let networkClockSlack: Int64 = 2_000_000_000
+    private static let networkClockTolerance: Int64 = 2_000_000_000
 
     /// Reads the current state of the paths in a history, including new subfolders of its listed folders.
-    func survey(for history: FileHistory) throws -> MountScan {
+    func scan(for history: FileHistory) throws -> MountScan {
         let isNetwork = isNetwork
-        var survey = MountScan(clockSlack: isNetwork ? Self.networkClockSlack : 0)
+        var scanResult = MountScan(clockTolerance: isNetwork ? Self.networkClockTolerance : 0)
         var queue = history.listed.sorted()[...]
         while let folder = queue.popFirst() {
             do {
-                for (path, entry) in try list(folder, limit: Self.surveyLimit - survey.entries.count) {
-                    survey.entries[path] = entry
-                    let isNew = history.before[path]?.kind != .folder && !history.listed.contains(path)
+                for (path, entry) in try list(folder, limit: Self.scanLimit - scanResult.entries.count) {
+                    scanResult.entries[path] = entry
+                    let isNew = history.originalEntries[path]?.kind != .folder && !history.listed.contains(path)
                     if entry.kind == .folder, isNew { queue.append(path) }
                 }
             } catch let error as SystemError where [ENOENT, ENOTDIR, ELOOP].contains(error.code) {
                 continue
             } catch let error as SystemError where [E2BIG, EACCES, EXDEV].contains(error.code) {
-                survey.unreadable.insert(folder)
+                scanResult.unreadable.insert(folder)
             }
         }
-        for path in history.absent.union(history.before.keys) where survey.entries[path] == nil {
-            do { survey.entries[path] = try entry(path) } catch let error as SystemError where error.code == EACCES {
-                survey.entries[path] = history.before[path]
-                survey.unreadable.insert(path)
+        for path in history.absent.union(history.originalEntries.keys) where scanResult.entries[path] == nil {
+            do { scanResult.entries[path] = try entry(path) } catch let error as SystemError where error.code == EACCES {
+                scanResult.entries[path] = history.originalEntries[path]
+                scanResult.unreadable.insert(path)
             }
         }
-        for (path, entry) in survey.entries where history.writes[entry.id] != nil || history.owned[entry.id] != nil {
+        for (path, entry) in scanResult.entries where history.writes[entry.id] != nil || history.owned[entry.id] != nil {
             guard let file = try? open(path, id: entry.id) else { continue }
-            if !isNetwork, file.hasWriter { survey.busy.insert(entry.id) }
-            if try Self.isDatabase(file, at: path) { survey.databases.insert(entry.id) }
-            guard let old = history.pathsBefore[entry.id].flatMap({ history.before[$0] }), old.size <= entry.size
+            if !isNetwork, file.hasWriter { scanResult.busy.insert(entry.id) }
+            if try Self.isDatabase(file, at: path) { scanResult.databases.insert(entry.id) }
+            guard let old = history.originalPaths[entry.id].flatMap({ history.originalEntries[$0] }), old.size <= entry.size
             else { continue }
-            if try history.samples[old.version] == file.sample(before: old.size) { survey.extended.insert(entry.id) }
+            if try history.samples[old.version] == file.sample(before: old.size) { scanResult.extended.insert(entry.id) }
         }
-        // With an incomplete journal, unlisted folders put the whole mount in doubt anyway.
-        if history.hasRun, history.isComplete { survey.unlistedFolders = try unlistedFolders(of: history, survey) }
-        return survey
+        // With an incomplete journal, unlisted folders make the whole mount uncertain anyway.
+        if history.hasRun, history.isComplete { scanResult.unlistedFolders = try unlistedFolders(of: history, scanResult) }
+        return scanResult
     }
 
     /// The modification times of the folders that a history has not listed; nil if there are too many.
-    private func unlistedFolders(of history: FileHistory, _ survey: MountScan) throws -> [MountPath: Int64]? {
+    private func unlistedFolders(of history: FileHistory, _ scanResult: MountScan) throws -> [MountPath: Int64]? {
         let limit = Self.folderSearchLimit
         let deadline = MonotonicClock.nanoseconds() + limit.nanoseconds
         var times: [MountPath: Int64] = [:]
-        var stack = survey.entries.map { (path: $0, entry: $1) }
+        var stack = scanResult.entries.map { (path: $0, entry: $1) }
         while let (path, entry) = stack.popLast() {
             guard entry.kind == .folder, times[path] == nil, !history.listed.contains(path), !history.wasAbsent(path)
             else { continue }
@@ -70,10 +70,10 @@ extension MountTree {
     func filesModified(after time: Int64) -> [MountPath] {
         var queue: ArraySlice<MountPath> = [.top]
         var found: [MountPath] = []
-        var left = Self.searchLimit
-        while left > 0, let folder = queue.popFirst() {
-            let entries = (try? list(folder, limit: left)) ?? []
-            left -= entries.count + 1
+        var remainingEntries = Self.searchLimit
+        while remainingEntries > 0, let folder = queue.popFirst() {
+            let entries = (try? list(folder, limit: remainingEntries)) ?? []
+            remainingEntries -= entries.count + 1
             queue += entries.filter { $0.entry.kind == .folder }.map(\.path)
             found += entries.filter { $0.entry.kind == .file && $0.entry.version.modified > time }.map(\.path)
         }

@@ -18,7 +18,7 @@ package enum OtherWriters: Equatable, Sendable {
             }
             let records = journals.flatMap { journal in journal.ids.flatMap { journal.read($0).records } }
             guard !records.isEmpty, !records.contains(.gap) else { return nil }
-            for record in records { written.learn(from: record) }
+            for record in records { written.update(from: record) }
         }
         return Set(written.files.keys)
     }

@@ -9,10 +9,10 @@ struct RollbackRun {
 
     let mount: TrackedMount
     let history: FileHistory
-    let survey: MountScan
+    let scanResult: MountScan
     let plan: RollbackPlan
     let writer: SegmentWriter
-    let aside: RollbackBackup
+    let backup: RollbackBackup
     private(set) var changed: Set<MountPath> = []
     private(set) var failed: Set<MountPath> = []
     /// The reason for the first failed step.
@@ -21,36 +21,36 @@ struct RollbackRun {
     private var tree: MountTree { mount.tree }
 
     mutating func run() {
-        each(plan.removals.sorted(), remove)
-        each(plan.missingFolders.sorted(), createFolder)
+        runStep(plan.removals.sorted(), remove)
+        runStep(plan.missingFolders.sorted(), createFolder)
         // Rename in two steps, because files may have swapped names.
-        each(plan.moves.keys.sorted(), beginMove)
-        each(plan.newFolders.sorted(by: >), removeFolder)
-        each(plan.moves.keys.sorted(), finishMove)
-        each(plan.missingLinks.sorted(), createLink)
-        each(plan.modes.sorted(), putBackMode)
-        each(plan.contents.keys.sorted(), putBackContent)
+        runStep(plan.moves.keys.sorted(), beginMove)
+        runStep(plan.newFolders.sorted(by: >), removeFolder)
+        runStep(plan.moves.keys.sorted(), finishMove)
+        runStep(plan.missingLinks.sorted(), createLink)
+        runStep(plan.modes.sorted(), restoreMode)
+        runStep(plan.contents.keys.sorted(), restoreContent)
         // Restore the modes of folders last, because a mode may forbid writing.
-        each(plan.missingFolders.sorted(by: >), putBackMode)
+        runStep(plan.missingFolders.sorted(by: >), restoreMode)
         changed.formUnion(plan.moves.filter { !failed.contains($0.key) }.values)
-        keepSharedFiles()
+        backUpSharedFiles()
     }
 
     /// Backs up files that may have other writers, because the resumed job may overwrite their changes.
-    private func keepSharedFiles() {
-        var left = aside.isInMount ? 0 : min(Self.sharedCopyLimit, storageBudget(in: mount.journal.path))
+    private func backUpSharedFiles() {
+        var remainingBytes = backup.isInMount ? 0 : min(Self.sharedCopyLimit, storageBudget(in: mount.journal.path))
         for path in plan.uncertainPaths.subtracting(changed).sorted() {
-            guard let entry = survey.entries[path], history.isUsedByJob(entry.id), entry.size <= left else { continue }
-            left -= entry.size
+            guard let entry = scanResult.entries[path], history.isUsedByJob(entry.id), entry.size <= remainingBytes else { continue }
+            remainingBytes -= entry.size
             // The job gets a warning about the file even if the backup fails.
-            bestEffort("set a shared file aside", of: mount.journals.job) {
-                try aside.copy(tree.open(path, id: entry.id), at: path, from: 0)
+            bestEffort("back up a shared file", of: mount.journals.job) {
+                try backup.copy(tree.open(path, id: entry.id), at: path, from: 0)
             }
         }
     }
 
     /// Runs a step for each path that has not failed; the step returns whether it changed anything.
-    private mutating func each(_ paths: [MountPath], _ step: (MountPath) throws -> Bool) {
+    private mutating func runStep(_ paths: [MountPath], _ step: (MountPath) throws -> Bool) {
         for path in paths where !failed.contains(path) {
             do {
                 if try step(path) { changed.insert(path) }
@@ -63,8 +63,8 @@ struct RollbackRun {
 
     private func remove(_ path: MountPath) throws -> Bool {
         guard let entry = try tree.entry(path) else { return false }
-        try requireUnchanged(entry, since: survey.entries[path])
-        if entry.kind == .file { try aside.move(path, entry) } else { try tree.remove(path) }
+        try requireUnchanged(entry, since: scanResult.entries[path])
+        if entry.kind == .file { try backup.move(path, entry) } else { try tree.remove(path) }
         return true
     }
 
@@ -79,14 +79,14 @@ struct RollbackRun {
     }
 
     private func createFolder(_ path: MountPath) throws -> Bool {
-        guard let old = history.before[path], try tree.entry(path)?.kind != .folder else { return false }
+        guard let old = history.originalEntries[path], try tree.entry(path)?.kind != .folder else { return false }
         try tree.createFolder(path)
         try tree.setOwner(of: path, like: old)
         return true
     }
 
     private func createLink(_ path: MountPath) throws -> Bool {
-        guard let old = history.before[path] else { return false }
+        guard let old = history.originalEntries[path] else { return false }
         try tree.createLink(path, like: old)
         try tree.setOwner(of: path, like: old)
         return true
@@ -107,14 +107,14 @@ struct RollbackRun {
         return true
     }
 
-    private func putBackMode(_ path: MountPath) throws -> Bool {
-        guard let old = history.before[path] else { return false }
+    private func restoreMode(_ path: MountPath) throws -> Bool {
+        guard let old = history.originalEntries[path] else { return false }
         try tree.setMode(of: path, to: old.mode)
         return true
     }
 
-    private func putBackContent(_ path: MountPath) throws -> Bool {
-        guard let old = history.before[path], let content = plan.contents[path] else { return false }
+    private func restoreContent(_ path: MountPath) throws -> Bool {
+        guard let old = history.originalEntries[path], let content = plan.contents[path] else { return false }
         switch content {
         case .truncated: return try overwrite(path, old, from: nil)
         case .rewritten(let copy): return try overwrite(path, old, from: copy)
@@ -126,21 +126,21 @@ struct RollbackRun {
             try data(of: copy).copy(old.size, from: copy.offset, to: file)
             try tree.finish(file, as: old.version)
             try tree.setOwner(of: path, like: old)
-            return try putBackMode(path)
+            return try restoreMode(path)
         }
     }
 
     /// Restores a file's content in place, because programs such as SQLite reject a changed inode.
     private func overwrite(_ path: MountPath, _ old: FileEntry, from copy: FileHistory.Copy?) throws -> Bool {
-        let reading = try tree.open(path)
-        let present = try reading.entry()
-        let hasOnlyGrown = try copy.map { try reading.begins(with: old.size, of: data(of: $0), at: $0.offset) } ?? true
-        if hasOnlyGrown, present.version.hasSameSizeAndTime(old.version) { return false }
-        try requireUnchanged(present, since: survey.entries[plan.moves[path] ?? path])
-        let file = try tree.open(path, O_RDWR, id: present.id)
-        try aside.copy(file, at: path, from: hasOnlyGrown ? old.size : 0)
-        try recordWrite(path, present.version, hasOnlyGrown ? .extends : .rewrites)
-        try requireUnchanged(file.entry(), since: present)
+        let readOnlyFile = try tree.open(path)
+        let current = try readOnlyFile.entry()
+        let hasOnlyGrown = try copy.map { try readOnlyFile.begins(with: old.size, of: data(of: $0), at: $0.offset) } ?? true
+        if hasOnlyGrown, current.version.hasSameSizeAndTime(old.version) { return false }
+        try requireUnchanged(current, since: scanResult.entries[plan.moves[path] ?? path])
+        let file = try tree.open(path, O_RDWR, id: current.id)
+        try backup.copy(file, at: path, from: hasOnlyGrown ? old.size : 0)
+        try recordWrite(path, current.version, hasOnlyGrown ? .extends : .rewrites)
+        try requireUnchanged(file.entry(), since: current)
         if let copy, !hasOnlyGrown { try data(of: copy).copy(old.size, from: copy.offset, to: file) }
         try tree.finish(file, as: old.version)
         return true
@@ -161,6 +161,6 @@ struct RollbackRun {
     ///
     /// The job is not running, so a change means that the file has another writer.
     private func requireUnchanged(_ entry: FileEntry, since earlier: FileEntry?) throws {
-        guard entry.version == earlier?.version else { throw SystemError("put back a file", "", code: EBUSY) }
+        guard entry.version == earlier?.version else { throw SystemError("restore a file", "", code: EBUSY) }
     }
 }

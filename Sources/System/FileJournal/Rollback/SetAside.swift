@@ -8,7 +8,7 @@ internal import LinuxSystem
 final class RollbackBackup {
     private let mount: TrackedMount
     private let name: String
-    private var made: MountTree?
+    private var backupTree: MountTree?
     private var folders: Set<MountPath> = [.top]
     let isInMount: Bool
 
@@ -18,8 +18,8 @@ final class RollbackBackup {
         isInMount = bytes > storageBudget(in: mount.journal.path)
     }
 
-    /// The folder's path, in the container if `isInMount` and otherwise on the host; nil while nothing is set aside.
-    var place: String? { made == nil ? nil : isInMount ? mount.target + pathInMount.text : sharedPath ?? localPath }
+    /// The folder's path, in the container if `isInMount` and otherwise on the host; nil while the backup is empty.
+    var displayPath: String? { backupTree == nil ? nil : isInMount ? mount.target + pathInMount.text : sharedPath ?? localPath }
 
     var pathInMount: MountPath { MountPath.top.appending(".godwit-set-aside-\(name)".utf8) }
 
@@ -27,7 +27,7 @@ final class RollbackBackup {
     func move(_ path: MountPath, _ entry: FileEntry) throws {
         let file = try mount.tree.open(path, id: entry.id)
         if entry.size > 0 {
-            // A rename fails between file systems, and into a folder that is closed to the job's user.
+            // A rename fails between file systems, and into a folder that the job's user cannot access.
             if (try? mount.tree.move(path, to: path, in: folder(for: path))) != nil { return }
             try copy(file, at: path, from: 0)
         }
@@ -43,21 +43,21 @@ final class RollbackBackup {
         if try offset > 0 || tree.entry(path) != nil {
             target = (path.parent ?? .top).appending(path.name.prefix(200) + ".from-byte-\(offset)".utf8)
         }
-        let kept = try tree.createFile(target)
-        try file.copy(count, from: offset, to: kept)
-        try kept.synchronize()
+        let backupFile = try tree.createFile(target)
+        try file.copy(count, from: offset, to: backupFile)
+        try backupFile.synchronize()
     }
 
-    private var localPath: String { "\(mount.journals.store.setAsideFolder)/\(name)" }
+    private var localPath: String { "\(mount.journals.store.backupFolder)/\(name)" }
     private var sharedPath: String? { mount.sharedFolder.map { "\($0)/set-aside-\(name)" } }
 
     /// Creates a path's parent folders in the backup, and returns the backup's tree.
     private func folder(for path: MountPath) throws -> MountTree {
-        let tree = try made ?? create()
-        made = tree
+        let tree = try backupTree ?? create()
+        backupTree = tree
         for folder in path.ancestors.reversed() where folders.insert(folder).inserted {
             try tree.createFolder(folder)
-            try share(folder, in: tree)
+            try makeWorldWritable(folder, in: tree)
         }
         return tree
     }
@@ -68,12 +68,12 @@ final class RollbackBackup {
             return MountTree(top: try OpenFile(localPath, MountTree.pathOnly))
         }
         try mount.tree.createFolder(pathInMount)
-        try share(pathInMount, in: mount.tree)
+        try makeWorldWritable(pathInMount, in: mount.tree)
         return try mount.tree.subtree(pathInMount)
     }
 
     /// Makes a backup folder in a volume world-writable, so that the jobs of the volume's owner can delete it.
-    private func share(_ folder: MountPath, in tree: MountTree) throws {
+    private func makeWorldWritable(_ folder: MountPath, in tree: MountTree) throws {
         if isInMount, mount.sharedFolder != nil { try tree.setMode(of: folder, to: 0o777) }
     }
 }

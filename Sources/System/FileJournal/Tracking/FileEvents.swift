@@ -18,32 +18,32 @@ final class FileEvents {
 
     private static let groupLimit = (path: "/proc/sys/fs/fanotify/max_user_groups", wanted: 8192)
 
-    private let own: OpenFile
-    private let foreign: OpenFile
+    private let jobGroup: OpenFile
+    private let foreignGroup: OpenFile
     private let user: FileCredentials?
     private var buffer = [godwit_file_event](repeating: godwit_file_event(), count: Int(GODWIT_EVENT_BATCH))
 
     /// Creates both groups, which requires root.
     init(user: FileCredentials?) throws {
         self.user = user
-        own = try Self.makeGroup()
-        foreign = try Self.makeGroup()
+        jobGroup = try Self.makeGroup()
+        foreignGroup = try Self.makeGroup()
     }
 
-    var descriptors: [Int32] { [own.descriptor, foreign.descriptor] }
+    var descriptors: [Int32] { [jobGroup.descriptor, foreignGroup.descriptor] }
 
     /// Starts reporting file accesses through a container's mount.
     func watch(mount: OpenFile, reportsCloses: Bool) throws {
         try user.withCredentials {
-            try checked("watch a mount", godwit_fanotify_ignore_mount(foreign.descriptor, mount.descriptor))
-            try checked("watch a mount", godwit_fanotify_hold_opens(own.descriptor, mount.descriptor, reportsCloses))
+            try checked("watch a mount", godwit_fanotify_ignore_mount(foreignGroup.descriptor, mount.descriptor))
+            try checked("watch a mount", godwit_fanotify_hold_opens(jobGroup.descriptor, mount.descriptor, reportsCloses))
         }
     }
 
     /// Starts or stops reporting writes to a file through this machine's other mounts; returns false on failure.
     @discardableResult
     func setWatched(_ file: OpenFile, _ isWatched: Bool) -> Bool {
-        (try? user.withCredentials { godwit_fanotify_watch_file(foreign.descriptor, file.descriptor, isWatched) }) == 0
+        (try? user.withCredentials { godwit_fanotify_watch_file(foreignGroup.descriptor, file.descriptor, isWatched) }) == 0
     }
 
     /// Handles one batch of a group's events, and lets each open continue afterwards.
@@ -62,7 +62,7 @@ final class FileEvents {
     }
 
     private func event(_ raw: godwit_file_event, of group: Int32) -> Event {
-        if group == foreign.descriptor { return raw.is_write ? .foreignWrite : .foreignClose }
+        if group == foreignGroup.descriptor { return raw.is_write ? .foreignWrite : .foreignClose }
         guard raw.is_open else { return .closed }
         let flags = godwit_pending_open_flags(raw.thread)
         return .opening(flags: flags < 0 ? nil : flags)

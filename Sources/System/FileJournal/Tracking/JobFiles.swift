@@ -20,7 +20,7 @@ struct JobFiles {
     var recentFiles: [(key: FileID, value: File)] { files.sorted { $0.value.order > $1.value.order } }
     var recentFolders: [MountPath] { folders.sorted { $0.value > $1.value }.map(\.key) }
 
-    mutating func learn(from record: JournalRecord) {
+    mutating func update(from record: JournalRecord) {
         order += 1
         switch record {
         case .owned(let path, let id, let ownership):
@@ -37,7 +37,7 @@ struct JobFiles {
     }
 
     /// At a checkpoint, drops deleted and old entries, and clears the `active` flag of the rest.
-    mutating func age(keeping existing: Set<FileID>, folders existingFolders: [MountPath]) {
+    mutating func prune(keeping existing: Set<FileID>, folders existingFolders: [MountPath]) {
         files = Dictionary(
             uniqueKeysWithValues: recentFiles.filter { existing.contains($0.key) }.prefix(Self.limit.files).map {
                 ($0, $1)

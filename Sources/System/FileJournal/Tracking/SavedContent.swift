@@ -1,16 +1,16 @@
 /// Saves the content that files had at the beginning of a segment, each file once.
 struct SavedContent {
     /// The limits on precautionary copies of files that the job might delete or replace: per file, and per segment.
-    private static let precautionLimit = (file: Int64(16) << 20, bytes: Int64(64) << 20, count: 1000)
-    private static let holdLimit = 256
+    private static let eagerCopyLimit = (file: Int64(16) << 20, bytes: Int64(64) << 20, count: 1000)
+    private static let openFileLimit = 256
 
     private let writer: SegmentWriter
     /// Whether files may be kept open; on NFS a deleted open file is renamed, and blocks the removal of its folder.
     private let holdsFiles: Bool
     private var saved: Set<FileID> = []
-    private var precautions = (bytes: Int64(0), count: 0)
+    private var eagerCopies = (bytes: Int64(0), count: 0)
     /// The files that are kept open so that they stay readable after deletion, oldest first.
-    private var held: [(file: OpenFile, version: FileVersion)] = []
+    private var openFiles: [(file: OpenFile, version: FileVersion)] = []
 
     init(_ writer: SegmentWriter, holdsFiles: Bool) {
         self.writer = writer
@@ -18,11 +18,11 @@ struct SavedContent {
     }
 
     /// Whether a checkpoint may make more copies; most of the budget is kept for files that the job opens later.
-    var allowsCheckpointCopies: Bool { precautions.bytes < Self.precautionLimit.file }
+    var allowsCheckpointCopies: Bool { eagerCopies.bytes < Self.eagerCopyLimit.file }
 
     /// Saves a file that the job is about to overwrite.
     mutating func save(_ file: OpenFile, as version: FileVersion) {
-        held.removeAll { $0.version.id == version.id }
+        openFiles.removeAll { $0.version.id == version.id }
         if !saved.contains(version.id), writer.save(file, as: version) { saved.insert(version.id) }
     }
 
@@ -30,21 +30,21 @@ struct SavedContent {
     ///
     /// A hard link would cost less, but gzip and xz refuse a file that has one.
     mutating func protect(_ file: OpenFile, as version: FileVersion, mayCopy: Bool = true) {
-        guard !saved.contains(version.id), !held.contains(where: { $0.version.id == version.id }) else { return }
-        let limit = min(Self.precautionLimit.file, Self.precautionLimit.bytes - precautions.bytes)
-        if precautions.count < Self.precautionLimit.count, writer.save(file, as: version, limit: mayCopy ? limit : 0) {
+        guard !saved.contains(version.id), !openFiles.contains(where: { $0.version.id == version.id }) else { return }
+        let limit = min(Self.eagerCopyLimit.file, Self.eagerCopyLimit.bytes - eagerCopies.bytes)
+        if eagerCopies.count < Self.eagerCopyLimit.count, writer.save(file, as: version, limit: mayCopy ? limit : 0) {
             saved.insert(version.id)
-            precautions.bytes += min(limit, version.size)
-            precautions.count += 1
+            eagerCopies.bytes += min(limit, version.size)
+            eagerCopies.count += 1
         } else if holdsFiles {
-            held.append((file, version))
-            guard held.count > Self.holdLimit else { return }
-            let oldest = held.removeFirst()
+            openFiles.append((file, version))
+            guard openFiles.count > Self.openFileLimit else { return }
+            let oldest = openFiles.removeFirst()
             if oldest.file.isDeleted { save(oldest.file, as: oldest.version) }
         }
     }
 
     mutating func saveDeletedFiles() {
-        for (file, version) in held where file.isDeleted { save(file, as: version) }
+        for (file, version) in openFiles where file.isDeleted { save(file, as: version) }
     }
 }

@@ -60,12 +60,12 @@ final class SegmentRecorder {
     func recordBaseline(_ open: [(path: MountPath, use: UsedFile.Use)]) -> [OpenFile] {
         observe(.top)
         let folders = jobFiles.recentFolders.filter { observe($0)?.kind == .folder }
-        for folder in folders { work(in: folder, isNew: false) }
-        for (path, use) in open where use == .workingDirectory && observe(path) != nil { work(in: path) }
+        for folder in folders { addWorkFolder(folder, isNew: false) }
+        for (path, use) in open where use == .workingDirectory && observe(path) != nil { addWorkFolder(path) }
         scan()
         for entry in seen.values where jobFiles.inputs.contains(entry.id) { add(.input(entry.id)) }
         let own = recordOwnFiles()
-        jobFiles.age(keeping: Set(own.map(\.entry.id)), folders: jobFiles.recentFolders.filter(workFolders.contains))
+        jobFiles.prune(keeping: Set(own.map(\.entry.id)), folders: jobFiles.recentFolders.filter(workFolders.contains))
         var files: [MountPath: OpenFile] = [:]
         for (path, use) in open {
             guard let entry = observe(path) else { continue }
@@ -73,7 +73,7 @@ final class SegmentRecorder {
                 list(path)
             } else if entry.kind == .file {
                 guard let file = files[path] ?? (try? tree.open(path)) else {
-                    noteGap()
+                    recordGap()
                     continue
                 }
                 add(.open(entry.id))
@@ -115,13 +115,13 @@ final class SegmentRecorder {
         var queue = workFolders.sorted()[...]
         var rest: [MountPath] = seen[.top]?.kind == .folder ? [.top] : []
         var visited: Set<MountPath> = []
-        var left = Limit.scan
-        while left > 0, let folder = queue.popFirst() ?? rest.popLast() {
+        var remainingEntries = Limit.scan
+        while remainingEntries > 0, let folder = queue.popFirst() ?? rest.popLast() {
             guard visited.insert(folder).inserted else { continue }
             let count = seen.count
-            list(folder, limit: left)
+            list(folder, limit: remainingEntries)
             // Charge a folder that was too large to list against the budget too.
-            left -= subfolders[folder] == nil ? Limit.scan / 4 : max(1, seen.count - count)
+            remainingEntries -= subfolders[folder] == nil ? Limit.scan / 4 : max(1, seen.count - count)
             queue += subfolders[folder] ?? []
         }
     }
@@ -143,34 +143,34 @@ final class SegmentRecorder {
     /// Handles an open in which the job is blocked; it may have created the file, but has not truncated it yet.
     func opening(_ file: OpenFile, at path: MountPath, flags: Int32?) {
         hasRun = true
-        guard seen.count + created.count < Limit.paths, let entry = examine(file) else { return noteGap() }
+        guard seen.count + created.count < Limit.paths, let entry = metadata(file) else { return recordGap() }
         guard entry.kind == .file else { return list(path) }
         // Without flags, the job was killed during this open, so assume that it may have created the file.
         let flags = flags ?? O_RDONLY | O_CREAT
         if flags & O_CREAT != 0, isNew(entry), created.insert(entry.id).inserted { add(.created(path, entry.id)) }
         let isCreated = created.contains(entry.id)
-        if !isCreated { see(entry, at: path) }
+        if !isCreated { recordEntry(entry, at: path) }
         let access = WriteAccess(flags: flags)
         record(file, entry, at: path, access: access ?? (isCreated && writes[entry.id] == nil ? .extends : nil))
         if access != nil, sessions?.open(entry.version, at: MonotonicClock.nanoseconds()) == true {
-            noteForeignWrite(to: entry.id)
+            recordForeignWrite(to: entry.id)
         }
     }
 
     func closed(_ file: OpenFile) {
-        guard let entry = examine(file) else { return }
+        guard let entry = metadata(file) else { return }
         sessions?.close(entry.version, at: MonotonicClock.nanoseconds())
     }
 
-    func noteForeignWrite(to id: FileID) {
+    func recordForeignWrite(to id: FileID) {
         if jobFiles.files[id] != nil, shared.insert(id).inserted { add(.shared(id, time: WallClock.now().rawValue)) }
     }
 
-    func noteForeignClose(of id: FileID) {
+    func recordForeignClose(of id: FileID) {
         if jobFiles.files[id] != nil, exposed.insert(id).inserted { add(.exposed(id)) }
     }
 
-    func noteGap() { if !exchange(&hasGap, with: true) { add(.gap) } }
+    func recordGap() { if !exchange(&hasGap, with: true) { add(.gap) } }
 
     func saveDeletedFiles() { content.saveDeletedFiles() }
 
@@ -188,13 +188,13 @@ final class SegmentRecorder {
     }
 
     /// Reads a file's metadata; credentials are switched only for a file server, because that is slow.
-    private func examine(_ file: OpenFile) -> FileEntry? {
+    private func metadata(_ file: OpenFile) -> FileEntry? {
         try? sessions == nil ? file.entry() : tree.asUser { try file.entry() }
     }
 
     private func isNew(_ entry: FileEntry) -> Bool {
         guard entry.size == 0, jobFiles.files[entry.id] == nil, firstVersions[entry.id] == nil else { return false }
-        return (entry.born == 0 ? entry.version.modified : entry.born) > WallClock.now().rawValue - Limit.creationAge
+        return (entry.birthTime == 0 ? entry.version.modified : entry.birthTime) > WallClock.now().rawValue - Limit.creationAge
     }
 
     private func record(_ file: OpenFile, _ entry: FileEntry, at path: MountPath, access: WriteAccess?) {
@@ -217,7 +217,7 @@ final class SegmentRecorder {
         }
         writes[id] = access
         add(.writes(path, entry.version, access))
-        if let folder = path.parent { work(in: folder) }
+        if let folder = path.parent { addWorkFolder(folder) }
         // A file that has only grown still begins with its first version.
         guard !created.contains(id), earlier ?? .appends <= .extends, tree.mayRead(entry, at: path) else { return }
         let version = earlier == nil ? entry.version : firstVersions[id] ?? entry.version
@@ -232,8 +232,8 @@ final class SegmentRecorder {
     // MARK: Listings
 
     /// Marks a working folder and lists it with its ancestors, because renames and deletions cause no events.
-    private func work(in folder: MountPath, isNew: Bool = true) {
-        if isNew { jobFiles.learn(from: .worksIn(folder)) }
+    private func addWorkFolder(_ folder: MountPath, isNew: Bool = true) {
+        if isNew { jobFiles.update(from: .worksIn(folder)) }
         guard workFolders.insert(folder).inserted else { return }
         writer.add(.worksIn(folder))
         for path in folder.ancestors.reversed() + [folder] { list(path) }
@@ -246,7 +246,7 @@ final class SegmentRecorder {
             if limit == nil, seen[folder] != nil, oversized.count < Limit.folder { oversized.insert(folder) }
             return
         }
-        for (path, entry) in entries { see(entry, at: path, isListing: true) }
+        for (path, entry) in entries { recordEntry(entry, at: path, isListing: true) }
         subfolders[folder] = entries.filter { $0.entry.kind == .folder }.map(\.path)
         add(.modified(folder, time: (try? tree.entry(folder))?.version.modified ?? .max))
         add(.listed(folder))
@@ -254,13 +254,13 @@ final class SegmentRecorder {
 
     @discardableResult
     private func observe(_ path: MountPath) -> FileEntry? {
-        if seen[path] == nil, let entry = try? tree.entry(path) { see(entry, at: path) }
+        if seen[path] == nil, let entry = try? tree.entry(path) { recordEntry(entry, at: path) }
         return seen[path]
     }
 
-    private func see(_ entry: FileEntry, at path: MountPath, isListing: Bool = false) {
+    private func recordEntry(_ entry: FileEntry, at path: MountPath, isListing: Bool = false) {
         // Skip entries that are newer than the segment: a new folder, or a file whose open is still queued.
-        if hasRun, entry.born > writer.began, entry.kind != .file || isListing && entry.size == 0 { return }
+        if hasRun, entry.birthTime > writer.began, entry.kind != .file || isListing && entry.size == 0 { return }
         if firstVersions[entry.id] == nil { firstVersions[entry.id] = entry.version }
         guard seen[path] == nil else { return }
         seen[path] = entry
@@ -268,7 +268,7 @@ final class SegmentRecorder {
     }
 
     private func add(_ record: JournalRecord) {
-        jobFiles.learn(from: record)
+        jobFiles.update(from: record)
         writer.add(record)
     }
 }

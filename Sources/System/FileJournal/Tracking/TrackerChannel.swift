@@ -81,8 +81,8 @@ package struct TrackerChannel: Sendable {
         try write(Message(number: number, body: request), "request")
         // Opened for reading too, so that the write cannot raise SIGPIPE.
         try OpenFile(path("pipe"), O_RDWR | O_NONBLOCK).append("\n")
-        let end = ContinuousClock.now + timeout
-        while ContinuousClock.now < end {
+        let deadline = ContinuousClock.now + timeout
+        while ContinuousClock.now < deadline {
             if let reply: Message<String> = try? read("reply"), reply.number == number {
                 if reply.body.isEmpty { return }
                 throw TrackerFailure(reason: reply.body)
@@ -103,13 +103,13 @@ package struct TrackerChannel: Sendable {
     /// Executes the pending request in the tracker process.
     ///
     /// If the reply cannot be written, the agent times out.
-    func answer(_ carryOut: (TrackerRequest) throws -> Void) {
+    func serveRequest(_ execute: (TrackerRequest) throws -> Void) {
         var wakeUps = [UInt8](repeating: 0, count: 64)
         _ = unsafe Glibc.read(Self.descriptor, &wakeUps, wakeUps.count)
         guard let request: Message<TrackerRequest> = try? read("request") else { return }
         try? FileSystem.removeAll(path("request"))
         var failure = ""
-        do { try carryOut(request.body) } catch { failure = "\(error)" }
+        do { try execute(request.body) } catch { failure = "\(error)" }
         try? write(Message(number: request.number, body: failure), "reply")
     }
 

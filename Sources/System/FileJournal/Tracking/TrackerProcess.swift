@@ -62,7 +62,7 @@ package final class TrackerProcess {
             var tracked = Mount(settings: mount, tree: tree, prefix: Array(mount.target.utf8))
             if settings.attempt == nil {
                 for id in mount.journal.ids {
-                    for record in mount.journal.read(id).records { tracked.inherited.learn(from: record) }
+                    for record in mount.journal.read(id).records { tracked.inherited.update(from: record) }
                 }
             }
             mounts.append(tracked)
@@ -77,11 +77,11 @@ package final class TrackerProcess {
         var lastTick = MonotonicClock.nanoseconds()
         while true {
             let descriptors = [TrackerChannel.descriptor, container?.descriptor ?? -1] + (events?.descriptors ?? [])
-            var waits = descriptors.map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
-            _ = unsafe poll(&waits, nfds_t(waits.count), Self.tickMilliseconds)
-            for wait in waits[2...] where wait.revents != 0 { events?.read(from: wait.fd, handle) }
-            if waits[1].revents != 0 { break }
-            if waits[0].revents != 0 { channel.answer(carryOut) }
+            var pollDescriptors = descriptors.map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
+            _ = unsafe poll(&pollDescriptors, nfds_t(pollDescriptors.count), Self.tickMilliseconds)
+            for wait in pollDescriptors[2...] where wait.revents != 0 { events?.read(from: wait.fd, handle) }
+            if pollDescriptors[1].revents != 0 { break }
+            if pollDescriptors[0].revents != 0 { channel.serveRequest(execute) }
             guard MonotonicClock.nanoseconds() - lastTick > Int64(Self.tickMilliseconds) * 1_000_000 else { continue }
             lastTick = MonotonicClock.nanoseconds()
             guard channel.exists else { return }
@@ -94,24 +94,24 @@ package final class TrackerProcess {
 
     private func handle(_ event: FileEvents.Event, _ file: OpenFile?) {
         defer { for mount in mounts { mount.recorder?.writer.flush() } }
-        guard let file else { return noteGap() }
+        guard let file else { return recordGap() }
         switch event {
         case .opening(let flags):
-            guard let (index, path) = file.path.flatMap(locate) else { return noteGap() }
+            guard let (index, path) = file.path.flatMap(locate) else { return recordGap() }
             mounts[index].recorder?.opening(file, at: path, flags: flags)
         case .closed:
             if let (index, _) = file.path.flatMap(locate) { mounts[index].recorder?.closed(file) }
         case .foreignWrite:
-            guard let id = try? file.entry().id else { return noteGap() }
-            for recorder in recorders { recorder.noteForeignWrite(to: id) }
+            guard let id = try? file.entry().id else { return recordGap() }
+            for recorder in recorders { recorder.recordForeignWrite(to: id) }
             events?.setWatched(file, false)
         case .foreignClose:
-            guard let id = try? file.entry().id else { return noteGap() }
-            for recorder in recorders { recorder.noteForeignClose(of: id) }
+            guard let id = try? file.entry().id else { return recordGap() }
+            for recorder in recorders { recorder.recordForeignClose(of: id) }
         }
     }
 
-    private func noteGap() { for recorder in recorders { recorder.noteGap() } }
+    private func recordGap() { for recorder in recorders { recorder.recordGap() } }
 
     private func drainEvents() {
         guard let events else { return }
@@ -122,11 +122,11 @@ package final class TrackerProcess {
 
     /// The innermost mount that holds a path of the container, and the path within it.
     private func locate(_ path: [UInt8]) -> (index: Int, path: MountPath)? {
-        let holders = mounts.indices.filter {
+        let enclosingMounts = mounts.indices.filter {
             let prefix = mounts[$0].prefix
             return path.starts(with: prefix) && (path.count == prefix.count || path[prefix.count] == UInt8(ascii: "/"))
         }
-        guard let index = holders.max(by: { mounts[$0].prefix.count < mounts[$1].prefix.count }) else { return nil }
+        guard let index = enclosingMounts.max(by: { mounts[$0].prefix.count < mounts[$1].prefix.count }) else { return nil }
         let inner = MountPath(path[mounts[index].prefix.count...])
         let hidden = mounts[index].tree.hidden
         return hidden.isEmpty || hidden.isDisjoint(with: [inner] + inner.ancestors) ? (index, inner) : nil
@@ -134,7 +134,7 @@ package final class TrackerProcess {
 
     // MARK: Requests
 
-    private func carryOut(_ request: TrackerRequest) throws {
+    private func execute(_ request: TrackerRequest) throws {
         drainEvents()
         switch request {
         case .attach(let process): try attach(to: process)
@@ -168,10 +168,10 @@ package final class TrackerProcess {
     private func watch(_ index: Int, in process: Int32) throws -> Bool {
         let mount = mounts[index]
         let descriptor = unsafe godwit_open_in_root(process, mount.settings.target)
-        let inside = OpenFile(owning: try checked("find a mount", descriptor))
-        guard try inside.entry().id == mount.tree.top.entry().id, let path = inside.path else { return false }
+        let containerMount = OpenFile(owning: try checked("find a mount", descriptor))
+        guard try containerMount.entry().id == mount.tree.top.entry().id, let path = containerMount.path else { return false }
         mounts[index].prefix = path
-        try events?.watch(mount: inside, reportsCloses: mount.tree.isNetwork)
+        try events?.watch(mount: containerMount, reportsCloses: mount.tree.isNetwork)
         // The fanotify mark does not cover submounts.
         let lines = try FileSystem.read("/proc/\(process)/mountinfo", limit: 64 << 20)
         let hasSubmounts = try MountEntry.parse(lines.span).contains {
@@ -214,7 +214,7 @@ package final class TrackerProcess {
             jobFiles: jobFiles,
             after: mount.recorder
         )
-        if !mount.isWatched { recorder.noteGap() }
+        if !mount.isWatched { recorder.recordGap() }
         mounts[index].recorder = recorder
         mounts[index].inherited = JobFiles()
         return recorder

@@ -34,10 +34,10 @@ package final class CUDAHelper: CUDADriver {
 
     /// Starts a helper, with a socket as its standard input.
     package init(_ command: ProgramCommand = CUDAHelper.command()) throws {
-        let ends = try OwnedDescriptor.streamPair()
-        let socket = try ends.writing.duplicate()
-        let pid = try ProcessRunner.spawn(command, standardInput: ends.reading.rawValue)
-        _ = consume ends
+        let socketPair = try OwnedDescriptor.streamPair()
+        let socket = try socketPair.writing.duplicate()
+        let pid = try ProcessRunner.spawn(command, standardInput: socketPair.reading.rawValue)
+        _ = consume socketPair
         self.socket = socket
         process = ProcessIdentity(of: pid) ?? ProcessIdentity(pid: pid, startTicks: 0, boot: "")
         Task(name: "cuda.helper.reap") { await onThread { _ = try? ProcessControl.waitForChild(pid) } }
@@ -47,7 +47,7 @@ package final class CUDAHelper: CUDADriver {
     package func call(_ request: CUDARequest, within timeout: Duration) async throws -> CUDAProcessState? {
         try Task.checkCancellation()
         let call = Call(request: request, seconds: UInt32(clamping: timeout.components.seconds + 2))
-        let began = ContinuousClock.now
+        let startTime = ContinuousClock.now
         let reply: Reply? = await withTaskCancellationHandler {
             await onThread { [self] in
                 Self.send(call, to: socket.rawValue)
@@ -63,7 +63,7 @@ package final class CUDAHelper: CUDADriver {
         try Task.checkCancellation()
         close()
         if let child = try? Pidfd(of: process) { try? child.signal(SIGKILL) }
-        guard began + timeout <= .now else { throw CUDAError("the helper process ended during \(request.name)") }
+        guard startTime + timeout <= .now else { throw CUDAError("the helper process ended during \(request.name)") }
         throw CUDAError("\(request.name) did not return within \(timeout.text)")
     }
 
@@ -80,14 +80,14 @@ package final class CUDAHelper: CUDADriver {
     /// Answers requests on standard input until that is closed.
     package static func serve() {
         ProcessControl.nameThread("godwit-cuda")
-        var opened: CUDALibrary?
+        var cachedLibrary: CUDALibrary?
         var kernel: CUDATestKernel?
         while let call: Call = receive(from: 0, within: nil) {
             alarm(call.seconds)
             var reply = Reply()
             do {
-                let library = try opened ?? CUDALibrary()
-                opened = library
+                let library = try cachedLibrary ?? CUDALibrary()
+                cachedLibrary = library
                 switch call.request {
                 case .initialize: break
                 case .inspect(let process): reply.state = try library.state(of: process)
@@ -121,8 +121,8 @@ package final class CUDAHelper: CUDADriver {
         var line = [UInt8]()
         var buffer = [UInt8](repeating: 0, count: 4096)
         while line.last != UInt8(ascii: "\n"), line.count < 1 << 16 {
-            var query = pollfd(fd: socket, events: Int16(POLLIN), revents: 0)
-            let ready = unsafe poll(&query, 1, milliseconds)
+            var pollDescriptor = pollfd(fd: socket, events: Int16(POLLIN), revents: 0)
+            let ready = unsafe poll(&pollDescriptor, 1, milliseconds)
             if ready < 0, errno == EINTR { continue }
             guard ready > 0, case let count = unsafe read(socket, &buffer, buffer.count), count > 0 else { return nil }
             line += buffer.prefix(count)

@@ -25,8 +25,8 @@ internal import Glibc
         let find: godwit_cuCheckpointProcessGetRestoreThreadId =
             unsafe try symbol("cuCheckpointProcessGetRestoreThreadId")
         guard unsafe find(process, &thread) == 0 else { return nil }
-        unsafe try call("cuCheckpointProcessGetState") { (ask: godwit_cuCheckpointProcessGetState) in
-            unsafe ask(process, &state)
+        unsafe try call("cuCheckpointProcessGetState") { (query: godwit_cuCheckpointProcessGetState) in
+            unsafe query(process, &state)
         }
         switch Int(state) {
         case Int(GODWIT_CUDA_RUNNING): return .running

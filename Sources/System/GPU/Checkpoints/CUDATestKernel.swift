@@ -101,8 +101,8 @@ internal import CCUDA
             do {
                 unsafe try library.call("cuDeviceGet") { (open: godwit_cuDeviceGet) in unsafe open(&device, ordinal) }
             } catch { break }
-            unsafe try library.call("cuDeviceGetUuid_v2") { (ask: godwit_cuDeviceGetUuid_v2) in
-                unsafe ask(&found, device)
+            unsafe try library.call("cuDeviceGetUuid_v2") { (query: godwit_cuDeviceGetUuid_v2) in
+                unsafe query(&found, device)
             }
             if unsafe unsafeBitCast(found, to: UInt128.self) == wanted { return device }
         }

@@ -39,12 +39,12 @@ package struct GPUSnapshot: Sendable, Codable {
                 "the job needs NVIDIA's driver \(self.driver ?? "unknown"), and the node has \(driver ?? "none")"
             )
         }
-        var others: [DeviceSample] = samples.filter { sample in !devices.contains { $0.uuid == sample.uuid } }
+        var unmatchedDevices: [DeviceSample] = samples.filter { sample in !devices.contains { $0.uuid == sample.uuid } }
         var mapping: [String: String] = [:]
         for device in devices {
             var found: DeviceSample? = samples.first { $0.uuid == device.uuid }
-            if found == nil, let index = others.firstIndex(where: { $0.name == device.model }) {
-                found = others.remove(at: index)
+            if found == nil, let index = unmatchedDevices.firstIndex(where: { $0.name == device.model }) {
+                found = unmatchedDevices.remove(at: index)
             }
             guard let target = found else {
                 throw CUDAError("the job needs a GPU of the model \(device.model), and was given none")
@@ -67,7 +67,7 @@ extension DeviceSample {
     ///
     /// If the driver reports no amount for one of them, all used memory is counted.
     fileprivate func memory(heldBy ids: [Int32]) -> ByteCount {
-        let own: [ByteCount] = processes.filter { ids.contains($0.id) }.map { $0.memory ?? memoryUsed }
-        return min(memoryUsed, own.reduce(ByteCount.zero, +))
+        let amounts: [ByteCount] = processes.filter { ids.contains($0.id) }.map { $0.memory ?? memoryUsed }
+        return min(memoryUsed, amounts.reduce(ByteCount.zero, +))
     }
 }

@@ -10,7 +10,7 @@ extension AWSKey {
         guard let key = AWSKey(variables: values) else {
             let message =
                 if ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].allSatisfy({ values[$0]?.isEmpty == false }) {
-                    "the access key's id in \(source) has spaces or the like; copy it again"
+                    "the access key's id in \(source) has spaces or other invalid characters; copy it again"
                 } else if case .file = source {
                     "\(source) needs aws_access_key_id and aws_secret_access_key under [\(printable(profile))]"
                 } else {
@@ -24,12 +24,12 @@ extension AWSKey {
     /// Reads a profile's values, with upper-case keys to match the names of the environment variables.
     private static func section(_ profile: String, of lines: [String]) -> [String: String] {
         var values: [String: String] = [:]
-        var isInside = false
+        var isInSection = false
         for line in lines {
             if line.hasPrefix("[") {
-                isInside = [profile, "profile \(profile)"].contains(trimmed(line.dropFirst().prefix { $0 != "]" }))
-            } else if isInside, let sign = line.firstIndex(of: "=") {
-                values[trimmed(line[..<sign]).uppercased()] = trimmed(line[sign...].dropFirst())
+                isInSection = [profile, "profile \(profile)"].contains(trimmed(line.dropFirst().prefix { $0 != "]" }))
+            } else if isInSection, let equalsSign = line.firstIndex(of: "=") {
+                values[trimmed(line[..<equalsSign]).uppercased()] = trimmed(line[equalsSign...].dropFirst())
             }
         }
         return values

@@ -12,20 +12,20 @@ struct ClassOptions {
         let remedy =
             closestText(to: unknown, among: known).map { "did you mean '\($0)'?" }
             ?? "known options: \(known.joined(separator: ", "))"
-        throw refusal("unknown option '\(printable(unknown))'; \(remedy)")
+        throw configurationError("unknown option '\(printable(unknown))'; \(remedy)")
     }
 
     subscript(name: String) -> String? { launch.options[name].flatMap { $0.isEmpty ? nil : $0 } }
 
     func required(_ name: String, example: String) throws(ProviderError) -> String {
-        guard let value = self[name] else { throw refusal("the option '\(name)' is missing; write \(example)") }
+        guard let value = self[name] else { throw configurationError("the option '\(name)' is missing; write \(example)") }
         return value
     }
 
     func flag(_ name: String) throws(ProviderError) -> Bool {
         let text = self[name] ?? "false"
         guard let value = Bool(text.lowercased()) else {
-            throw refusal("the option '\(name)' is '\(printable(text))'; write true or false")
+            throw configurationError("the option '\(name)' is '\(printable(text))'; write true or false")
         }
         return value
     }
@@ -43,11 +43,11 @@ struct ClassOptions {
     ) throws(ProviderError) -> (encoded: String, secrets: [String]) {
         let text = CloudInit.text(name: name, launch, noticeAddress: noticeAddress)
         guard text.utf8.count <= limitBytes else {
-            throw refusal("its user data has \(text.utf8.count) bytes, and this cloud takes \(limitBytes)")
+            throw configurationError("its user data has \(text.utf8.count) bytes, and this cloud allows at most \(limitBytes)")
         }
         let encoded = Data(text.utf8).base64EncodedString()
         return (encoded, [text, encoded])
     }
 
-    func refusal(_ words: String) -> ProviderError { ProviderError(.refused, "class \(launch.className): \(words)") }
+    func configurationError(_ message: String) -> ProviderError { ProviderError(.refused, "class \(launch.className): \(message)") }
 }

@@ -24,16 +24,16 @@ package enum CredentialSource: Sendable, CustomStringConvertible, CustomReflecta
             // Non-blocking, in case it is a pipe. The checks use the descriptor, so they apply to the file that is
             // read.
             let file = try OwnedDescriptor(opening: path, O_RDONLY | O_NONBLOCK)
-            guard unsafe fstat(file.rawValue, &status) == 0 else { throw SystemError.last("look at", path) }
+            guard unsafe fstat(file.rawValue, &status) == 0 else { throw SystemError.last("stat", path) }
             if status.st_mode & S_IFMT == S_IFREG { bytes = try file.read(upTo: limit) }
         } catch {
             throw ProviderError(.refused, "cannot read credentials from \(path): \(SystemError.text(of: error.code))")
         }
         guard status.st_mode & S_IFMT == S_IFREG, bytes.count < limit else {
-            throw ProviderError(.refused, "\(path) is no plain file below 64 KiB; name the file with the credentials")
+            throw ProviderError(.refused, "\(path) is not a regular file smaller than 64 KiB; name the file with the credentials")
         }
         guard status.st_mode & 0o066 == 0 else {
-            throw ProviderError(.refused, "others than its owner can read or change \(path); run chmod 600 on it")
+            throw ProviderError(.refused, "other users can read or change \(path); run chmod 600 on it")
         }
         return String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isNewline).map { trimmed($0) }
     }

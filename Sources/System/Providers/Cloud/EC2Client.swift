@@ -28,17 +28,17 @@ struct EC2Client: Sendable {
             var attempt = 0
             while true {
                 let key = try AWSKey(from: configuration.credentials, profile: configuration.profile)
-                let answer = try await http.call(request(action, parameters, key))
-                let root = XMLElement.parse(answer.body)
-                if answer.isSuccess, let root, root.name == "\(action)Response" { return root }
+                let response = try await http.call(request(action, parameters, key))
+                let root = XMLElement.parse(response.body)
+                if response.isSuccess, let root, root.name == "\(action)Response" { return root }
                 let code = root?.descendant("Code")?.text ?? ""
-                let isPassing = Self.passing.contains(code) || answer.status == 429
-                guard isPassing, try await configuration.timeouts.pause(after: attempt) else {
+                let isTransient = Self.transientCodes.contains(code) || response.status == 429
+                guard isTransient, try await configuration.timeouts.pause(after: attempt) else {
                     let message = root?.descendant("Message")?.text ?? ""
-                    let detail = code.isEmpty ? "status \(answer.status), no answer of EC2" : "\(code): \(message)"
-                    let (kind, remedy) = Self.meaning(of: code, status: answer.status)
-                    let shown = printable(detail, hiding: secrets + [key.id, key.secret, key.sessionToken ?? ""])
-                    failure = Failure(code: code, error: ProviderError(kind, "EC2 \(action): \(shown); \(remedy)"))
+                    let detail = code.isEmpty ? "status \(response.status), not an EC2 response" : "\(code): \(message)"
+                    let (kind, remedy) = Self.classify(code, status: response.status)
+                    let redactedDetail = printable(detail, hiding: secrets + [key.id, key.secret, key.sessionToken ?? ""])
+                    failure = Failure(code: code, error: ProviderError(kind, "EC2 \(action): \(redactedDetail); \(remedy)"))
                     break
                 }
                 attempt += 1
@@ -67,15 +67,15 @@ struct EC2Client: Sendable {
     }
 
     static let notFound = "InvalidInstanceID.NotFound"
-    private static let passing = [
+    private static let transientCodes = [
         "RequestLimitExceeded", "RequestResourceCountExceeded", "Throttling", "ThrottlingException", notFound,
     ]
 
-    private static func meaning(of code: String, status: Int) -> (ProviderError.Kind, remedy: String) {
+    private static func classify(_ code: String, status: Int) -> (ProviderError.Kind, remedy: String) {
         switch code {
         case notFound, "IncorrectInstanceState", "IncorrectState", "IncorrectSpotRequestState", "ConcurrentTagAccess":
             (.uncertain, "the request will be retried")
-        case _ where passing.contains(code) || status == 429:
+        case _ where transientCodes.contains(code) || status == 429:
             (.uncertain, "the request will be retried; if this persists, ask AWS for a higher rate of requests")
         // Capacity errors have status 500, but are definite refusals.
         case _ where code.hasPrefix("Insufficient") && code.hasSuffix("Capacity"), "UnfulfillableCapacity":

@@ -25,11 +25,11 @@ struct EC2Instance {
         reason = item["stateReason"]["message"].text
     }
 
-    var isEnding: Bool { state == "shutting-down" || state == "terminated" }
+    var isTerminating: Bool { state == "shutting-down" || state == "terminated" }
 
     /// The reason why a requested start failed; nil if the instance runs or may still start.
     var startFailure: String? {
-        if isEnding { return "EC2 terminated it" + (reason.isEmpty ? "" : ": \(printable(reason))") }
+        if isTerminating { return "EC2 terminated it" + (reason.isEmpty ? "" : ": \(printable(reason))") }
         // Right after StartInstances, EC2 may still report the last stop, such as Client.UserInitiatedShutdown.
         let code = reason.prefix { $0 != ":" }
         guard condition != .running, !code.isEmpty, !code.contains("Initiated"), !code.contains("Scheduled") else {
@@ -79,14 +79,14 @@ struct RunInstancesRequest {
             parameters["InstanceMarketOptions.SpotOptions.SpotInstanceType"] = "one-time"
         }
         if let price = options["spotPrice"] {
-            guard isSpot else { throw options.refusal("the option 'spotPrice' needs spot: true") }
+            guard isSpot else { throw options.configurationError("the option 'spotPrice' needs spot: true") }
             guard price.allSatisfy("0123456789.".contains), let number = decimalNumber(price), number > 0 else {
-                throw options.refusal("the option 'spotPrice' is '\(printable(price))'; write dollars an hour: 0.05")
+                throw options.configurationError("the option 'spotPrice' is '\(printable(price))'; write dollars per hour, such as 0.05")
             }
             parameters["InstanceMarketOptions.SpotOptions.MaxPrice"] = price
         }
         if try options.flag("hibernate") {
-            guard !isSpot else { throw options.refusal("spot machines cannot be suspended; leave out 'hibernate'") }
+            guard !isSpot else { throw options.configurationError("spot machines cannot be suspended; leave out 'hibernate'") }
             parameters["HibernationOptions.Configured"] = "true"
         }
         let tags = [
@@ -109,7 +109,7 @@ struct RunInstancesRequest {
 
     /// The idempotency token, which must be the same on every agent and release.
     ///
-    /// Owner and name are hashed (FNV-1a) to fit EC2's limit of 64 characters.
+    /// The cluster ID and name are hashed (FNV-1a) to fit EC2's limit of 64 characters.
     private static func clientToken(of machine: MachineIdentity) -> String {
         "godwit-\(machine.token)-\(String(stableHash("\(machine.clusterID)/\(machine.name)"), radix: 16))"
     }

@@ -12,30 +12,30 @@ package struct EC2Provider: Provider {
     ]
 
     private let client: EC2Client
-    private let recent: RecentStarts
+    private let recentStarts: RecentStarts
 
     package init(_ configuration: Configuration, http: any HTTPClient = CurlClient.shared) {
         client = EC2Client(configuration: configuration, http: http)
-        recent = RecentStarts(configuration.timeouts)
+        recentStarts = RecentStarts(configuration.timeouts)
     }
 
     package func start(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
         // Look for the instance before validating the options, which may have changed since an earlier call created it.
         let found = try await findExisting(machine)
-        if let instance = found.first(where: { !$0.isEnding }) {
-            do { return try await wake(instance) } catch { throw launch.isWaking ? error : error.asUncertain }
+        if let instance = found.first(where: { !$0.isTerminating }) {
+            do { return try await resume(instance) } catch { throw launch.isWaking ? error : error.asUncertain }
         }
-        if let instance = found.first { throw ended(machine, instance) }
+        if let instance = found.first { throw terminatedError(machine, instance) }
         guard !launch.isWaking else {
-            try recent.requireNotPending(machine)
-            throw ProviderError(.refused, "machine \(machine.name) is not there to be woken")
+            try recentStarts.requireNotPending(machine)
+            throw ProviderError(.refused, "machine \(machine.name) cannot be resumed because it does not exist")
         }
-        do { try await create(machine, launch) } catch { throw recent.qualify(error, of: machine) }
+        do { try await create(machine, launch) } catch { throw recentStarts.uncertainIfPending(error, of: machine) }
     }
 
     package func suspend(_ machine: MachineIdentity) async throws(ProviderError) {
         let found = try await instances(of: machine)
-        if found.isEmpty { try recent.requireNotPending(machine) }
+        if found.isEmpty { try recentStarts.requireNotPending(machine) }
         for instance in found where instance.condition == .running {
             let parameters = ["InstanceId.1": instance.id]
             do throws(EC2Client.Failure) {
@@ -49,14 +49,14 @@ package struct EC2Provider: Provider {
 
     package func destroy(_ machine: MachineIdentity) async throws(ProviderError) {
         let found = try await instances(of: machine)
-        var ids = found.filter { !$0.isEnding }.map(\.id)
+        var ids = found.filter { !$0.isTerminating }.map(\.id)
         if found.isEmpty {
-            if let id = recent[machine]?.id { ids = [id] } else { try recent.requireNotPending(machine) }
+            if let id = recentStarts[machine]?.id { ids = [id] } else { try recentStarts.requireNotPending(machine) }
         }
         for id in ids {
             do { _ = try await client.call("TerminateInstances", ["InstanceId.1": id]) } catch { throw error.error }
         }
-        recent.forget(machine)
+        recentStarts.forget(machine)
     }
 
     package func list(of clusterID: String) async throws(ProviderError) -> [FoundMachine] {
@@ -64,8 +64,8 @@ package struct EC2Provider: Provider {
         let found = try await describe([("tag:\(EC2Instance.clusterTag)", [clusterID]), ("instance-state-name", states)])
             .filter { $0.identity.clusterID == clusterID && !$0.identity.name.isEmpty && !$0.identity.token.isEmpty }
         var seen: Set<MachineIdentity> = []
-        // Of two instances with one mark, the one that is not terminating is preferred.
-        return (found.filter { !$0.isEnding } + found.filter(\.isEnding)).compactMap { instance in
+        // Of two instances with the same identity, the one that is not terminating is preferred.
+        return (found.filter { !$0.isTerminating } + found.filter(\.isTerminating)).compactMap { instance in
             guard let condition = instance.condition, seen.insert(instance.identity).inserted else { return nil }
             return FoundMachine(instance.identity, condition)
         }
@@ -82,34 +82,34 @@ package struct EC2Provider: Provider {
     }
 
     private func create(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
-        let order = try RunInstancesRequest(machine, launch, noticeAddress: client.configuration.noticeAddress)
-        let answer: XMLElement
-        do { answer = try await client.call("RunInstances", order.parameters, hiding: order.secrets) } catch {
+        let request = try RunInstancesRequest(machine, launch, noticeAddress: client.configuration.noticeAddress)
+        let response: XMLElement
+        do { response = try await client.call("RunInstances", request.parameters, hiding: request.secrets) } catch {
             // An earlier request, with a different certificate in its user data, has already created the instance.
-            guard error.code != "IdempotentParameterMismatch" else { return recent.note(machine) }
+            guard error.code != "IdempotentParameterMismatch" else { return recentStarts.record(machine) }
             guard error.error.kind == .refused else {
-                recent.note(machine)
+                recentStarts.record(machine)
                 throw error.error
             }
             // Another agent may have created this same instance, and so used up the quota.
-            if try await findExisting(machine).contains(where: { !$0.isEnding }) { return }
+            if try await findExisting(machine).contains(where: { !$0.isTerminating }) { return }
             throw error.error
         }
-        let instance = answer["instancesSet"].children.first.map(EC2Instance.init)
-        if let instance, instance.isEnding { throw ended(machine, instance) }
-        recent.note(machine, id: instance?.id)
+        let instance = response["instancesSet"].children.first.map(EC2Instance.init)
+        if let instance, instance.isTerminating { throw terminatedError(machine, instance) }
+        recentStarts.record(machine, id: instance?.id)
     }
 
-    private func ended(_ machine: MachineIdentity, _ instance: EC2Instance) -> ProviderError {
-        recent.forget(machine)
+    private func terminatedError(_ machine: MachineIdentity, _ instance: EC2Instance) -> ProviderError {
+        recentStarts.forget(machine)
         let reason = instance.reason.isEmpty ? "" : ": \(printable(instance.reason))"
         return ProviderError(.refused, "machine \(machine.name) was terminated\(reason)")
     }
 
-    private func wake(_ instance: EC2Instance) async throws(ProviderError) {
+    private func resume(_ instance: EC2Instance) async throws(ProviderError) {
         guard instance.condition != .running else { return }
         guard instance.condition == .suspended else {
-            throw ProviderError(.uncertain, "machine \(instance.identity.name) is still stopping; it is woken later")
+            throw ProviderError(.uncertain, "machine \(instance.identity.name) is still stopping; it will be resumed later")
         }
         do { _ = try await client.call("StartInstances", ["InstanceId.1": instance.id]) } catch { throw error.error }
     }

@@ -6,15 +6,15 @@ internal import Synchronization
 final class NovaClient: Sendable {
     /// A response with any status code.
     struct Reply {
-        let answer: HTTPResponse
+        let response: HTTPResponse
         /// The request's name for error messages, such as `Nova POST /servers`.
         let subject: String
         let secrets: [String]
 
         func value<Value: Decodable>(_ type: Value.Type) throws(ProviderError) -> Value {
-            guard answer.isSuccess else { throw error }
-            guard let value = try? JSONDecoder().decode(type, from: Data(answer.body)) else {
-                throw ProviderError(.uncertain, "\(subject): the answer is not OpenStack's; check the address")
+            guard response.isSuccess else { throw error }
+            guard let value = try? JSONDecoder().decode(type, from: Data(response.body)) else {
+                throw ProviderError(.uncertain, "\(subject): the response is not from OpenStack; check the address")
             }
             return value
         }
@@ -22,10 +22,10 @@ final class NovaClient: Sendable {
         /// The error for an unsuccessful response.
         var error: ProviderError {
             struct Fault: Decodable { let message: String }
-            let faults = try? JSONDecoder().decode([String: Fault].self, from: Data(answer.body))
+            let faults = try? JSONDecoder().decode([String: Fault].self, from: Data(response.body))
             let message = faults?.values.first?.message ?? ""
             let (kind, remedy): (ProviderError.Kind, String) =
-                switch answer.status {
+                switch response.status {
                 case 401: (.refused, "check the credentials")
                 case 403 where message.lowercased().contains("quota"), 413:
                     (.refused, "ask for a higher quota, or allow the class fewer machines")
@@ -39,7 +39,7 @@ final class NovaClient: Sendable {
                 default: (.uncertain, "the request will be retried")
                 }
             let detail = message.isEmpty ? "" : ": \(printable(message, hiding: secrets))"
-            return ProviderError(kind, "\(subject): status \(answer.status)\(detail); \(remedy)")
+            return ProviderError(kind, "\(subject): status \(response.status)\(detail); \(remedy)")
         }
     }
 
@@ -49,7 +49,7 @@ final class NovaClient: Sendable {
         let endpoint: String
     }
 
-    private struct Grant: Decodable {
+    private struct TokenResponse: Decodable {
         struct Endpoint: Decodable {
             let interface: String
             let region: String?
@@ -79,20 +79,20 @@ final class NovaClient: Sendable {
         hiding secrets: [String] = []
     ) async throws(ProviderError) -> Reply {
         let credentials = try OpenRC(from: configuration.credentials)
-        var known = cached.withLock { $0?.credentials == credentials ? $0 : nil }
+        var cachedSession = cached.withLock { $0?.credentials == credentials ? $0 : nil }
         while true {
-            let session = if let known { known } else { try await logIn(credentials) }
+            let session = if let cachedSession { cachedSession } else { try await logIn(credentials) }
             let headers = ["X-Auth-Token": session.token, "OpenStack-API-Version": "compute 2.90"]
-            let answer = try await send(
+            let response = try await send(
                 HTTPRequest(method, session.endpoint + path, headers: headers, body: body),
                 credentials
             )
-            guard answer.status == 401, known != nil else {
+            guard response.status == 401, cachedSession != nil else {
                 let subject = "Nova \(method) \(printable(String(path.prefix { $0 != "?" })))"
-                return Reply(answer: answer, subject: subject, secrets: secrets + credentials.secrets + [session.token])
+                return Reply(response: response, subject: subject, secrets: secrets + credentials.secrets + [session.token])
             }
             // The token has expired or was revoked. If a new one is refused too, that response is returned.
-            known = nil
+            cachedSession = nil
         }
     }
 
@@ -104,44 +104,44 @@ final class NovaClient: Sendable {
         request.caFile = configuration.caFile ?? credentials["CACERT"]
         var attempt = 0
         while true {
-            let answer = try await http.call(request)
-            guard answer.status == 429, try await configuration.timeouts.pause(after: attempt) else { return answer }
+            let response = try await http.call(request)
+            guard response.status == 429, try await configuration.timeouts.pause(after: attempt) else { return response }
             attempt += 1
         }
     }
 
     private func logIn(_ credentials: OpenRC) async throws(ProviderError) -> Session {
         let keystone = try configuration.keystone(credentials)
-        let answer = try await send(
+        let response = try await send(
             HTTPRequest("POST", "\(keystone)/auth/tokens", body: credentials.login),
             credentials
         )
-        let grant = try Reply(answer: answer, subject: "Keystone", secrets: credentials.secrets).value(Grant.self)
-        guard let token = answer.headers["x-subject-token"], !token.isEmpty else {
+        let tokenResponse = try Reply(response: response, subject: "Keystone", secrets: credentials.secrets).value(TokenResponse.self)
+        guard let token = response.headers["x-subject-token"], !token.isEmpty else {
             throw ProviderError(.uncertain, "Keystone: the answer has no token; check the address")
         }
-        let endpoint = try endpoint(in: grant, credentials, isSecure: keystone.hasPrefix("https:"))
+        let endpoint = try endpoint(in: tokenResponse, credentials, isSecure: keystone.hasPrefix("https:"))
         let session = Session(credentials: credentials, token: token, endpoint: endpoint)
         cached.withLock { $0 = session }
         return session
     }
 
-    private func endpoint(in grant: Grant, _ credentials: OpenRC, isSecure: Bool) throws(ProviderError) -> String {
+    private func endpoint(in tokenResponse: TokenResponse, _ credentials: OpenRC, isSecure: Bool) throws(ProviderError) -> String {
         if let endpoint = configuration.endpoint { return endpoint }
         let region = configuration.region ?? credentials["REGION_NAME"]
         // Older openrc files use `publicURL` instead of `public`.
         let interface =
             configuration.interface?.rawValue ?? String((credentials["INTERFACE"] ?? "public").prefix { $0 != "U" })
-        let all = (grant.token.catalog ?? []).filter { $0.type == "compute" }.flatMap(\.endpoints)
-        let fitting = all.filter { $0.interface == interface && (region == nil || $0.region == region) }
-        guard Set(fitting.map(\.region)).count == 1, let url = fitting.first.flatMap({ baseURL($0.url) }) else {
-            let offers = all.map { "\($0.region ?? "") \($0.interface)" }.sorted().joined(separator: ", ")
-            let detail = all.isEmpty ? "has no compute service" : "offers compute as \(printable(offers))"
+        let computeEndpoints = (tokenResponse.token.catalog ?? []).filter { $0.type == "compute" }.flatMap(\.endpoints)
+        let matchingEndpoints = computeEndpoints.filter { $0.interface == interface && (region == nil || $0.region == region) }
+        guard Set(matchingEndpoints.map(\.region)).count == 1, let url = matchingEndpoints.first.flatMap({ baseURL($0.url) }) else {
+            let offers = computeEndpoints.map { "\($0.region ?? "") \($0.interface)" }.sorted().joined(separator: ", ")
+            let detail = computeEndpoints.isEmpty ? "has no compute service" : "offers compute as \(printable(offers))"
             throw ProviderError(.refused, "Keystone's catalog \(detail); set region and interface, or endpoint")
         }
         // Refuse a silent downgrade to HTTP, which would expose tokens and the nodes' private keys.
         guard !isSecure || url.hasPrefix("https:") else {
-            let remedy = "to use it all the same, write it into the setting endpoint"
+            let remedy = "to use it anyway, put it in the setting endpoint"
             throw ProviderError(.refused, "Keystone's catalog names \(printable(url)), without TLS; \(remedy)")
         }
         return url

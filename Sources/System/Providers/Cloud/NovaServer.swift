@@ -3,7 +3,7 @@ internal import ClusterModel
 
 /// A server as Nova describes it.
 struct NovaServer: Decodable {
-    /// The prefix of the owner's tag.
+    /// The prefix of the tag that holds the cluster ID.
     ///
     /// The machine's name may exceed a tag's 60 characters, so it is stored in the metadata, which survives a rename.
     static let clusterTag = "godwit:"
@@ -38,10 +38,10 @@ struct NovaServer: Decodable {
     }
 
     var isGone: Bool { status == "DELETED" || status == "SOFT_DELETED" }
-    var isEnding: Bool { task == "deleting" || task == "soft-deleting" }
+    var isTerminating: Bool { task == "deleting" || task == "soft-deleting" }
 
     /// The action that resumes the server; nil unless it can be woken.
-    var waking: String? {
+    var resumeAction: String? {
         [
             "SHUTOFF": "os-start", "SUSPENDED": "resume", "PAUSED": "unpause", "SHELVED": "unshelve",
             "SHELVED_OFFLOADED": "unshelve",
@@ -49,12 +49,12 @@ struct NovaServer: Decodable {
     }
 
     var condition: FoundMachine.Condition {
-        if isEnding { return .stopping }
+        if isTerminating { return .stopping }
         if status == "ERROR" { return .failed(printable(fault?.message ?? "Nova gives no reason")) }
         switch task ?? "" {
         case "powering-on", "resuming", "unpausing", "unshelving", "spawning": return .running
         case "powering-off", "suspending", "pausing", "shelving": return .stopping
-        default: return waking == nil ? .running : .suspended
+        default: return resumeAction == nil ? .running : .suspended
         }
     }
 }

@@ -15,7 +15,7 @@ struct OpenRC: Equatable {
                 let assignment = line.hasPrefix("export ") ? trimmed(line.dropFirst(7)) : line
                 let name = assignment.prefix { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_") }
                 guard name.hasPrefix("OS_"), assignment.dropFirst(name.count).first == "=" else { continue }
-                guard let value = Self.word(assignment.dropFirst(name.count + 1)) else {
+                guard let value = Self.unquote(assignment.dropFirst(name.count + 1)) else {
                     let remedy = "write the value itself, in single quotes"
                     throw ProviderError(.refused, "\(name) in \(path) needs a shell, and none is run; \(remedy)")
                 }
@@ -42,10 +42,10 @@ struct OpenRC: Equatable {
         let byName = self["APPLICATION_CREDENTIAL_NAME"].flatMap { name in
             user.map { #""name":\#(jsonString(name)),"user":{\#($0)}"# }
         }
-        guard let which = self["APPLICATION_CREDENTIAL_ID"].map({ #""id":\#(jsonString($0))"# }) ?? byName else {
+        guard let identifier = self["APPLICATION_CREDENTIAL_ID"].map({ #""id":\#(jsonString($0))"# }) ?? byName else {
             return nil
         }
-        let method = #""application_credential":{\#(which),"secret":\#(jsonString(secret))}"#
+        let method = #""application_credential":{\#(identifier),"secret":\#(jsonString(secret))}"#
         return #"{"auth":{"identity":{"methods":["application_credential"],\#(method)}}}"#
     }
 
@@ -69,7 +69,7 @@ struct OpenRC: Equatable {
     }
 
     /// Unquotes the first word as a shell would; returns nil if it needs expansion or continues on the next line.
-    private static func word(_ text: Substring) -> String? {
+    private static func unquote(_ text: Substring) -> String? {
         var rest = text
         var word = ""
         var quote: Character?

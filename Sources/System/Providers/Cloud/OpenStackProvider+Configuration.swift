@@ -27,7 +27,7 @@ extension OpenStackProvider {
             guard let url = (authURL ?? variables["AUTH_URL"]).flatMap(baseURL) else {
                 throw ProviderError(
                     .refused,
-                    "no URL of Keystone; write the setting authURL, or OS_AUTH_URL in \(credentials)"
+                    "the Keystone URL is missing; write the setting authURL, or OS_AUTH_URL in \(credentials)"
                 )
             }
             return url.hasSuffix("/v3") ? url : url + "/v3"

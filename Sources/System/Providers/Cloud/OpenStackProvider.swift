@@ -40,54 +40,54 @@ package struct OpenStackProvider: Provider {
     }
 
     private let nova: NovaClient
-    private let recent: RecentStarts
+    private let recentStarts: RecentStarts
 
     package init(_ configuration: Configuration, http: any HTTPClient = CurlClient.shared) {
         nova = NovaClient(configuration, http: http)
-        recent = RecentStarts(configuration.timeouts)
+        recentStarts = RecentStarts(configuration.timeouts)
     }
 
     package func start(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
         // Look for the server before validating the options, which may have changed since an earlier call created it.
         if let server = try await findExisting(machine) {
-            guard !server.isEnding else { throw ProviderError(.refused, "machine \(machine.name) is being deleted") }
-            do { return try await wake(server, machine) } catch { throw launch.isWaking ? error : error.asUncertain }
+            guard !server.isTerminating else { throw ProviderError(.refused, "machine \(machine.name) is being deleted") }
+            do { return try await resume(server, machine) } catch { throw launch.isWaking ? error : error.asUncertain }
         }
         guard !launch.isWaking else {
-            try recent.requireNotPending(machine)
+            try recentStarts.requireNotPending(machine)
             try await requireCompleteList()
-            throw ProviderError(.refused, "machine \(machine.name) is not there to be woken")
+            throw ProviderError(.refused, "machine \(machine.name) cannot be resumed because it does not exist")
         }
         // Nova has already accepted the request.
-        if recent[machine]?.id != nil { return }
-        do { try await create(machine, launch) } catch { throw recent.qualify(error, of: machine) }
+        if recentStarts[machine]?.id != nil { return }
+        do { try await create(machine, launch) } catch { throw recentStarts.uncertainIfPending(error, of: machine) }
     }
 
     package func suspend(_ machine: MachineIdentity) async throws(ProviderError) {
-        guard let server = await sole(of: try await servers(of: machine)) else {
-            try recent.requireNotPending(machine)
+        guard let server = await deduplicate(try await servers(of: machine)) else {
+            try recentStarts.requireNotPending(machine)
             return try await requireCompleteList()
         }
         guard server.condition == .running else { return }
         // Stop the server, because not every hypervisor supports Nova's `suspend` action.
-        try await act("os-stop", on: server, machine) { $0?.condition != .running }
+        try await perform("os-stop", on: server, machine) { $0?.condition != .running }
     }
 
     package func destroy(_ machine: MachineIdentity) async throws(ProviderError) {
         // Includes servers that are being deleted: Nova can get stuck there, and a second request helps.
         var ids = try await servers(of: machine).map(\.id)
         if ids.isEmpty {
-            if let id = recent[machine]?.id { ids = [id] } else { try recent.requireNotPending(machine) }
+            if let id = recentStarts[machine]?.id { ids = [id] } else { try recentStarts.requireNotPending(machine) }
         }
         for id in ids { try await delete(id) }
-        recent.forget(machine)
+        recentStarts.forget(machine)
     }
 
     package func list(of clusterID: String) async throws(ProviderError) -> [FoundMachine] {
         var found: [FoundMachine] = []
         for (identity, group) in Dictionary(grouping: try await servers(tagged: [NovaServer.clusterTag + clusterID]), by: \.identity)
         {
-            guard let identity, identity.clusterID == clusterID, let server = await sole(of: group) else { continue }
+            guard let identity, identity.clusterID == clusterID, let server = await deduplicate(group) else { continue }
             found.append(FoundMachine(identity, server.condition))
         }
         return found.sorted { ($0.identity.name, $0.identity.token) < ($1.identity.name, $1.identity.token) }
@@ -115,85 +115,85 @@ package struct OpenStackProvider: Provider {
             struct Server: Decodable { let id: String }
             let server: Server
         }
-        let order = try CreateServerRequest(machine, launch)
-        let body = order.body(flavorID: try await flavorID(order.flavor, of: launch))
+        let request = try CreateServerRequest(machine, launch)
+        let body = request.body(flavorID: try await flavorID(request.flavor, of: launch))
         do throws(ProviderError) {
-            let reply = try await nova.call("POST", "/servers", body: body, hiding: order.secrets)
-            recent.note(machine, id: try reply.value(Created.self).server.id)
+            let reply = try await nova.call("POST", "/servers", body: body, hiding: request.secrets)
+            recentStarts.record(machine, id: try reply.value(Created.self).server.id)
         } catch {
             guard error.kind == .refused else {
-                recent.note(machine)
+                recentStarts.record(machine)
                 throw error
             }
             // Another agent may have created this same server, and so used up the quota.
-            if try await findExisting(machine)?.isEnding == false { return }
+            if try await findExisting(machine)?.isTerminating == false { return }
             throw error
         }
         // Deletes a duplicate before it boots; if that fails, the next listing does it.
         _ = try? await findExisting(machine)
     }
 
-    private func flavorID(_ wanted: String, of launch: Launch) async throws(ProviderError) -> String {
+    private func flavorID(_ nameOrID: String, of launch: Launch) async throws(ProviderError) -> String {
         let flavors: [Flavor] = try await pages("/flavors?", id: \.id)
-        if let flavor = flavors.first(where: { $0.id == wanted }) ?? flavors.first(where: { $0.name == wanted }) {
+        if let flavor = flavors.first(where: { $0.id == nameOrID }) ?? flavors.first(where: { $0.name == nameOrID }) {
             return flavor.id
         }
         let remedy =
-            closestText(to: wanted, among: flavors.map(\.name)).map { "did you mean '\(printable($0))'?" }
+            closestText(to: nameOrID, among: flavors.map(\.name)).map { "did you mean '\(printable($0))'?" }
             ?? "see `openstack flavor list`"
-        throw ProviderError(.refused, "class \(launch.className): no flavor '\(printable(wanted))'; \(remedy)")
+        throw ProviderError(.refused, "class \(launch.className): no flavor '\(printable(nameOrID))'; \(remedy)")
     }
 
-    private func wake(_ server: NovaServer, _ machine: MachineIdentity) async throws(ProviderError) {
+    private func resume(_ server: NovaServer, _ machine: MachineIdentity) async throws(ProviderError) {
         if server.condition == .stopping {
-            throw ProviderError(.uncertain, "machine \(machine.name) is still stopping; it is woken later")
+            throw ProviderError(.uncertain, "machine \(machine.name) is still stopping; it will be resumed later")
         }
         // A failed server is not an error here, because the listing reports it.
-        guard server.condition == .suspended, let action = server.waking else { return }
-        try await act(action, on: server, machine) { $0?.condition == .running }
+        guard server.condition == .suspended, let action = server.resumeAction else { return }
+        try await perform(action, on: server, machine) { $0?.condition == .running }
     }
 
-    private func act(
+    private func perform(
         _ action: String,
         on server: NovaServer,
         _ machine: MachineIdentity,
-        isReached: (NovaServer?) -> Bool
+        isInTargetState: (NovaServer?) -> Bool
     ) async throws(ProviderError) {
         let path = "/servers/\(percentEncoded(server.id))/action"
         var attempt = 0
         repeat {
             let reply = try await nova.call("POST", path, body: #"{"\#(action)":null}"#)
-            if reply.answer.isSuccess { return }
-            guard [404, 409].contains(reply.answer.status) else { throw reply.error }
+            if reply.response.isSuccess { return }
+            guard [404, 409].contains(reply.response.status) else { throw reply.error }
             // Another agent may have been quicker; if not, Nova is still building or waking it.
-            if isReached(try await findExisting(machine)) { return }
+            if isInTargetState(try await findExisting(machine)) { return }
             attempt += 1
         } while try await nova.configuration.timeouts.pause(after: attempt - 1)
         throw ProviderError(
             .uncertain,
-            "machine \(machine.name) is busy or locked in Nova; \(action) is asked again later"
+            "machine \(machine.name) is busy or locked in Nova; \(action) will be retried"
         )
     }
 
     private func delete(_ id: String) async throws(ProviderError) {
         let reply = try await nova.call("DELETE", "/servers/\(percentEncoded(id))")
-        guard !reply.answer.isSuccess, reply.answer.status != 404 else { return }
-        guard reply.answer.status == 409 else { throw reply.error }
-        throw ProviderError(.uncertain, "server \(printable(id)) is busy or locked in Nova; it is deleted later")
+        guard !reply.response.isSuccess, reply.response.status != 404 else { return }
+        guard reply.response.status == 409 else { throw reply.error }
+        throw ProviderError(.uncertain, "server \(printable(id)) is busy or locked in Nova; the deletion will be retried")
     }
 
-    /// Chooses one of the servers with the same mark; the others are deleted, now or by a later call.
-    private func sole(of servers: [NovaServer]) async -> NovaServer? {
-        let staying = servers.filter { !$0.isEnding }.sorted { ($0.created ?? "", $0.id) < ($1.created ?? "", $1.id) }
-        for duplicate in staying.dropFirst() where duplicate.id != staying[0].id {
+    /// Chooses one of the servers with the same identity; the others are deleted, now or by a later call.
+    private func deduplicate(_ servers: [NovaServer]) async -> NovaServer? {
+        let liveServers = servers.filter { !$0.isTerminating }.sorted { ($0.created ?? "", $0.id) < ($1.created ?? "", $1.id) }
+        for duplicate in liveServers.dropFirst() where duplicate.id != liveServers[0].id {
             await bestEffort("delete a duplicate server") { try await delete(duplicate.id) }
         }
-        return staying.first ?? servers.first
+        return liveServers.first ?? servers.first
     }
 
     /// Looks the machine up; a failure is `uncertain`, because the machine may exist.
     private func findExisting(_ machine: MachineIdentity) async throws(ProviderError) -> NovaServer? {
-        do { return await sole(of: try await servers(of: machine)) } catch { throw error.asUncertain }
+        do { return await deduplicate(try await servers(of: machine)) } catch { throw error.asUncertain }
     }
 
     private func servers(of machine: MachineIdentity) async throws(ProviderError) -> [NovaServer] {
@@ -205,7 +205,7 @@ package struct OpenStackProvider: Provider {
         let path = "/servers/detail?tags=\(percentEncoded(tags.joined(separator: ",")))&"
         let found = try await pages(path, id: \NovaServer.id)
         // Once Nova has listed a server, it keeps listing it until it is deleted.
-        for identity in found.compactMap(\.identity) { recent.forget(identity) }
+        for identity in found.compactMap(\.identity) { recentStarts.forget(identity) }
         return found.filter { !$0.isGone }
     }
 
@@ -230,15 +230,15 @@ package struct OpenStackProvider: Provider {
         for _ in 0..<500 {
             let reply = try await nova.call("GET", "\(path)limit=\(nova.configuration.pageSize)\(marker)")
             // The marker's server has gone since the last page.
-            if reply.answer.status == 400, !marker.isEmpty { return nil }
+            if reply.response.status == 400, !marker.isEmpty { return nil }
             let page = try reply.value(Page<Item>.self)
             // If the marker's server is still being scheduled, Nova restarts from the first server.
             guard page.items.allSatisfy({ seen.insert(id($0)).inserted }) else { return nil }
             items += page.items
             // Nova counts a server twice while scheduling it, so a page can be short and lack a `next` link without
             // being the last.
-            let mayGoOn = page.hasNext || page.items.count * 2 >= nova.configuration.pageSize
-            guard mayGoOn, let last = page.items.last else { return items }
+            let mayHaveMore = page.hasNext || page.items.count * 2 >= nova.configuration.pageSize
+            guard mayHaveMore, let last = page.items.last else { return items }
             marker = "&marker=\(percentEncoded(id(last)))"
         }
         throw ProviderError(.uncertain, "Nova: pagination does not end")

@@ -26,21 +26,21 @@ package struct SpotNotice: Sendable {
     /// Returns the time of the announced interruption, or nil if there is no notice.
     package func read() async throws(ProviderError) -> Timestamp? {
         guard let base = baseURL(address) else {
-            throw ProviderError(.refused, "the address of spot notices is no URL; write http://HOST")
+            throw ProviderError(.refused, "the spot notice address is not a URL; write http://HOST")
         }
         let lifetime = ["X-aws-ec2-metadata-token-ttl-seconds": "60"]
         let token = try await send(HTTPRequest("PUT", "\(base)/latest/api/token", headers: lifetime, body: ""))
         guard token.status == 200, !token.body.isEmpty else { throw failure("token", token) }
         let headers = ["X-aws-ec2-metadata-token": trimmed(token.text)]
-        let answer = try await send(
+        let response = try await send(
             HTTPRequest("GET", "\(base)/latest/meta-data/spot/instance-action", headers: headers)
         )
-        if answer.status == 404 { return nil }
+        if response.status == 404 { return nil }
         // Ignore the action (terminate, stop or hibernate), because the jobs must leave in every case.
-        guard answer.status == 200, let action = try? JSONDecoder().decode(Action.self, from: Data(answer.body)),
-            let moment = Timestamp(text: action.time)
-        else { throw failure("readable notice", answer) }
-        return moment
+        guard response.status == 200, let action = try? JSONDecoder().decode(Action.self, from: Data(response.body)),
+            let time = Timestamp(text: action.time)
+        else { throw failure("readable notice", response) }
+        return time
     }
 
     private func send(_ request: HTTPRequest) async throws(ProviderError) -> HTTPResponse {
@@ -50,9 +50,9 @@ package struct SpotNotice: Sendable {
         return try await http.call(request)
     }
 
-    private func failure(_ wanted: String, _ answer: HTTPResponse) -> ProviderError {
-        let words = "the metadata service at \(address) gave no \(wanted) (status \(answer.status))"
-        guard answer.status == 403 else { return ProviderError(.uncertain, words) }
-        return ProviderError(.refused, "\(words); switch it on for this instance")
+    private func failure(_ expected: String, _ response: HTTPResponse) -> ProviderError {
+        let message = "the metadata service at \(address) gave no \(expected) (status \(response.status))"
+        guard response.status == 403 else { return ProviderError(.uncertain, message) }
+        return ProviderError(.refused, "\(message); switch it on for this instance")
     }
 }

@@ -69,8 +69,8 @@ struct ExecCall {
     func removeSecrets(in folder: String) {
         bestEffort("remove a provider's secret files") { try FileSystem.removeAll("\(folder)/\(secretsName)") }
         for name in (try? FileSystem.list(folder)) ?? [] where name.hasPrefix(Self.prefix) {
-            guard let maker = Int32(name.dropFirst(Self.prefix.count).prefix { $0 != "-" }) else { continue }
-            if !FileSystem.exists("/proc/\(maker)") {
+            guard let creatorPID = Int32(name.dropFirst(Self.prefix.count).prefix { $0 != "-" }) else { continue }
+            if !FileSystem.exists("/proc/\(creatorPID)") {
                 bestEffort("remove a provider's secret files") { try FileSystem.removeAll("\(folder)/\(name)") }
             }
         }

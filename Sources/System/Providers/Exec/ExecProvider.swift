@@ -91,9 +91,9 @@ package struct ExecProvider: Provider {
     private func run(_ program: String, _ call: ExecCall) async throws(ProviderError) -> ProgramResult {
         await slots.acquire()
         defer { slots.release() }
-        let title = ([program] + call.arguments).joined(separator: " ") + " (\(call.action))"
-        guard !Task.isCancelled else { throw ProviderError(.uncertain, "\(title) was cancelled") }
-        if let objection = Programs.objection(toProgram: program) { throw ProviderError(.refused, objection) }
+        let commandText = ([program] + call.arguments).joined(separator: " ") + " (\(call.action))"
+        guard !Task.isCancelled else { throw ProviderError(.uncertain, "\(commandText) was cancelled") }
+        if let problem = Programs.securityProblem(ofProgram: program) { throw ProviderError(.refused, problem) }
         let folder = try Programs.makeFolder(folder)
         defer { call.removeSecrets(in: folder) }
         let variables = environment + (try call.prepare(in: folder))
@@ -105,21 +105,21 @@ package struct ExecProvider: Provider {
             // Only a failure to spawn the program proves that it had no effect.
             throw ProviderError(error.operation == "start" ? .refused : .uncertain, error.description)
         } catch {
-            throw ProviderError(.uncertain, "\(title) was cancelled")
+            throw ProviderError(.uncertain, "\(commandText) was cancelled")
         }
         if result.isSuccess { return result }
         let line = Programs.lastLine(of: result.errorOutput.isEmpty ? result.output : result.errorOutput)
-        let words = line.isEmpty ? "" : ": \(line)"
+        let detail = line.isEmpty ? "" : ": \(line)"
         if result.hasTimedOut {
             throw ProviderError(
                 .uncertain,
-                "\(title) was killed after its `timeout` of \(timeout.documentText)\(words)"
+                "\(commandText) was killed after its `timeout` of \(timeout.documentText)\(detail)"
             )
         }
         if result.exit == .exited(code: Self.refusalStatus) {
-            throw ProviderError(.refused, "\(title) refused\(words)")
+            throw ProviderError(.refused, "\(commandText) refused\(detail)")
         }
-        throw ProviderError(.uncertain, "\(title) ended with \(result.exit)\(words)")
+        throw ProviderError(.uncertain, "\(commandText) ended with \(result.exit)\(detail)")
     }
 
     // MARK: Reading the list
@@ -139,22 +139,22 @@ package struct ExecProvider: Provider {
         var (found, seen): ([FoundMachine], Set<MachineIdentity>) = ([], [])
         for (index, bytes) in output.split(separator: 10, omittingEmptySubsequences: false).enumerated() {
             let line = String(decoding: bytes, as: UTF8.self)
-            let words = line.split(whereSeparator: \.isWhitespace)
-            if words.isEmpty { continue }
-            func bad(_ remedy: String) -> ProviderError {
+            let fields = line.split(whereSeparator: \.isWhitespace)
+            if fields.isEmpty { continue }
+            func parseError(_ remedy: String) -> ProviderError {
                 ProviderError(.uncertain, "line \(index + 1) of \(program), '\(printable(String(line)))': \(remedy)")
             }
-            guard (2...3).contains(words.count) else { throw bad("print NAME CONDITION [TOKEN]") }
-            guard MachineIdentity.isName(words[0]) else { throw bad("a name has only letters, digits and -") }
-            guard let condition = conditions[words[1]] else {
-                throw bad("the condition is running, stopping, suspended or failed")
+            guard (2...3).contains(fields.count) else { throw parseError("print NAME CONDITION [TOKEN]") }
+            guard MachineIdentity.isName(fields[0]) else { throw parseError("a name has only letters, digits and -") }
+            guard let condition = conditions[fields[1]] else {
+                throw parseError("the condition is running, stopping, suspended or failed")
             }
-            let token = words.count == 3 ? words[2] : ""
+            let token = fields.count == 3 ? fields[2] : ""
             guard token.isEmpty || (token.utf8.count == 16 && token.allSatisfy(\.isHexDigit)) else {
-                throw bad("print the 16 digits of MACHINE_TOKEN, or no token")
+                throw parseError("print the 16 digits of MACHINE_TOKEN, or no token")
             }
-            let identity = MachineIdentity(clusterID: clusterID, name: String(words[0]), token: String(token))
-            guard seen.insert(identity).inserted else { throw bad("print each machine once") }
+            let identity = MachineIdentity(clusterID: clusterID, name: String(fields[0]), token: String(token))
+            guard seen.insert(identity).inserted else { throw parseError("print each machine once") }
             found.append(FoundMachine(identity, condition))
         }
         return found

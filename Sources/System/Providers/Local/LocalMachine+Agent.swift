@@ -5,7 +5,7 @@ internal import Waiting
 
 extension LocalMachine {
     /// The agent settings that cannot be overridden, because they isolate the machines or are needed for cleanup.
-    static let ownSettings: Set = [
+    static let reservedSettings: Set = [
         "identity.bundle", "listen.address", "cluster.join", "cluster.advertise", "cluster.voter", "folders.state",
         "folders.runtime", "cgroup.parent", "checkpoints.tmpfs",
     ]
@@ -13,7 +13,7 @@ extension LocalMachine {
     /// A script that waits for a line on standard input before it executes the agent.
     ///
     /// The line is sent once the PID is recorded, so no agent runs untracked.
-    private static let gate = #"read -r delay || exit; [ "$delay" = 0 ] || sleep "$delay"; exec "$@" </dev/null"#
+    private static let startScript = #"read -r delay || exit; [ "$delay" = 0 ] || sleep "$delay"; exec "$@" </dev/null"#
 
     /// Starts the machine's agent in its network namespace, which must already exist.
     mutating func startAgent(_ program: String, _ launch: Launch, settings: [String], after delay: Duration) throws {
@@ -29,19 +29,19 @@ extension LocalMachine {
             cgroup: {parent: \(cgroupParent)}
             metrics: {enabled: false}
             qos: {capacity: \(launch.vcpus.documentText)}
-            checkpoints: {tmpfs: \(memoryFolder)}
+            checkpoints: {tmpfs: \(tmpfsFolder)}
 
             """
         try FileSystem.writeAtomically(text, to: configuration, mode: 0o600)
         // nsenter(1) execs the program directly. ip-netns(8) would also create a mount namespace, which CRIU refuses.
-        var words = ["--net=\(NetworkNamespace.path(title))", BundledPrograms.shell, "-c", Self.gate, "boot"]
-        words += [program, "run", "--config", configuration]
-        words += launch.seeds.flatMap { ["--join", $0] } + settings.flatMap { ["--set", $0] }
+        var arguments = ["--net=\(NetworkNamespace.path(resourceName))", BundledPrograms.shell, "-c", Self.startScript, "boot"]
+        arguments += [program, "run", "--config", configuration]
+        arguments += launch.seeds.flatMap { ["--join", $0] } + settings.flatMap { ["--set", $0] }
         let environment = Programs.environment(from: ProcessRunner.environment)
         let output = try OwnedDescriptor(opening: log, O_WRONLY | O_CREAT | O_APPEND, mode: 0o600)
         let pipe = try OwnedDescriptor.pipe()
         let pid = try ProcessRunner.spawn(
-            ProgramCommand("nsenter", words, environment: environment, workingDirectory: "/", startsSession: true),
+            ProgramCommand("nsenter", arguments, environment: environment, workingDirectory: "/", startsSession: true),
             standardInput: pipe.reading.rawValue,
             standardOutput: output.rawValue,
             standardError: output.rawValue
@@ -61,17 +61,17 @@ extension LocalMachine {
             try await waitUntil(within: .seconds(3), every: .milliseconds(5)) { !agent.isAlive }
         }
         // Kill the shims before their containers, or they would record the jobs as exited.
-        let end = ContinuousClock.now + .seconds(30)
-        var left = Set(agent.map { [$0] } ?? [])
+        let deadline = ContinuousClock.now + .seconds(30)
+        var survivors = Set(agent.map { [$0] } ?? [])
         while true {
-            left = left.union(try namespaceProcesses()).filter(\.isAlive)
-            for process in left { Self.send(SIGKILL, to: process) }
+            survivors = survivors.union(try namespaceProcesses()).filter(\.isAlive)
+            for process in survivors { Self.send(SIGKILL, to: process) }
             // Containers with their own network are found only through their cgroup, and frozen ones can only be killed
             // there.
             let slice = try slice()
             for name in try slice.names() { try await slice.cgroup(name).kill() }
-            guard let first = left.first else { break }
-            guard ContinuousClock.now < end else {
+            guard let first = survivors.first else { break }
+            guard ContinuousClock.now < deadline else {
                 throw ProviderError(.uncertain, "\(first) of \(record.name) does not end; see /proc/\(first.pid)/stack")
             }
             try await Task.sleep(for: .milliseconds(5))
@@ -88,8 +88,8 @@ extension LocalMachine {
         let namespaces = containers.map { prefix + $0 }.filter { FileSystem.exists(NetworkNamespace.path($0)) }
         try await LocalNetwork.remove(namespaces: namespaces)
         Mounts.removeStagedMounts(where: containers.map { prefix + $0 }.contains)
-        for place in [folder, memoryFolder] { try Mounts.unmountAll(within: place) }
-        try FileSystem.removeAll(memoryFolder)
+        for path in [folder, tmpfsFolder] { try Mounts.unmountAll(within: path) }
+        try FileSystem.removeAll(tmpfsFolder)
         for name in try FileSystem.list(folder) where name != Self.recordName {
             try FileSystem.removeAll("\(folder)/\(name)")
         }
@@ -99,10 +99,10 @@ extension LocalMachine {
 
     /// The processes in the machine's network namespace.
     private func namespaceProcesses() throws -> [ProcessIdentity] {
-        guard let own = FileSystem.status(NetworkNamespace.path(title)) else { return [] }
+        guard let namespace = FileSystem.status(NetworkNamespace.path(resourceName)) else { return [] }
         func isInside(_ pid: Int32) -> Bool {
             let other = FileSystem.status("/proc/\(pid)/ns/net", followingLinks: true)
-            return other?.device == own.device && other?.inode == own.inode
+            return other?.device == namespace.device && other?.inode == namespace.inode
         }
         // Checked again once the identity is known, because the PID may have been reused in between.
         return try FileSystem.list("/proc").compactMap { Int32($0) }.filter(isInside)

@@ -31,9 +31,9 @@ struct LocalMachine: Sendable {
     var identity: MachineIdentity { MachineIdentity(clusterID: record.owner, name: record.name, token: record.token) }
     var agent: ProcessIdentity? { record.phase == .starting ? nil : record.process }
     /// The name of the machine's network namespace, cgroup and tmpfs folder.
-    var title: String { "godwit-machine-\(record.id)" }
-    var cgroupParent: String { "/\(title)" }
-    var memoryFolder: String { "/dev/shm/\(title)" }
+    var resourceName: String { "godwit-machine-\(record.id)" }
+    var cgroupParent: String { "/\(resourceName)" }
+    var tmpfsFolder: String { "/dev/shm/\(resourceName)" }
     var stateFolder: String { "\(folder)/state" }
     var log: String { "\(folder)/agent.log" }
 
@@ -44,13 +44,13 @@ struct LocalMachine: Sendable {
         case .starting, .running:
             if record.process?.isAlive == true { return .running }
             // Somebody may have stopped it since the record was read.
-            guard let now = try? LocalMachine(at: folder) else { return .stopping }
-            guard now.record == record else { return now.condition }
-            return .failed(record.phase == .starting ? "its start was interrupted" : "its agent ended: \(lastWords)")
+            guard let reloaded = try? LocalMachine(at: folder) else { return .stopping }
+            guard reloaded.record == record else { return reloaded.condition }
+            return .failed(record.phase == .starting ? "its start was interrupted" : "its agent ended: \(lastLogLine)")
         }
     }
 
-    private var lastWords: String {
+    private var lastLogLine: String {
         guard let file = try? OwnedDescriptor(opening: log, O_RDONLY) else { return "it has no log" }
         // Fails for a shorter file, which is then read from its beginning.
         lseek(file.rawValue, -16384, SEEK_END)

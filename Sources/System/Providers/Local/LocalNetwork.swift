@@ -7,19 +7,19 @@ internal import LinuxSystem
 struct LocalNetwork {
     private let subnet: IPv4Prefix
     private let bridge: String
-    private let isOwn: Bool
+    private let ownsBridge: Bool
 
     init(subnet: IPv4Prefix, existingBridge: String?, folder: String) {
         self.subnet = subnet
-        isOwn = existingBridge == nil
+        ownsBridge = existingBridge == nil
         // An interface name has at most 15 characters.
         bridge = existingBridge ?? "glb" + hexDigits(stableHash(folder), count: 12)
     }
 
     /// Addresses that no machine may have: the subnet's first, and the caller's own.
-    var reserved: [IPv4Address] { [first] + ownAddresses }
+    var reserved: [IPv4Address] { [firstAddress] + ownAddresses }
 
-    private var first: IPv4Address { IPv4Address(rawValue: subnet.address.rawValue + 1) }
+    private var firstAddress: IPv4Address { IPv4Address(rawValue: subnet.address.rawValue + 1) }
     private var ownAddresses: [IPv4Address] {
         Machine.addresses().compactMap { IPv4Address($0) }.filter(subnet.contains)
     }
@@ -27,43 +27,43 @@ struct LocalNetwork {
 
     /// Creates the provider's bridge if necessary, or checks that the configured bridge exists.
     func makeBridge() async throws {
-        guard isOwn else {
+        guard ownsBridge else {
             if hasBridge { return }
             throw ProviderError(.refused, "there is no bridge \(bridge); make it, or leave `bridge` out")
         }
-        if hasBridge, ownAddresses.contains(first) { return }
+        if hasBridge, ownAddresses.contains(firstAddress) { return }
         // Refuse a subnet that is already routed, because the bridge would divert its traffic.
         let routes = try await Self.ip(["route show root \(subnet)", "route show match \(subnet)"])
-        let taken = routes.split(separator: "\n").first { $0.contains(" scope link") && !$0.contains(bridge) }
-        if let taken, !taken.hasPrefix("default") {
-            throw ProviderError(.refused, "\(subnet) overlaps the route '\(taken)'; choose another `subnet`")
+        let conflictingRoute = routes.split(separator: "\n").first { $0.contains(" scope link") && !$0.contains(bridge) }
+        if let conflictingRoute, !conflictingRoute.hasPrefix("default") {
+            throw ProviderError(.refused, "\(subnet) overlaps the route '\(conflictingRoute)'; choose another `subnet`")
         }
         // A fixed MAC address keeps the bridge from changing it when ports come and go.
-        let making = hasBridge ? [] : ["link add \(bridge) address \(Self.hardware("02:6c", first)) type bridge"]
+        let creationCommands = hasBridge ? [] : ["link add \(bridge) address \(Self.macAddress("02:6c", firstAddress)) type bridge"]
         try await Self.ip(
-            making + ["address replace \(first)/\(subnet.length) dev \(bridge)", "link set \(bridge) up"]
+            creationCommands + ["address replace \(firstAddress)/\(subnet.length) dev \(bridge)", "link set \(bridge) up"]
         )
     }
 
     /// Removes the bridge if the provider created it.
     func removeBridge() async throws {
-        if isOwn, hasBridge { try await Self.ip(["link delete \(bridge)"]) }
+        if ownsBridge, hasBridge { try await Self.ip(["link delete \(bridge)"]) }
     }
 
     /// Creates a machine's network namespace, and connects it to the bridge.
     func connect(_ machine: LocalMachine) async throws {
-        let namespace = machine.title
+        let namespace = machine.resourceName
         let address = machine.record.address
         let port = "glm\(machine.record.id)"
         // The port gets a high MAC address, since a bridge without its own takes the lowest of its ports. The machine's
         // MAC address is derived from its IP address, so that old ARP entries stay valid.
         try await Self.ip([
             "netns add \(namespace)",
-            "link add \(port) address \(Self.hardware("fe:ff", address)) type veth"
-                + " peer name eth0 address \(Self.hardware("02:6c", address)) netns \(namespace)",
+            "link add \(port) address \(Self.macAddress("fe:ff", address)) type veth"
+                + " peer name eth0 address \(Self.macAddress("02:6c", address)) netns \(namespace)",
             "link set \(port) master \(bridge) up",
         ])
-        let gateway = isOwn ? first : ownAddresses.first
+        let gateway = ownsBridge ? firstAddress : ownAddresses.first
         try await Self.ip(
             ["link set lo up", "address add \(address)/\(subnet.length) dev eth0", "link set eth0 up"]
                 + (gateway.map { ["route add default via \($0)"] } ?? []),
@@ -73,18 +73,18 @@ struct LocalNetwork {
 
     /// Removes a machine's namespace with its port, if they are there.
     static func disconnect(_ machine: LocalMachine) async throws {
-        guard FileSystem.exists(NetworkNamespace.path(machine.title)) else { return }
+        guard FileSystem.exists(NetworkNamespace.path(machine.resourceName)) else { return }
         // Delete the veth pair now, because the kernel would do so asynchronously. Use the inner end, since the bridge
         // port may be in another agent's namespace. A failed start may never have created the pair.
-        _ = try? await ip(["link delete eth0"], in: machine.title)
-        try await remove(namespaces: [machine.title])
+        _ = try? await ip(["link delete eth0"], in: machine.resourceName)
+        try await remove(namespaces: [machine.resourceName])
     }
 
     static func remove(namespaces: [String]) async throws {
         if !namespaces.isEmpty { try await ip(namespaces.map { "netns delete \($0)" }) }
     }
 
-    private static func hardware(_ prefix: String, _ address: IPv4Address) -> String {
+    private static func macAddress(_ prefix: String, _ address: IPv4Address) -> String {
         ([prefix] + address.bytes.map { hexDigits(UInt64($0), count: 2) }).joined(separator: ":")
     }
 
@@ -96,8 +96,8 @@ struct LocalNetwork {
             timeout: .seconds(60)
         )
         if result.isSuccess { return result.outputText }
-        let asked = lines.joined(separator: "; ")
-        let answer = printable(result.errorMessage)
-        throw ProviderError(.uncertain, "ip, which needs root, ended with \(result.exit): \(answer) (\(asked))")
+        let commands = lines.joined(separator: "; ")
+        let errorText = printable(result.errorMessage)
+        throw ProviderError(.uncertain, "ip, which needs root, ended with \(result.exit): \(errorText) (\(commands))")
     }
 }

@@ -22,15 +22,15 @@ extension LocalProvider {
             IPv4Range($0).flatMap { subnet.contains($0.first) && subnet.contains($0.last) ? $0 : nil }
         }
         let bridge = read("bridge", "the name of an interface, such as br0") { name in
-            let isPlain = name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) }
-            return isPlain && (1...15).contains(name.count) ? name : nil
+            let isValid = name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) }
+            return isValid && (1...15).contains(name.count) ? name : nil
         }
         if let bridge, settings["subnet"] == nil {
             reader.report(settings.place, settings.path("subnet"), "is missing; write the network that \(bridge) is in")
         }
         let program = reader.program("program", of: settings) ?? Self.ownProgram
-        let words = reader.agentSettings(of: settings, except: LocalMachine.ownSettings)
+        let agentSettings = reader.agentSettings(of: settings, except: LocalMachine.reservedSettings)
         guard let folder, reader.problems.count == problemCount else { return nil }
-        self.init(folder: folder, subnet: subnet, range: range, bridge: bridge, program: program, settings: words)
+        self.init(folder: folder, subnet: subnet, range: range, bridge: bridge, program: program, settings: agentSettings)
     }
 }

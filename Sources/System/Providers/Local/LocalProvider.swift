@@ -48,45 +48,45 @@ package struct LocalProvider: Provider {
     package func start(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
         let delay = try Self.bootDelay(of: launch)
         // The agent's own program needs no check: whoever can change it already controls the agent.
-        if program != Self.ownProgram, let objection = Programs.objection(toProgram: program) {
-            throw ProviderError(.refused, objection)
+        if program != Self.ownProgram, let problem = Programs.securityProblem(ofProgram: program) {
+            throw ProviderError(.refused, problem)
         }
-        try await change(machine) { found, folder in
-            if let found {
-                guard found.identity == machine, found.record.phase != .removing else {
-                    throw ProviderError(.refused, "another machine \(machine.name) is still there; destroy it first")
+        try await withLockedMachine(machine) { existing, folder in
+            if let existing {
+                guard existing.identity == machine, existing.record.phase != .removing else {
+                    throw ProviderError(.refused, "another machine \(machine.name) still exists; destroy it first")
                 }
-                if found.record.phase == .running {
-                    guard case .failed(let reason) = found.condition else { return }
+                if existing.record.phase == .running {
+                    guard case .failed(let reason) = existing.condition else { return }
                     throw ProviderError(.refused, reason)
                 }
             } else if launch.isWaking {
-                throw ProviderError(.refused, "machine \(machine.name) is not there to be woken")
+                throw ProviderError(.refused, "machine \(machine.name) cannot be resumed because it does not exist")
             }
-            var local = if let found { found } else { try await make(machine, in: folder) }
+            var local = if let existing { existing } else { try await make(machine, in: folder) }
             do {
-                if found != nil { try await local.halt() }
+                if existing != nil { try await local.halt() }
                 try await boot(&local, launch, after: delay, in: folder)
             } catch {
                 // If this fails as well, the outcome is uncertain.
-                if found == nil { try await remove(local, from: folder) } else { try await suspend(local) }
+                if existing == nil { try await remove(local, from: folder) } else { try await suspend(local) }
                 throw ProviderError(.refused, "\(error)")
             }
         }
     }
 
     package func suspend(_ machine: MachineIdentity) async throws(ProviderError) {
-        try await change(machine) { found, _ in
-            guard let found, found.identity == machine, ![.suspended, .removing].contains(found.record.phase) else {
+        try await withLockedMachine(machine) { existing, _ in
+            guard let existing, existing.identity == machine, ![.suspended, .removing].contains(existing.record.phase) else {
                 return
             }
-            try await suspend(found)
+            try await suspend(existing)
         }
     }
 
     package func destroy(_ machine: MachineIdentity) async throws(ProviderError) {
-        try await change(machine) { found, folder in
-            if let found, found.identity == machine { try await remove(found, from: folder) }
+        try await withLockedMachine(machine) { existing, folder in
+            if let existing, existing.identity == machine { try await remove(existing, from: folder) }
         }
     }
 
@@ -110,7 +110,7 @@ package struct LocalProvider: Provider {
     // MARK: Steps
 
     /// Runs `body` under the machine's lock, passing the machine (if it exists) and the provider's folder.
-    private func change(
+    private func withLockedMachine(
         _ machine: MachineIdentity,
         _ body: @escaping @Sendable (LocalMachine?, _ folder: String) async throws -> Void
     ) async throws(ProviderError) {

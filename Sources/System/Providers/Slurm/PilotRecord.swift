@@ -12,7 +12,7 @@ struct PilotRecord: Codable, Equatable, Sendable {
         /// The IDs of jobs to cancel.
         var cancellations: [String] = []
         /// Whether the pilot's record can be deleted.
-        var isForgotten = false
+        var canDeleteRecord = false
     }
 
     /// How long an unanswered submission may still reach the batch system.
@@ -29,25 +29,25 @@ struct PilotRecord: Codable, Equatable, Sendable {
     ///
     /// `jobs` are the batch jobs with the pilot's token, from a listing that started at `listed`.
     func verdict(on jobs: [BatchJob], listed: Timestamp) -> Verdict {
-        let live = jobs.filter { !$0.state.isFinal }
+        let activeJobs = jobs.filter { !$0.state.isFinal }
         let isListConclusive = !jobs.isEmpty || listed > since + (id == nil ? Self.visibilityDelay : .zero)
         if isCancelled {
-            guard live.isEmpty else {
-                return Verdict(condition: .stopping, cancellations: live.filter { $0.state != .ending }.map(\.id))
+            guard activeJobs.isEmpty else {
+                return Verdict(condition: .stopping, cancellations: activeJobs.filter { $0.state != .ending }.map(\.id))
             }
             // An unconfirmed submission must not block the next pilot. Its record stays, in case the job still appears.
-            return Verdict(condition: isListConclusive || id == nil ? nil : .stopping, isForgotten: isListConclusive)
+            return Verdict(condition: isListConclusive || id == nil ? nil : .stopping, canDeleteRecord: isListConclusive)
         }
         guard isListConclusive else { return Verdict(condition: .running) }
-        if let job = live.first {
+        if let job = activeJobs.first {
             if job.state == .pending, Self.neverStarts(job.reason) {
                 return Verdict(condition: .failed("batch job \(job.id) can never start (\(job.reason))"))
             }
             return Verdict(condition: job.preempted != nil || job.state == .ending ? .reclaimed : .running)
         }
         guard let job = jobs.first else {
-            let why = id.map { "batch job \($0) has ended" } ?? "its submission got no answer, and made no batch job"
-            return Verdict(condition: .failed(why))
+            let message = id.map { "batch job \($0) has ended" } ?? "its submission got no answer, and made no batch job"
+            return Verdict(condition: .failed(message))
         }
         let status = job.exitCode.flatMap { $0 == 0 ? nil : ", exit status \($0)" } ?? ""
         let reason = job.reason.isEmpty || !status.isEmpty ? "" : ", \(job.reason)"
@@ -58,8 +58,8 @@ struct PilotRecord: Codable, Equatable, Sendable {
     ///
     /// Many sites accept a job that exceeds their limits, and leave it pending for ever.
     private static func neverStarts(_ reason: String) -> Bool {
-        let starts = ["PartitionTimeLimit", "PartitionNodeLimit", "PartitionConfig", "BadConstraints", "Invalid"]
-        return starts.contains(where: reason.hasPrefix) || reason.contains("PerJob")
+        let prefixes = ["PartitionTimeLimit", "PartitionNodeLimit", "PartitionConfig", "BadConstraints", "Invalid"]
+        return prefixes.contains(where: reason.hasPrefix) || reason.contains("PerJob")
     }
 }
 

@@ -11,7 +11,7 @@ package struct PilotScript: Sendable {
     ]
     /// The agent settings that cannot be overridden, because they isolate pilots on one host or come from the machine
     /// class.
-    private static let ownSettings: Set = [
+    private static let reservedSettings: Set = [
         "identity.bundle", "cluster.join", "cluster.voter", "folders.state", "folders.runtime", "checkpoints.tmpfs",
         "machines.providers", "machines.allocationEnd",
     ]
@@ -36,7 +36,7 @@ package struct PilotScript: Sendable {
         program = reader.absolutePath("program", of: file) ?? program
         scratch = reader.absolutePath("scratch", of: file)
         setup = reader.text("setup", in: file) ?? ""
-        settings = reader.agentSettings(of: file, except: Self.ownSettings)
+        settings = reader.agentSettings(of: file, except: Self.reservedSettings)
         let path = file.path("sbatch")
         let nodes = file["sbatch"].flatMap { reader.list($0, path: path, expected: "a list of options") } ?? []
         options = nodes.enumerated().compactMap { index, node in
@@ -48,28 +48,28 @@ package struct PilotScript: Sendable {
 
     /// Builds the arguments for `sbatch`.
     func options(for name: String, _ launch: Launch, timeLimit: Duration) throws(ProviderError) -> [String] {
-        let given = try ClassOptions(launch, known: Self.classOptions)
+        let classValues = try ClassOptions(launch, known: Self.classOptions)
         // A pilot's initial identity can be used only once, so a requeued pilot could not join.
-        var words = ["--job-name=godwit-\(name)", "--nodes=1", "--ntasks=1", "--no-requeue", "--open-mode=truncate"]
-        words.append("--cpus-per-task=\(Int(launch.vcpus.rounded(.up)))")
-        words.append("--mem=\((launch.memory + Self.agentMemoryBytes) >> 20)M")
-        words.append("--time=\(Int((timeLimit.inSeconds / 60).rounded(.up)))")
-        if launch.gpus > 0, given["gres"] == nil { words.append("--gres=gpu:\(launch.gpus)") }
-        return words + Self.classOptions.compactMap { key in given[key].map { "--\(key)=\($0)" } } + options
+        var arguments = ["--job-name=godwit-\(name)", "--nodes=1", "--ntasks=1", "--no-requeue", "--open-mode=truncate"]
+        arguments.append("--cpus-per-task=\(Int(launch.vcpus.rounded(.up)))")
+        arguments.append("--mem=\((launch.memory + Self.agentMemoryBytes) >> 20)M")
+        arguments.append("--time=\(Int((timeLimit.inSeconds / 60).rounded(.up)))")
+        if launch.gpus > 0, classValues["gres"] == nil { arguments.append("--gres=gpu:\(launch.gpus)") }
+        return arguments + Self.classOptions.compactMap { key in classValues[key].map { "--\(key)=\($0)" } } + options
     }
 
-    /// The batch script; `folder` has the pilot's first identity and an empty configuration.
+    /// The batch script; `folder` has the pilot's initial identity file and an empty configuration.
     ///
     /// The agent is not started with `srun`. When the grace time of a preemption begins, Slurm sends SIGTERM to job
     /// steps, which would also reach the containers.
     func text(_ launch: Launch, timeLimit: Duration, folder: String) -> String {
-        var own = [
+        var defaultSettings = [
             "cluster.voter=never", "listen.port=0", "metrics.enabled=false",
             "qos.capacity=\(launch.vcpus.documentText)",
             "limits.memory=\(launch.memory)",
         ]
-        if launch.isOwned { own.append("listen.address=127.0.0.1") }
-        let words = launch.seeds.flatMap { ["--join", $0] } + (own + settings).flatMap { ["--set", $0] }
+        if launch.isOwned { defaultSettings.append("listen.address=127.0.0.1") }
+        let arguments = launch.seeds.flatMap { ["--join", $0] } + (defaultSettings + settings).flatMap { ["--set", $0] }
         return #"""
             #!/bin/bash
             end=$(($(date +%s) + \#(Int(timeLimit.inSeconds))))
@@ -97,7 +97,7 @@ package struct PilotScript: Sendable {
                 --set "folders.state=$work/state" --set "folders.runtime=$work/run" \
                 --set "checkpoints.tmpfs=$work/images" --set "machines.providers=$work/providers" \
                 --set "machines.allocationEnd=$(date -u -d "@$end" +%Y-%m-%dT%H:%M:%SZ)" \
-                \#(words.map(Self.quoted).joined(separator: " ")) &
+                \#(arguments.map(Self.quoted).joined(separator: " ")) &
             agent=$!
             # The allocation ends with this script, so it waits while the agent saves its jobs.
             trap 'kill "$agent" 2>/dev/null' TERM

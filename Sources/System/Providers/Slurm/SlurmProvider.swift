@@ -6,7 +6,8 @@ import LinuxSystem
 
 /// Starts agents as batch jobs (pilots).
 ///
-/// Each pilot has a folder that the compute nodes see, with its ``PilotRecord``, its script and its first identity.
+/// Each pilot has a folder that the compute nodes see, with its ``PilotRecord``, its script and its initial identity
+/// file.
 package actor SlurmProvider: Provider {
     private let queue: BatchQueue
     private let folder: String
@@ -15,11 +16,11 @@ package actor SlurmProvider: Provider {
     /// The clusters that had no pilot in the last listing.
     ///
     /// Slurm is not polled for them until a pilot is submitted.
-    private var withoutPilots: Set<String> = []
+    private var clustersWithoutPilots: Set<String> = []
     /// The time of the last listing whose cancellations were sent.
     ///
     /// Listings are cached, so this avoids repeating the cancellations on every call.
-    private var handled: Timestamp?
+    private var lastHandledListing: Timestamp?
 
     package init(
         queue: BatchQueue,
@@ -34,30 +35,30 @@ package actor SlurmProvider: Provider {
     }
 
     package func start(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
-        let own = try folder(of: machine)
+        let pilotFolder = try folder(of: machine)
         guard let timeLimit = launch.timeLimit else {
             throw ProviderError(
                 .refused,
                 "pilots need a time limit: `godwit scale set \(launch.className) --time-limit 4h`"
             )
         }
-        var request = BatchRequest(token: machine.batchToken, script: "\(own)/pilot.sh", folder: folder)
+        var request = BatchRequest(token: machine.batchToken, script: "\(pilotFolder)/pilot.sh", folder: folder)
         request.options = try script.options(for: machine.name, launch, timeLimit: timeLimit)
         request.output = log(of: machine)
         guard record(of: machine) == nil else { return }
         do {
-            try FileSystem.createFolder(own, mode: 0o700)
-            try FileSystem.writeAtomically(launch.identity, to: "\(own)/node.pem", mode: 0o600)
-            try FileSystem.writeAtomically("{}\n", to: "\(own)/agent.yaml", mode: 0o600)
-            let text = script.text(launch, timeLimit: timeLimit, folder: own)
+            try FileSystem.createFolder(pilotFolder, mode: 0o700)
+            try FileSystem.writeAtomically(launch.identity, to: "\(pilotFolder)/node.pem", mode: 0o600)
+            try FileSystem.writeAtomically("{}\n", to: "\(pilotFolder)/agent.yaml", mode: 0o600)
+            let text = script.text(launch, timeLimit: timeLimit, folder: pilotFolder)
             try FileSystem.writeAtomically(text, to: request.script, mode: 0o700)
             try FileSystem.removeAll(log(of: machine))
             try store(PilotRecord(since: now()), of: machine)
         } catch {
-            bestEffort("remove a pilot's folder") { try FileSystem.removeAll(own) }
+            bestEffort("remove a pilot's folder") { try FileSystem.removeAll(pilotFolder) }
             throw ProviderError(.refused, "\(error)")
         }
-        withoutPilots.remove(machine.clusterID)
+        clustersWithoutPilots.remove(machine.clusterID)
         do {
             let id = try await queue.commands.submit(request)
             // The pilot may have been cancelled meanwhile. If storing the ID fails, the job is still found by its
@@ -69,7 +70,7 @@ package actor SlurmProvider: Provider {
         } catch {
             // A later list tells whether an uncertain submission has made a job.
             guard error.kind != .uncertain else { return }
-            bestEffort("remove a pilot's folder") { try FileSystem.removeAll(own) }
+            bestEffort("remove a pilot's folder") { try FileSystem.removeAll(pilotFolder) }
             throw ProviderError(error.kind == .refused ? .refused : .uncertain, error.description)
         }
     }
@@ -79,31 +80,31 @@ package actor SlurmProvider: Provider {
     }
 
     package func destroy(_ machine: MachineIdentity) async throws(ProviderError) {
-        let own = try folder(of: machine)
+        let pilotFolder = try folder(of: machine)
         // A pilot without a record may be an orphan, which the next listing finds by its token and cancels.
         var record = record(of: machine) ?? PilotRecord(since: .epoch)
         record.isCancelled = true
         do {
-            try FileSystem.createFolder(own, mode: 0o700)
+            try FileSystem.createFolder(pilotFolder, mode: 0o700)
             try store(record, of: machine)
-            try FileSystem.removeAll("\(own)/node.pem")
+            try FileSystem.removeAll("\(pilotFolder)/node.pem")
         } catch {
             // A full disk must not keep a pilot running.
             guard record.id != nil else { throw ProviderError(.uncertain, "\(error)") }
         }
-        withoutPilots.remove(machine.clusterID)
+        clustersWithoutPilots.remove(machine.clusterID)
         guard let id = record.id else { return }
         do { try await queue.commands.cancel(id) } catch { throw ProviderError(.uncertain, error.description) }
     }
 
     package func list(of clusterID: String) async throws(ProviderError) -> [FoundMachine] {
-        guard !withoutPilots.contains(clusterID) else { return [] }
+        guard !clustersWithoutPilots.contains(clusterID) else { return [] }
         let listing: BatchQueue.Listing
         do { listing = try await queue.listing() } catch { throw ProviderError(.uncertain, error.description) }
-        let live = listing.jobs.filter { $0.value.contains { !$0.state.isFinal } }.keys
-        let tokens = Set(((try? FileSystem.list(folder)) ?? []) + live).sorted()
+        let activeTokens = listing.jobs.filter { $0.value.contains { !$0.state.isFinal } }.keys
+        let tokens = Set(((try? FileSystem.list(folder)) ?? []) + activeTokens).sorted()
         let identities = tokens.compactMap(MachineIdentity.init(batchToken:)).filter { $0.clusterID == clusterID }
-        if identities.isEmpty { withoutPilots.insert(clusterID) }
+        if identities.isEmpty { clustersWithoutPilots.insert(clusterID) }
         var (found, cancellations): ([FoundMachine], [String]) = ([], [])
         for identity in identities {
             let verdict = (record(of: identity) ?? PilotRecord(since: .epoch)).verdict(
@@ -111,17 +112,17 @@ package actor SlurmProvider: Provider {
                 listed: listing.began
             )
             cancellations += verdict.cancellations
-            if verdict.isForgotten {
+            if verdict.canDeleteRecord {
                 bestEffort("remove a pilot's folder") { try FileSystem.removeAll(folder(of: identity)) }
             }
-            if case .failed(let why) = verdict.condition {
-                found.append(FoundMachine(identity, .failed(why + lastWords(of: identity))))
+            if case .failed(let reason) = verdict.condition {
+                found.append(FoundMachine(identity, .failed(reason + lastLogLine(of: identity))))
             } else if let condition = verdict.condition {
                 found.append(FoundMachine(identity, condition))
             }
         }
-        guard !cancellations.isEmpty, handled != listing.began else { return found }
-        handled = listing.began
+        guard !cancellations.isEmpty, lastHandledListing != listing.began else { return found }
+        lastHandledListing = listing.began
         // A failed cancellation is retried after the next listing.
         for id in cancellations { await bestEffort("cancel a pilot") { try await queue.commands.cancel(id) } }
         return found
@@ -131,7 +132,7 @@ package actor SlurmProvider: Provider {
 
     private func folder(of machine: MachineIdentity) throws(ProviderError) -> String {
         guard MachineIdentity(batchToken: machine.batchToken) == machine else {
-            throw ProviderError(.refused, "'\(printable(machine.name))' cannot name a pilot; use a DNS label")
+            throw ProviderError(.refused, "'\(printable(machine.name))' is not a valid pilot name; use a DNS label")
         }
         return "\(folder)/\(machine.batchToken)"
     }
@@ -139,7 +140,7 @@ package actor SlurmProvider: Provider {
     /// The path of a pilot's log, which is kept until the next pilot of that name is submitted.
     private func log(of machine: MachineIdentity) -> String { "\(folder)/\(machine.name).log" }
 
-    private func lastWords(of machine: MachineIdentity) -> String {
+    private func lastLogLine(of machine: MachineIdentity) -> String {
         let path = log(of: machine)
         guard FileSystem.exists(path) else { return "" }
         let line = Programs.lastLine(of: (try? FileSystem.read(path)) ?? [])
