@@ -187,7 +187,7 @@ package final class ContentService: Sendable {
     /// Throws unless the additional use fits the disk and the share of the data set's owner.
     typealias SpaceCheck = @Sendable (DiskUse) throws -> Void
 
-    /// Ensures that `additionalUse` fits, evicting cached versions if necessary, and returns a check for further writes.
+    /// Ensures that `additionalUse` fits, evicting cached versions if needed, and returns a check for later writes.
     func freeSpace(for additionalUse: DiskUse, of dataset: Dataset) async throws -> SpaceCheck {
         try FileSystem.createFolder(store.folder, mode: 0o700)
         var check = await files.spaceCheck(in: store.folder, of: dataset.owner)

@@ -155,7 +155,7 @@ package final class MigrationEndpoint: Sendable {
     /// The number of waiting requests.
     var waitingCount: Int { waiters.count }
 
-    /// Records a job's outgoing migration as the state shows it, or nil for none; `usableVCPUs` is passed to the destination.
+    /// Records a job's outgoing migration from the state, or nil for none; `usableVCPUs` goes to the destination.
     func update(_ migration: Migration?, of job: JobID, usableVCPUs: VCPUCount? = nil) {
         let (previousNumber, isNew) = migrations.withLock { migrations -> (UInt64?, Bool) in
             let existing = migrations[job]
