@@ -93,7 +93,7 @@ package actor Replica {
 
     /// Loads the store, and throws if it is unreadable or was written by a newer version.
     ///
-    /// With an empty store, the replica bootstraps a new cluster if `bootstraps` is set, and otherwise waits for a leader
+    /// With an empty store, the replica creates a new cluster if `bootstraps` is set, and otherwise waits for a leader
     /// to add it. `seed` must differ at every start. `summary` encodes the fields that listings show for an archived
     /// job.
     package init(
