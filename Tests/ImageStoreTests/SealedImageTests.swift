@@ -209,7 +209,7 @@ struct SealedImageTests {
         let other = try #require(try await one.store(source(2, images: scratch("images"))).seal)
         let error = await storeError { try await copy(1, from: one, to: two, seal: other) }
         #expect(error?.code == .damaged)
-        #expect(error?.message.contains("not the one that the catalog knows") == true)
+        #expect(error?.message.contains("does not match the digest in the catalog") == true)
     }
 
     @Test("an image that is not sealed is not sent")

@@ -43,7 +43,7 @@ struct CloudSettingsTests {
         #expect(other.value == nil && other.problems.count == 2)
         #expect(
             other.problems.joined().contains("did you mean 'public'?")
-                && other.problems.joined().contains("no plain file")
+                && other.problems.joined().contains("not a regular file")
         )
     }
 
@@ -94,7 +94,7 @@ struct CloudSettingsTests {
         )
         await expectFailure(.refused, saying: "Keystone: status 401") { _ = try await provider.list(of: "a") }
         #expect(cloud.requests.map(\.url) == ["https://k.invalid/v3/auth/tokens"])
-        #expect(openStack(["credentials": file.path]).problems.joined().contains("no URL of Keystone"))
+        #expect(openStack(["credentials": file.path]).problems.joined().contains("Keystone URL is missing"))
     }
 
     @Test(arguments: ["$hunter2", "\"$(hunter2)\"", "`hunter2`", "'hunter2"])

@@ -44,7 +44,7 @@ struct CurlClientTests {
 
     @Test func onlyHTTPIsSpoken() async throws {
         let file = try CredentialFile("text")
-        await expectError(.refused, saying: "no address with http or https") {
+        await expectError(.refused, saying: "not an http or https URL") {
             _ = try await CurlClient().send(direct("file://\(file.path)"))
         }
     }

@@ -198,7 +198,7 @@ struct EC2ProviderTests {
     ])
     func nonsenseIsNoEmptyList(body: String) async throws {
         try await play([ScriptedCloud.step("DescribeInstances", 200, body)]) { provider in
-            await expectFailure(.uncertain, saying: "no answer of EC2") { _ = try await provider.list(of: "a") }
+            await expectFailure(.uncertain, saying: "not an EC2 response") { _ = try await provider.list(of: "a") }
         }
     }
 

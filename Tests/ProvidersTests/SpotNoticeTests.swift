@@ -46,7 +46,7 @@ struct SpotNoticeTests {
 
     @Test func noProxyIsAskedAndNoAddressGuessed() async throws {
         let cloud = ScriptedCloud([ScriptedCloud.step("PUT", 200, "token"), ScriptedCloud.step("GET", 404)])
-        await expectFailure(.refused, saying: "no URL") { _ = try await SpotNotice(address: "", http: cloud).read() }
+        await expectFailure(.refused, saying: "not a URL") { _ = try await SpotNotice(address: "", http: cloud).read() }
         _ = try await SpotNotice(address: "http://notices.invalid", http: cloud).read()
         #expect(cloud.requests.map(\.isDirect) == [true, true])
     }

@@ -104,7 +104,7 @@ final class LoginTests {
     @Test func `The audience and the issuer must be ours`() async throws {
         #expect(try await refusal(with: ["aud": ["wiki", "godwit"], "azp": "godwit"]) == "")
         for changes: [String: Any] in [["aud": "wiki"], ["aud": ["godwit2"]], ["aud": 1], ["azp": "wiki"]] {
-            #expect(try await refusal(with: changes).contains("another client"))
+            #expect(try await refusal(with: changes).contains("not issued for client"))
         }
         #expect(try await refusal(with: ["iss": ScriptedProvider.issuer + "/"]).contains("was issued by"))
         try server.answer(".well-known/openid-configuration", with: ["issuer": "https://other.example.org"])
@@ -112,8 +112,8 @@ final class LoginTests {
     }
 
     @Test func `An access token is no ID token`() async throws {
-        #expect(await refusal(try key.token(claims(), header: ["typ": "at+jwt"])).contains("another kind"))
-        #expect(try await refusal(with: ["typ": "Bearer"]).contains("another kind"))
+        #expect(await refusal(try key.token(claims(), header: ["typ": "at+jwt"])).contains("not an ID token"))
+        #expect(try await refusal(with: ["typ": "Bearer"]).contains("not an ID token"))
     }
 
     @Test func `Clocks may differ by a minute, and a refusal gives the difference`() async throws {
@@ -165,7 +165,7 @@ final class LoginTests {
         )
         #expect(try await read(key.token(claims())).groups == ["physics"])
         #expect(server.asked("userinfo_endpoint").first?.headers["Authorization"] == "Bearer access")
-        #expect(try await refusal(with: [:]).contains("another person"))
+        #expect(try await refusal(with: [:]).contains("different users"))
     }
 
     @Test(arguments: [
@@ -198,7 +198,7 @@ final class LoginTests {
         try server.answer("token_endpoint", status: 403, with: ["error": "invalid_code"])
         for (query, words) in [
             (["code": "c"], "invalid_code"), (["error": "access_denied"], "access_denied"),
-            (["code": "c", "iss": "https://other.example.org"], "another provider"),
+            (["code": "c", "iss": "https://other.example.org"], "does not come from"),
         ] {
             let error = await #expect(throws: OpenIDError.self) {
                 try await client.redeem(query, redirect: "", verifier: secret)
