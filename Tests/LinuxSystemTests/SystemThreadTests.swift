@@ -6,7 +6,9 @@ struct SystemThreadTests {
     @Test func `A thread that starts on another CPU may use all CPUs`() async throws {
         let count: Int = try await withCheckedThrowingContinuation { continuation in
             do {
-                try SystemThread.startOnOtherCPU(name: "test") { continuation.resume(returning: Machine.processorCount) }
+                try SystemThread.startOnOtherCPU(name: "test") {
+                    continuation.resume(returning: Machine.processorCount)
+                }
             } catch {
                 continuation.resume(throwing: error)
             }

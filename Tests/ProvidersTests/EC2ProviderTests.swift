@@ -145,7 +145,9 @@ struct EC2ProviderTests {
         try await play([busy, busy, listed(item("running")), busy, busy, busy]) { provider in
             let found = try await provider.list(of: machine.clusterID)
             #expect(found == [FoundMachine(machine, .running)])
-            await expectFailure(.uncertain, saying: "higher rate") { _ = try await provider.list(of: machine.clusterID) }
+            await expectFailure(.uncertain, saying: "higher rate") {
+                _ = try await provider.list(of: machine.clusterID)
+            }
         }
     }
 
@@ -187,7 +189,9 @@ struct EC2ProviderTests {
         try await play(steps) { provider in
             let found = try await provider.list(of: machine.clusterID)
             #expect(found.map(\.condition) == [.suspended, .stopping])
-            await expectFailure(.uncertain, saying: "does not end") { _ = try await provider.list(of: machine.clusterID) }
+            await expectFailure(.uncertain, saying: "does not end") {
+                _ = try await provider.list(of: machine.clusterID)
+            }
         }
     }
 

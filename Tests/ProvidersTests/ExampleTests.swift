@@ -53,7 +53,10 @@ final class ExampleTests: Sendable {
         )
         let provider = try await provider("libvirt")
         try await Conformance(provider: provider, launch: launch).run()
-        #expect(try await failure { try await provider.start(machineIdentity("a"), Launch(className: "b")) }.kind == .refused)
+        #expect(
+            try await failure { try await provider.start(machineIdentity("a"), Launch(className: "b")) }.kind
+                == .refused
+        )
         #expect(try FileSystem.list(bench.folder + "/pool") == ["debian"])
         #expect(!bench.lines("calls").contains { $0.contains("SECRET") })
     }
@@ -95,7 +98,10 @@ final class ExampleTests: Sendable {
         try await provider.start(machineIdentity("b"), launch)
         #expect(bench.lines("packets") == ["02:0b"])
         #expect(try await running(provider) == ["b"])
-        #expect(try await failure { try await provider.suspend(machineIdentity("b")) }.kind == .uncertain, "it still boots")
+        #expect(
+            try await failure { try await provider.suspend(machineIdentity("b")) }.kind == .uncertain,
+            "it still boots"
+        )
         try FileSystem.createFolder(bench.folder + "/host-b")
         for name in ["b", "b", "c"] { try await provider.destroy(machineIdentity(name)) }
         #expect(try await running(provider) == [])

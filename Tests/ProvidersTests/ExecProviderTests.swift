@@ -78,7 +78,9 @@ final class ExecProviderTests: Sendable {
         defer { close(gate) }
         try #require(flock(gate, LOCK_EX) == 0)
         try await withThrowingTaskGroup { group in
-            for number in 1...70 { group.addTask { try await provider.start(machineIdentity("m\(number)"), self.launch) } }
+            for number in 1...70 {
+                group.addTask { try await provider.start(machineIdentity("m\(number)"), self.launch) }
+            }
             try await eventually { bench.lines("begun").count >= 64 }
             // Each call that has its turn has a folder.
             #expect(try FileSystem.list(bench.folder + "/notes").count == 64)

@@ -64,7 +64,9 @@ struct LocalProviderTests {
             bench,
             provider in
             try await withThrowingTaskGroup { group in
-                for number in 0..<26 { group.addTask { try await provider().start(machineIdentity("m\(number / 2)"), launch) } }
+                for number in 0..<26 {
+                    group.addTask { try await provider().start(machineIdentity("m\(number / 2)"), launch) }
+                }
                 try await group.waitForAll()
             }
             let error = try await failure { try await provider().start(machineIdentity("late"), launch) }

@@ -57,7 +57,9 @@ struct RealCloudTests {
     @Test mutating func ec2ListsSpotMachinesOverSeveralPages() async throws {
         instance.options.merge(["spot": "true", "spotPrice": "0.05"]) { $1 }
         let provider = try ec2()
-        let identities = (0..<7).map { MachineIdentity(clusterID: machine.clusterID, name: "spot-\($0)", token: machine.token) }
+        let identities = (0..<7).map {
+            MachineIdentity(clusterID: machine.clusterID, name: "spot-\($0)", token: machine.token)
+        }
         for machineIdentity in identities { try await provider.start(machineIdentity, instance) }
         #expect(Set(try await provider.list(of: machine.clusterID).map(\.identity)) == Set(identities))
     }

@@ -48,7 +48,9 @@ struct Workbench {
     }
 }
 
-func machineIdentity(_ name: String) -> MachineIdentity { MachineIdentity(clusterID: "test", name: name, token: "0123456789abcdef") }
+func machineIdentity(_ name: String) -> MachineIdentity {
+    MachineIdentity(clusterID: "test", name: name, token: "0123456789abcdef")
+}
 
 /// The error that a call must end with.
 func failure(

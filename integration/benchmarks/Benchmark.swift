@@ -100,7 +100,9 @@ struct BenchmarkContext: Sendable {
             ProgramCommand("cc", ["-O2", "-static", "-pthread", "-o", root + "/bench", source]),
             timeout: .seconds(60)
         )
-        guard result.isSuccess else { throw BenchmarkFailure("\(source) could not be compiled: \(result.errorMessage)") }
+        guard result.isSuccess else {
+            throw BenchmarkFailure("\(source) could not be compiled: \(result.errorMessage)")
+        }
         return root
     }
 

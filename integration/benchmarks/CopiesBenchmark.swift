@@ -57,7 +57,9 @@ struct CopiesBenchmark: Benchmark {
                     ProgramCommand("cp", ["-r", images, "\(images)-\(copy)"]),
                     timeout: .seconds(120)
                 )
-                guard copying.isSuccess else { throw BenchmarkFailure("the copy of the images: \(copying.errorMessage)") }
+                guard copying.isSuccess else {
+                    throw BenchmarkFailure("the copy of the images: \(copying.errorMessage)")
+                }
             }
             let copied = Gap.now - gap.end
             for copy in 0..<Self.replicas { try FileSystem.removeAll("\(images)-\(copy)") }

@@ -42,7 +42,9 @@ struct PathGuard: Sendable {
     func open(_ path: String, for use: Use) throws -> HeldFile? {
         guard let file = try openAsUser(path, for: use) else { return nil }
         let mounts = try Machine.mounts()
-        guard let resolvedPath = file.realPath, let location = Self.location(of: file, at: NodePath(resolvedPath), in: mounts) else {
+        guard let resolvedPath = file.realPath,
+            let location = Self.location(of: file, at: NodePath(resolvedPath), in: mounts)
+        else {
             throw ContainerError(
                 .pathRefused,
                 "\(path) leads out of this node's file systems.",
@@ -50,7 +52,8 @@ struct PathGuard: Sendable {
             )
         }
         let submounts =
-            isRecursive && use != .image ? mounts.filter { NodePath(resolvedPath).contains(NodePath($0.mountPoint)) } : []
+            isRecursive && use != .image
+            ? mounts.filter { NodePath(resolvedPath).contains(NodePath($0.mountPoint)) } : []
         let exposed = [location] + submounts.map { Location(mount: $0, path: NodePath($0.root)) }
         if let exposedPath = try privatePath(among: exposed, at: NodePath(resolvedPath), mounts) {
             throw ContainerError(
@@ -59,7 +62,9 @@ struct PathGuard: Sendable {
                 remedy: "No role allows it: name a path that neither contains that path nor lies inside it."
             )
         }
-        do throws(AccessDenial) { try securityContext?.check(resolvedPath, isWritten: use == .mount(isWritten: true)) } catch {
+        do throws(AccessDenial) {
+            try securityContext?.check(resolvedPath, isWritten: use == .mount(isWritten: true))
+        } catch {
             let redirection = resolvedPath == path ? "" : "\(path) leads to \(resolvedPath). "
             throw ContainerError(.pathRefused, redirection + error.reason, remedy: error.remedy)
         }
@@ -103,7 +108,11 @@ struct PathGuard: Sendable {
     }
 
     /// Finds a private path of the agent that overlaps one of the locations.
-    private func privatePath(among exposed: [Location], at resolvedPath: NodePath, _ mounts: [MountEntry]) throws -> String? {
+    private func privatePath(
+        among exposed: [Location],
+        at resolvedPath: NodePath,
+        _ mounts: [MountEntry]
+    ) throws -> String? {
         let state = configuration.stateFolder
         // A subfolder of the state may be a separate file system, or a link to one.
         let stateSubfolders = try FileSystem.list(state).map { "\(state)/\($0)" }

@@ -91,7 +91,8 @@ struct PrivilegeInspection {
         if status.user == unixUser.uid { return true }
         return try unixUser.withCredentials {
             guard let found = try? HeldFile(root.path + name), let foundStatus = found.status else { return false }
-            return (foundStatus.device, foundStatus.inode) == (status.device, status.inode) && (try? found.require(accessMode)) != nil
+            return (foundStatus.device, foundStatus.inode) == (status.device, status.inode)
+                && (try? found.require(accessMode)) != nil
         }
     }
 }

@@ -32,7 +32,9 @@ package final class ContentReader: Sendable {
             var count = 0
             while count < Self.pieceBytes, position.index < entries.count {
                 let entry = entries[position.index]
-                count += try ContentError.redactingPath(entry.path) { try read(entry, &position, into: &piece, at: count) }
+                count += try ContentError.redactingPath(entry.path) {
+                    try read(entry, &position, into: &piece, at: count)
+                }
                 if position.offset == entry.size { position = Position(index: position.index + 1, offset: 0) }
             }
             piece.count = count

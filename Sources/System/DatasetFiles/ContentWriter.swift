@@ -81,7 +81,9 @@ package final class ContentWriter: Sendable {
 
     /// Throws unless all selected files have arrived.
     package func finish() throws {
-        guard writePosition.withLock({ $0.index }) == indices.count, verifyPosition.withLock({ $0.index }) == indices.count else {
+        guard writePosition.withLock({ $0.index }) == indices.count,
+            verifyPosition.withLock({ $0.index }) == indices.count
+        else {
             throw ContentError.mismatch("the files ended too early")
         }
     }

@@ -133,7 +133,10 @@ package struct Manifest: Sendable {
             folder.map({ folders.contains(Array($0.utf8)) }) ?? true
         else { throw ContentError("a name is not a valid path, or is used twice; rename it", path: entry.path) }
         guard entry.path.utf8.count <= pathLimit, name.utf8.count <= 255 else {
-            throw ContentError("a path may have at most \(pathLimit) bytes, and a name 255; rename it", path: entry.path)
+            throw ContentError(
+                "a path may have at most \(pathLimit) bytes, and a name 255; rename it",
+                path: entry.path
+            )
         }
         // A million files of this size still fit an Int64.
         guard entry.size >= 0, entry.size <= (entry.isFile ? 5 << 40 : 0) else {

@@ -111,7 +111,11 @@ package final class SourceFolder: Sendable {
             if parent.path != folderPath {
                 var current = try OwnedDescriptor(opening: root.path, O_RDONLY | O_DIRECTORY)
                 for component in folderPath.split(separator: UInt8(ascii: "/")) {
-                    current = try Self.open(String(decoding: component, as: UTF8.self), in: current.rawValue, O_DIRECTORY)
+                    current = try Self.open(
+                        String(decoding: component, as: UTF8.self),
+                        in: current.rawValue,
+                        O_DIRECTORY
+                    )
                 }
                 parent = Parent(path: folderPath, descriptor: current)
             }

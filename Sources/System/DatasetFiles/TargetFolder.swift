@@ -24,7 +24,9 @@ package struct TargetFolder: Sendable {
         let isResumed = try !FileSystem.list(root).isEmpty
         var pathsByLinkKey: [String: String] = [:]
         for other in others {
-            for entry in other.manifest.entries where entry.size > 0 { pathsByLinkKey[entry.linkKey] = other.path(of: entry) }
+            for entry in other.manifest.entries where entry.size > 0 {
+                pathsByLinkKey[entry.linkKey] = other.path(of: entry)
+            }
         }
         var missing = Selection(indices: [])
         for (index, entry) in manifest.entries.enumerated() {
@@ -32,7 +34,9 @@ package struct TargetFolder: Sendable {
                 guard entry.size > 0 else { return try makeWithoutContent(entry) }
                 let existingBytes = isResumed ? try reusableBytes(of: entry, mayBePartial: missing.indices.isEmpty) : 0
                 if existingBytes == entry.size { return }
-                if existingBytes == 0, !pathsByLinkKey.isEmpty, let identicalFile = pathsByLinkKey[entry.linkKey], link(entry, to: identicalFile) {
+                if existingBytes == 0, !pathsByLinkKey.isEmpty, let identicalFile = pathsByLinkKey[entry.linkKey],
+                    link(entry, to: identicalFile)
+                {
                     // A resumed transfer may be a repair, and the other tree may link to the same damaged file.
                     if !isResumed || hasContent(entry) { return }
                     remove(entry)

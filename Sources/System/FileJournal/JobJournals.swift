@@ -27,7 +27,9 @@ package struct JournalStore: Sendable {
     package func expire(at now: Timestamp) throws {
         for name in (try? FileSystem.list(backupFolder)) ?? [] {
             let path = "\(backupFolder)/\(name)"
-            if let creationTime = FileSystem.status(path)?.modified, now - creationTime > Self.backupRetention { try Self.remove(path) }
+            if let creationTime = FileSystem.status(path)?.modified, now - creationTime > Self.backupRetention {
+                try Self.remove(path)
+            }
         }
     }
 

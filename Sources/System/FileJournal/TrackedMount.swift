@@ -30,7 +30,9 @@ package struct TrackedMount: Sendable {
     ) throws {
         guard [.file, .folder].contains(source.status?.kind) else { return nil }
         let normalizedTarget = Self.normalized(target)
-        let nestedTargets = otherTargets.map(Self.normalized).filter { $0.utf8.starts(with: (normalizedTarget + "/").utf8) }
+        let nestedTargets = otherTargets.map(Self.normalized).filter {
+            $0.utf8.starts(with: (normalizedTarget + "/").utf8)
+        }
         self.target = normalizedTarget
         self.journals = journals
         self.sharedFolder = sharedFolder

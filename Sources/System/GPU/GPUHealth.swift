@@ -27,8 +27,12 @@ package struct GPUHealth: Sendable, Codable {
     package init() {}
 
     /// Records new samples, and the errors since the previous samples.
-    package mutating func record(_ samples: [DeviceSample], errors: [XIDError], at now: Timestamp, recoveryTime: Duration)
-    {
+    package mutating func record(
+        _ samples: [DeviceSample],
+        errors: [XIDError],
+        at now: Timestamp,
+        recoveryTime: Duration
+    ) {
         devices = samples.flatMap(restoringIdentity)
         quarantines = quarantines.filter { now < $0.value.end + .seconds(86400) }
         for device in devices {

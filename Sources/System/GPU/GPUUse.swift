@@ -19,6 +19,8 @@ package struct GPUUse: Sendable, Equatable {
         mpsClients = jobProcesses.filter(\.isMPSClient).map(\.id)
         let utilizations = jobProcesses.compactMap(\.utilization)
         if utilizations.count == jobProcesses.count { utilization = min(1, utilizations.reduce(0, +)) }
-        if let deviceUtilization = device.utilization, !isShared || deviceUtilization == 0 { utilization = max(deviceUtilization, utilization ?? 0) }
+        if let deviceUtilization = device.utilization, !isShared || deviceUtilization == 0 {
+            utilization = max(deviceUtilization, utilization ?? 0)
+        }
     }
 }

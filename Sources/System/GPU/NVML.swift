@@ -150,7 +150,8 @@ package final class NVML: Sendable {
         }
         guard slices.isEmpty else { return slices }
         var unpartitionedCard = card
-        unpartitionedCard.problem = "It is in MIG mode and has no slices. Create some with `nvidia-smi mig`, or switch MIG off."
+        unpartitionedCard.problem =
+            "It is in MIG mode and has no slices. Create some with `nvidia-smi mig`, or switch MIG off."
         return [unpartitionedCard]
     }
 

@@ -28,7 +28,9 @@ final class ProxyLog: Sendable {
 
     private func read(_ notify: (Bool) -> Void) {
         while true {
-            var pollDescriptors = [pipe.rawValue, stopEvent.rawValue].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
+            var pollDescriptors = [pipe.rawValue, stopEvent.rawValue].map {
+                pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
+            }
             guard unsafe poll(&pollDescriptors, 2, -1) > 0 else { continue }
             guard pollDescriptors[1].revents == 0 else { return }
             // Lines are written atomically and this read drains the whole pipe, so no line is split.

@@ -67,7 +67,9 @@ package actor ProxyProcess {
             // A single port in use would make the whole reload fail.
             let busyPorts = portsInUse(of: configuration)
             configuration.pools.removeAll { $0.tcpPort.map(busyPorts.contains) == true }
-            outcome.problems += busyPorts.map { "TCP port \($0) is in use by another program, so its route is not served." }
+            outcome.problems += busyPorts.map {
+                "TCP port \($0) is in use by another program, so its route is not served."
+            }
             outcome.isFullyApplied = busyPorts.isEmpty
             if master == nil || loadedStructure != configuration.structure, let message = await load(configuration) {
                 outcome = Outcome(problems: outcome.problems + [message], isFullyApplied: false)
@@ -95,7 +97,9 @@ package actor ProxyProcess {
         guard let (tables, waiting) = statistics else { return nil }
         var samples = counters.sample(tables)
         for (serviceID, count) in waiting { samples[serviceID, default: PoolSample()].waiting = count }
-        for (serviceID, counts) in log?.takeLatencies() ?? [:] { samples[serviceID, default: PoolSample()].latencies = counts }
+        for (serviceID, counts) in log?.takeLatencies() ?? [:] {
+            samples[serviceID, default: PoolSample()].latencies = counts
+        }
         return samples
     }
 

@@ -178,7 +178,10 @@ final class CurlTransfer {
             return HTTPError(.refused, "the certificate of \(server) is not trusted; \(remedy)")
         case CURLE_TOO_MANY_REDIRECTS,
             CURLE_UNSUPPORTED_PROTOCOL where request.followsRedirects:
-            return HTTPError(.refused, "\(server) redirects too often, redirects from https to http, or does not speak HTTP")
+            return HTTPError(
+                .refused,
+                "\(server) redirects too often, redirects from https to http, or does not speak HTTP"
+            )
         case CURLE_SSL_CACERT_BADFILE:
             return HTTPError(.refused, "no certificates can be read from \(request.caFile ?? "the system's file")")
         default: return HTTPError(.uncertain, "\(server): \(unsafe String(cString: godwit_curl_reason(code)))")

@@ -43,7 +43,8 @@ final class ExtractionTarget: Sendable {
             }
         }
         let existingFolder = folderExisted ? imagesFolder : FileSystem.parent(of: imagesFolder)
-        guard let space = try? FileSystem.space(at: existingFolder), UInt64(clamping: space.available.rawValue) < needed else {
+        guard let space = try? FileSystem.space(at: existingFolder), UInt64(clamping: space.available.rawValue) < needed
+        else {
             return
         }
         throw ImageStoreError(

@@ -71,7 +71,12 @@ final class ImageReader: Sendable {
         }
         if CheckpointEncryption.isSealed(bytes) {
             let digest = try CheckpointEncryption.digest(of: bytes)
-            let opened = try CheckpointEncryption.open(index: bytes, of: location, keychain: keychain, orOutline: orOutline)
+            let opened = try CheckpointEncryption.open(
+                index: bytes,
+                of: location,
+                keychain: keychain,
+                orOutline: orOutline
+            )
             encryption = opened.encryption
             bytes = opened.index
             seal = ImageSeal(key: opened.key, digest: digest)
@@ -104,7 +109,9 @@ final class ImageReader: Sendable {
         for source in index.sources {
             // Reuse the index's key if possible, because a temporary per-job key may have left the keychain by now.
             let usesSameKey = encryption == nil || source.key == encryption?.key
-            sourceEncryptions.append(try usesSameKey ? encryption?.encryption(of: source) : Self.encryption(of: source, location, keychain))
+            sourceEncryptions.append(
+                try usesSameKey ? encryption?.encryption(of: source) : Self.encryption(of: source, location, keychain)
+            )
         }
         data = files
         encryptions = sourceEncryptions

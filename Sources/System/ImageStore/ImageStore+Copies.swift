@@ -70,7 +70,10 @@ package final class OutgoingImage: Sendable {
             )
         }
         guard !FileSystem.exists(location.damagePath) else {
-            throw ImageStoreError(.damaged, (try? FileSystem.readText(location.damagePath)) ?? "It was marked as damaged.")
+            throw ImageStoreError(
+                .damaged,
+                (try? FileSystem.readText(location.damagePath)) ?? "It was marked as damaged."
+            )
         }
         index = try FileSystem.read(location.indexPath, limit: 1 << 31)
         var files: [(file: PositionedFile, range: Range<UInt64>)] = []
@@ -134,7 +137,8 @@ package final class IncomingImage: Sendable {
     /// The generations whose data is already on this node.
     package let held: [CheckpointGeneration]
 
-    fileprivate init(_ store: ImageStore, _ location: CheckpointLocation, sharing: Bool, spaceLimit: ByteCount?) throws {
+    fileprivate init(_ store: ImageStore, _ location: CheckpointLocation, sharing: Bool, spaceLimit: ByteCount?) throws
+    {
         self.store = store
         self.location = location
         self.spaceLimit = spaceLimit
@@ -171,7 +175,12 @@ package final class IncomingImage: Sendable {
             guard try CheckpointEncryption.digest(of: bytes) == seal.digest else {
                 throw ImageStoreError.damaged(location, "its index does not match the digest in the catalog")
             }
-            let opened = try CheckpointEncryption.open(index: bytes, of: location, keychain: store.keychain, orOutline: true)
+            let opened = try CheckpointEncryption.open(
+                index: bytes,
+                of: location,
+                keychain: store.keychain,
+                orOutline: true
+            )
             let index: ImageIndex
             do throws(ImageIndexError) { index = try ImageIndex.decode(opened.index.span) } catch {
                 throw ImageStoreError.undecodable(location, error)
@@ -183,7 +192,10 @@ package final class IncomingImage: Sendable {
                 )
             }
             guard state.withLock({ $0.bytesBeforeIndex }) <= index.dataLength else {
-                throw ImageStoreError.damaged(location, "the data received before its index is longer than the index states")
+                throw ImageStoreError.damaged(
+                    location,
+                    "the data received before its index is longer than the index states"
+                )
             }
             let needed = Set(index.sources.map(\.generation))
             for generation in held where !needed.contains(generation) {
@@ -258,7 +270,9 @@ package final class IncomingImage: Sendable {
     /// Charges bytes that arrive before the index against the space limit.
     private func reserveSpace(_ byteCount: Int) throws {
         let fits = store.incomingBytes.withLock { incomingBytes in
-            if let spaceLimit, incomingBytes + UInt64(byteCount) > UInt64(clamping: spaceLimit.rawValue) { return false }
+            if let spaceLimit, incomingBytes + UInt64(byteCount) > UInt64(clamping: spaceLimit.rawValue) {
+                return false
+            }
             incomingBytes += UInt64(byteCount)
             return true
         }

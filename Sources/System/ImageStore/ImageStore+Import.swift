@@ -97,7 +97,9 @@ package final class ArchivedImage: Sendable {
 
     private func beginFile(_ block: [UInt8], _ state: inout State) throws {
         let header: TarHeader?
-        do throws(TarError) { header = try TarHeader.decode(block) } catch { throw Self.invalidArchive(error.description) }
+        do throws(TarError) { header = try TarHeader.decode(block) } catch {
+            throw Self.invalidArchive(error.description)
+        }
         guard let header else {
             state.zeroBlocks += 1
             return
@@ -314,7 +316,9 @@ package final class ArchivedImage: Sendable {
         try indexFile.synchronize()
         try FileSystem.synchronizeFolder(of: indexFile.path)
         var record = CheckpointRecord(index)
-        record.seal = try encryption.map { ImageSeal(key: $0.key, digest: try CheckpointEncryption.digest(of: encoded)) }
+        record.seal = try encryption.map {
+            ImageSeal(key: $0.key, digest: try CheckpointEncryption.digest(of: encoded))
+        }
         record.storedBytes = record.storedBytes + .bytes(Int64(encoded.count))
         return record
     }

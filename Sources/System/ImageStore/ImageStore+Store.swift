@@ -96,7 +96,9 @@ extension ImageStore {
         let needed = ByteCount.bytes(Int64(data * ratio)) + .kibibytes(64)
         let available = try FileSystem.space(at: folder).available
         guard available < needed + configuration.reserve else { return }
-        let usedBytes = try listJobs().flatMap { try readRecords(of: $0) }.reduce(ByteCount.zero) { $0 + $1.storedBytes }
+        let usedBytes = try listJobs().flatMap { try readRecords(of: $0) }.reduce(ByteCount.zero) {
+            $0 + $1.storedBytes
+        }
         throw ImageStoreError(
             .noSpace,
             "A checkpoint of job \(job) needs about \(needed) in \(folder), but \(available) are free and "
@@ -236,7 +238,8 @@ private final class ImageWriter: Sendable {
                 isKnown: { base?.regions[$0] != nil },
                 knownPages: { nonzeroPages in
                     parts =
-                        unsafe buffers.known?.parts(of: UnsafeRawBufferPointer(raw), nonzeroPages, file.name, offset) ?? []
+                        unsafe buffers.known?.parts(of: UnsafeRawBufferPointer(raw), nonzeroPages, file.name, offset)
+                        ?? []
                     return parts.reduce(0) { $0 | $1.pages }
                 }
             )

@@ -106,7 +106,9 @@ package final class ImageStore: Sendable {
     package func removeAll(of job: JobID) async throws {
         let parent = try jobFolder(job)
         try await WorkerThreads.run { _ in
-            for record in try self.readRecords(of: job) { try self.removeBlocking(self.location(job, record.generation)) }
+            for record in try self.readRecords(of: job) {
+                try self.removeBlocking(self.location(job, record.generation))
+            }
             if FileSystem.exists(parent), unsafe rmdir(parent) != 0, errno != ENOENT {
                 throw SystemError.last("remove folder", parent)
             }

@@ -51,11 +51,14 @@ internal import Glibc
             for page in 0..<Int(earlier.rawLength) / ImageIndex.pageBytes where overlap.pages[page] < 64 {
                 let newPage = overlap.pages[page]
                 guard earlier.pages >> UInt64(page) & 1 == 1, nonzeroPages >> UInt64(newPage) & 1 == 1,
-                    previous.map({ $0 < newPage }) ?? true, let new = raw.baseAddress, let old = unsafe bytes.baseAddress
+                    previous.map({ $0 < newPage }) ?? true, let new = raw.baseAddress,
+                    let old = unsafe bytes.baseAddress
                 else { continue }
                 let byteOffset = Int(newPage) * ImageIndex.pageBytes
                 let earlierByteOffset = page * ImageIndex.pageBytes
-                guard unsafe memcmp(new + byteOffset, old + earlierByteOffset, ImageIndex.pageBytes) == 0 else { continue }
+                guard unsafe memcmp(new + byteOffset, old + earlierByteOffset, ImageIndex.pageBytes) == 0 else {
+                    continue
+                }
                 matchingPages |= 1 << UInt64(page)
                 previous = newPage
             }
@@ -139,7 +142,9 @@ internal import Glibc
         if let last, last == (file, region) { return true }
         last = nil
         let image = base.reader.index.files[file]
-        guard let presentData = unsafe try? base.reader.content(of: region, in: image, with: buffers) else { return false }
+        guard let presentData = unsafe try? base.reader.content(of: region, in: image, with: buffers) else {
+            return false
+        }
         unsafe image.regions[region].spread(presentData, over: bytes)
         last = (file, region)
         return true

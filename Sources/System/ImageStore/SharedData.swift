@@ -34,7 +34,8 @@ final class SharedBase: Sendable {
         )
         var regions: [ContentHash: ImageRegion] = [:]
         for region in reader.index.files.lazy.flatMap(\.regions) where region.encoding != .zero {
-            guard let hash = region.contentHash, let placed = region.relocated({ Self.renumber($0, sourceNumbers) }) else {
+            guard let hash = region.contentHash, let placed = region.relocated({ Self.renumber($0, sourceNumbers) })
+            else {
                 continue
             }
             regions[hash] = placed
@@ -111,7 +112,12 @@ extension ImageStore {
                 return nil
             }
         }
-        return SharedBase(reader, sources: keptIndices.map { all[$0] }, sourceNumbers: sourceNumbers, alignment: alignment)
+        return SharedBase(
+            reader,
+            sources: keptIndices.map { all[$0] },
+            sourceNumbers: sourceNumbers,
+            alignment: alignment
+        )
     }
 
     /// The number of referenced bytes in each data file, by source number.
@@ -142,7 +148,8 @@ extension ImageStore {
                 let source = file == "data" ? generation : Self.source(named: file)
                 guard let source, source < location.generation, !known.contains(source) else { continue }
                 // The link fails if the generation is being removed.
-                let isLinked = unsafe Glibc.link("\(generationLocation.path)/\(file)", location.partial.dataPath(of: source)) == 0
+                let isLinked =
+                    unsafe Glibc.link("\(generationLocation.path)/\(file)", location.partial.dataPath(of: source)) == 0
                 if isLinked { known.insert(source) }
             }
         }
@@ -161,7 +168,9 @@ extension ImageStore {
         var keptIndices = files.indices.filter { files[$0].live > 0 }
         keptIndices.sort { files[$0].live > files[$1].live }
         // Drop to half of the limit, so that the next generations need not drop files again.
-        if keptIndices.count > ImageIndex.sourceLimit - 1 { keptIndices.removeLast(keptIndices.count - ImageIndex.sourceLimit / 2) }
+        if keptIndices.count > ImageIndex.sourceLimit - 1 {
+            keptIndices.removeLast(keptIndices.count - ImageIndex.sourceLimit / 2)
+        }
         func totals() -> (live: UInt64, dead: UInt64) {
             keptIndices.reduce((0, 0)) { ($0.live + files[$1].live, $0.dead + files[$1].length - files[$1].live) }
         }

@@ -144,7 +144,9 @@ package final class AttachedProgram: Sendable {
         let primary = BlockingStream(try OwnedDescriptor(opening: "/dev/ptmx", O_RDWR | O_NOCTTY | O_NONBLOCK))
         var isLocked: Int32 = 0
         var modes: termios = termios()
-        _ = try retrying("unlock", "a terminal") { unsafe ioctl(primary.descriptor.rawValue, ioctlRequests.unlock, &isLocked) }
+        _ = try retrying("unlock", "a terminal") {
+            unsafe ioctl(primary.descriptor.rawValue, ioctlRequests.unlock, &isLocked)
+        }
         let peer = try retrying("open", "a terminal") {
             ioctl(primary.descriptor.rawValue, ioctlRequests.openPeer, O_RDWR | O_NOCTTY | O_CLOEXEC)
         }

@@ -9,7 +9,8 @@ package enum BundledPrograms {
     private static let installFolders = ["/usr/lib/godwit", "/opt/godwit"]
 
     /// The candidate paths of CRIU, in order of preference.
-    package static let criu: [String] = (archive.map { [$0] } ?? installFolders).map { $0 + "/criu/bin/criu" } + ["criu"]
+    package static let criu: [String] =
+        (archive.map { [$0] } ?? installFolders).map { $0 + "/criu/bin/criu" } + ["criu"]
     /// The candidate paths of wireguard-go, in order of preference.
     static let wireGuard: [String] =
         (archive == nil ? installFolders : []).map { $0 + "/wireguard/bin/wireguard-go" } + ["wireguard-go"]

@@ -15,7 +15,9 @@ extension Cgroup {
             let isManaged =
                 membership.isUnified
                 ? hierarchy.mode == .v2
-                : membership.controllers.contains { CgroupHierarchy.managedControllers.contains($0) && hierarchy.has($0) }
+                : membership.controllers.contains {
+                    CgroupHierarchy.managedControllers.contains($0) && hierarchy.has($0)
+                }
             return isManaged && !(membership.path + "/").hasPrefix(path + "/")
         }
         guard let other, process.isAlive, !Self.isExiting(process.pid) else { return nil }

@@ -17,7 +17,9 @@ extension CgroupSlice {
             if unsafe access("\(mountPoint)\(level)/cgroup.procs", W_OK) == 0 { delegatedRoot = level }
             level = FileSystem.parent(of: level)
         }
-        guard let delegatedRoot, let slice = try? CgroupSlice(in: hierarchy, path: delegatedRoot + parent) else { return nil }
+        guard let delegatedRoot, let slice = try? CgroupSlice(in: hierarchy, path: delegatedRoot + parent) else {
+            return nil
+        }
         do {
             if delegatedRoot == ownPath { _ = try delegated(in: hierarchy) }
             try slice.setUp()

@@ -126,7 +126,9 @@ package struct CgroupSlice: Sendable, Equatable {
     /// A cgroup can enable only the controllers that its parent has enabled (Documentation/admin-guide/cgroup-v2.rst,
     /// "Top-down Constraint").
     private func enableControllers(mountPoint: String) throws {
-        let wanted = hierarchy.controllers.filter { $0.isUnified && CgroupHierarchy.managedControllers.contains($0.name) }.map(
+        let wanted = hierarchy.controllers.filter {
+            $0.isUnified && CgroupHierarchy.managedControllers.contains($0.name)
+        }.map(
             \.name
         )
         guard !wanted.isEmpty else { return }

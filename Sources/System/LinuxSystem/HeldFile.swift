@@ -58,9 +58,13 @@ extension FileSystem {
         // A rootless agent and all its jobs run as the same user.
         guard Privileges.current.isRoot else { return try body() }
         var originalGroups = [gid_t](repeating: 0, count: Int(max(0, getgroups(0, nil))))
-        _ = try retrying("read the process's groups", "") { unsafe getgroups(Int32(originalGroups.count), &originalGroups) }
+        _ = try retrying("read the process's groups", "") {
+            unsafe getgroups(Int32(originalGroups.count), &originalGroups)
+        }
         // Test that the credentials can be restored before changing them.
-        let restoreCredentials = { unsafe godwit_set_file_rights(geteuid(), getegid(), originalGroups, originalGroups.count) }
+        let restoreCredentials = {
+            unsafe godwit_set_file_rights(geteuid(), getegid(), originalGroups, originalGroups.count)
+        }
         _ = try retrying("switch to the credentials of user", "\(user)", restoreCredentials)
         defer { if restoreCredentials() != 0 { fatalError("a thread was left with the credentials of user \(user)") } }
         _ = try retrying("switch to the credentials of user", "\(user)") {

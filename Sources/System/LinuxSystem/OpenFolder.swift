@@ -135,8 +135,12 @@ package final class FolderWatch: Sendable {
 
     /// Blocks until there are events; returns nil after ``stop()``.
     package func next() -> [Event]? {
-        var pollDescriptors = [events.rawValue, stopEvent.rawValue].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
-        guard unsafe poll(&pollDescriptors, 2, -1) >= 0 || errno == EINTR, pollDescriptors[1].revents == 0 else { return nil }
+        var pollDescriptors = [events.rawValue, stopEvent.rawValue].map {
+            pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
+        }
+        guard unsafe poll(&pollDescriptors, 2, -1) >= 0 || errno == EINTR, pollDescriptors[1].revents == 0 else {
+            return nil
+        }
         var rest = ((try? events.read(upTo: 64 << 10)) ?? [])[...]
         var found: [Event] = []
         // Each event is an `inotify_event`, followed by the padded name.

@@ -80,7 +80,11 @@ package struct OwnedDescriptor: ~Copyable, Sendable {
         while writtenBytes < bytes.count {
             writtenBytes += try retrying("write", path) {
                 unsafe bytes.withUnsafeBytes {
-                    unsafe Glibc.write(rawDescriptor, $0.baseAddress.map { unsafe $0 + writtenBytes }, $0.count - writtenBytes)
+                    unsafe Glibc.write(
+                        rawDescriptor,
+                        $0.baseAddress.map { unsafe $0 + writtenBytes },
+                        $0.count - writtenBytes
+                    )
                 }
             }
         }

@@ -30,7 +30,9 @@ package struct TreeWriter: ~Copyable, Sendable {
             _ = try retrying("create folder", fullPath) { unsafe mkdir(fullPath, mode & 0o755 | 0o700) }
             folders.insert(Array(path.utf8))
         case .symbolicLink:
-            _ = try retrying("create link", fullPath) { unsafe symlink(String(decoding: bytes, as: UTF8.self), fullPath) }
+            _ = try retrying("create link", fullPath) {
+                unsafe symlink(String(decoding: bytes, as: UTF8.self), fullPath)
+            }
         case .file, .other:
             file = try FileSystem.create(fullPath, mode: mode & 0o755 | 0o600)
             filePath = fullPath

@@ -43,7 +43,10 @@ struct SigningKey: Sendable {
         }
         guard key["use"]?.text ?? "sig" == "sig", key["alg"]?.text ?? algorithm == algorithm else { return nil }
         id = key["kid"]?.text
-        publicKeyInfo = Self.der(Tag.sequence, Self.der(Tag.sequence, algorithmIdentifier) + Self.der(Tag.bitString, [0] + content))
+        publicKeyInfo = Self.der(
+            Tag.sequence,
+            Self.der(Tag.sequence, algorithmIdentifier) + Self.der(Tag.bitString, [0] + content)
+        )
     }
 
     func verifies(_ signature: [UInt8], of message: [UInt8]) -> Bool {
@@ -51,7 +54,10 @@ struct SigningKey: Sendable {
         if algorithm == "ES256" {
             // JOSE concatenates r and s, but libcrypto expects them in DER.
             guard signature.count == 64 else { return false }
-            signature = Self.der(Tag.sequence, Self.integer(Array(signature[..<32])) + Self.integer(Array(signature[32...])))
+            signature = Self.der(
+                Tag.sequence,
+                Self.integer(Array(signature[..<32])) + Self.integer(Array(signature[32...]))
+            )
         }
         let key = unsafe publicKeyInfo.withUnsafeBufferPointer { bytes in
             var cursor = bytes.baseAddress

@@ -13,7 +13,9 @@ enum Programs {
 
     /// The last non-blank line of a program's output, sanitised for logs and terminals.
     static func lastLine(of output: [UInt8]) -> String {
-        let line = output.split { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }.last { $0.contains { $0 > UInt8(ascii: " ") } }
+        let line = output.split { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }.last {
+            $0.contains { $0 > UInt8(ascii: " ") }
+        }
         return printable(String(decoding: line ?? [], as: UTF8.self))
     }
 

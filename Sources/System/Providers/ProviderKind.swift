@@ -26,7 +26,9 @@ package enum ProviderKind: String, CaseIterable, Sendable {
                 DocumentProblem(place: document.place, path: "kind", message: "is missing; write one of \(kinds)")
             ])
         }
-        guard let kind: Self = reader.choice(kindEntry.value, path: "kind") else { throw DocumentProblems(reader.problems) }
+        guard let kind: Self = reader.choice(kindEntry.value, path: "kind") else {
+            throw DocumentProblems(reader.problems)
+        }
         reader = DocumentReader(keys: kind.keys)
         let provider: (any Provider)? = reader.mapping(document, path: "").flatMap { settings in
             switch kind {
@@ -49,7 +51,9 @@ package enum ProviderKind: String, CaseIterable, Sendable {
     ) -> SlurmProvider? {
         var script = PilotScript(settings, reader: &reader)
         script.settings = inherited + script.settings
-        if batch == nil { reader.report("kind", in: settings, "a pilot cannot start pilots; use the login node's agent") }
+        if batch == nil {
+            reader.report("kind", in: settings, "a pilot cannot start pilots; use the login node's agent")
+        }
         return batch.map { SlurmProvider(queue: $0.queue, folder: $0.folder + "/pilots", script: script) }
     }
 

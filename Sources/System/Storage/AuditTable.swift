@@ -109,7 +109,8 @@ enum AuditTable {
 
     /// Deletes a batch of the entries older than `time`, and returns their number.
     static func expire(before time: Timestamp, in database: Database) throws -> Int {
-        let expiredNumbers = "SELECT number FROM (SELECT number, time FROM auditSearch ORDER BY number LIMIT 2000) WHERE time < ?"
+        let expiredNumbers =
+            "SELECT number FROM (SELECT number, time FROM auditSearch ORDER BY number LIMIT 2000) WHERE time < ?"
         for table in ["audit", "auditSearch"] {
             try database.execute("DELETE FROM \(table) WHERE number IN (\(expiredNumbers))", .integer(time.rawValue))
         }

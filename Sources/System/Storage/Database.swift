@@ -120,10 +120,18 @@ struct DatabaseError: Error {
         case .real(let number): unsafe sqlite3_bind_double(statement, position, number)
         case .text(nil): unsafe sqlite3_bind_null(statement, position)
         case .text(let text?):
-            unsafe sqlite3_bind_text64(statement, position, text, UInt64(text.utf8.count), transientDestructor, UInt8(SQLITE_UTF8))
+            unsafe sqlite3_bind_text64(
+                statement,
+                position,
+                text,
+                UInt64(text.utf8.count),
+                transientDestructor,
+                UInt8(SQLITE_UTF8)
+            )
         // An empty array may have no address, which would mean NULL.
         case .bytes([]): unsafe sqlite3_bind_zeroblob(statement, position, 0)
-        case .bytes(let bytes): unsafe sqlite3_bind_blob64(statement, position, bytes, UInt64(bytes.count), transientDestructor)
+        case .bytes(let bytes):
+            unsafe sqlite3_bind_blob64(statement, position, bytes, UInt64(bytes.count), transientDestructor)
         }
     }
 

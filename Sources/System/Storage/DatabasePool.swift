@@ -59,7 +59,8 @@ final class DatabasePool: Sendable {
             let database = try Database(path: path)
             // FULL: each commit is flushed, not only each WAL checkpoint.
             try database.run(
-                script: "\(commonPragmas); PRAGMA synchronous = FULL; PRAGMA journal_size_limit = \(WALReserve.byteLimit)"
+                script:
+                    "\(commonPragmas); PRAGMA synchronous = FULL; PRAGMA journal_size_limit = \(WALReserve.byteLimit)"
             )
             guard
                 try path == Self.inMemory || database.rows("PRAGMA journal_mode = WAL", [], { $0.text(0) }) == ["wal"],

@@ -117,7 +117,13 @@ enum SampleTable {
     static func jobs(_ database: Database) throws -> [JobID] { try distinctJobs(database, table: "sample") }
 
     /// Downsamples a job's history between two times, keeping the first sample in each interval of length `spacing`.
-    static func downsample(_ database: Database, of job: JobID, from: Timestamp, to: Timestamp, spacing: Duration) throws {
+    static func downsample(
+        _ database: Database,
+        of job: JobID,
+        from: Timestamp,
+        to: Timestamp,
+        spacing: Duration
+    ) throws {
         // The subquery is not bounded by `from`, because the interval that contains `from` may start earlier.
         try database.execute(
             """

@@ -24,8 +24,12 @@ package struct PackedParts {
         let capacity = LZ4_compressBound(Int32(clamping: uncompressed.count))
         var block = [UInt8](repeating: 0, count: Int(capacity))
         let compressedLength = unsafe LZ4_compress_default(uncompressed, &block, length, capacity)
-        guard compressedLength > 0 else { throw StorageError(.failed, "\(uncompressed.count) bytes are too many to be compressed.") }
-        for number in [length, compressedLength] { bytes += [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: number >> $0) } }
+        guard compressedLength > 0 else {
+            throw StorageError(.failed, "\(uncompressed.count) bytes are too many to be compressed.")
+        }
+        for number in [length, compressedLength] {
+            bytes += [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: number >> $0) }
+        }
         bytes += block[..<Int(compressedLength)]
     }
 
@@ -38,7 +42,9 @@ package struct PackedParts {
         // The compression ratio of LZ4 is at most 255.
         guard (0...255 * block.count).contains(Int(length)) else { throw corruptionError }
         var uncompressed = [UInt8](repeating: 0, count: Int(length))
-        guard unsafe LZ4_decompress_safe(block, &uncompressed, compressedLength, length) == length else { throw corruptionError }
+        guard unsafe LZ4_decompress_safe(block, &uncompressed, compressedLength, length) == length else {
+            throw corruptionError
+        }
         return try StateCoding.decode(type, from: uncompressed)
     }
 

@@ -63,7 +63,8 @@ package final class RecordStore: Sendable {
     /// range.
     package func page(of series: RecordSeries, in wanted: Range<UInt64>) async throws -> RecordPage? {
         try await reading { database in
-            guard let range = try Self.coveredRanges(series, in: database).intersection(RangeSet(wanted)).ranges.first else {
+            guard let range = try Self.coveredRanges(series, in: database).intersection(RangeSet(wanted)).ranges.first
+            else {
                 return nil
             }
             var page = RecordPage()

@@ -56,7 +56,13 @@ extension StateStore {
             try await pool.write { [jobsWithSamples] database in
                 for job in jobsWithSamples {
                     for (band, from) in bands {
-                        try SampleTable.downsample(database, of: job, from: from, to: now - band.age, spacing: band.spacing)
+                        try SampleTable.downsample(
+                            database,
+                            of: job,
+                            from: from,
+                            to: now - band.age,
+                            spacing: band.spacing
+                        )
                     }
                 }
                 for job in jobsToTrim {

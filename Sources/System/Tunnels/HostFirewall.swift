@@ -118,7 +118,9 @@ struct IPTablesRules {
     ///
     /// No rules are added to a chain that accepts everything, so a machine without a firewall stays unchanged.
     func changes(toHave wanted: [HostRule]) -> [[String]] {
-        let existingRules = lines.filter { $0.first == "-A" && $0.contains(HostRule.commentArguments) }.map { Array($0.dropFirst()) }
+        let existingRules = lines.filter { $0.first == "-A" && $0.contains(HostRule.commentArguments) }.map {
+            Array($0.dropFirst())
+        }
         let neededRules = wanted.filter { mayDrop($0.chain) }.map(\.words)
         return existingRules.filter { !neededRules.contains($0) }.map { ["-D"] + $0 }
             + neededRules.filter { !existingRules.contains($0) }.map { ["-I"] + $0 }

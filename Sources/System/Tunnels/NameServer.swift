@@ -88,7 +88,9 @@ package actor Dnsmasq: NameServer {
         ]
         // dnsmasq daemonises once it is listening.
         let result = try await ProcessRunner.run(.tool(program, arguments), timeout: .seconds(20))
-        if result.hasTimedOut { throw recordFailure("dnsmasq did not start within 20 s; the machine may be overloaded.") }
+        if result.hasTimedOut {
+            throw recordFailure("dnsmasq did not start within 20 s; the machine may be overloaded.")
+        }
         guard result.isSuccess else {
             throw recordFailure(
                 "\(result.errorMessage.prefix(200)). Have other name servers of this machine listen on their own addresses only."

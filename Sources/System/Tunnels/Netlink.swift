@@ -87,7 +87,8 @@ package final class NetlinkSocket {
         let version: UInt8 = 1
         let body = [GENL.getFamily, version, 0, 0] + query.bytes
         let response = try request(GENL.controller, body: body, doing: "find \(name) in the kernel")
-        return NetlinkAttributes(parsing: (response.first ?? []).dropFirst(GENL.headerBytes)).integer(GENL.familyID) ?? 0
+        return NetlinkAttributes(parsing: (response.first ?? []).dropFirst(GENL.headerBytes)).integer(GENL.familyID)
+            ?? 0
     }
 }
 

@@ -32,7 +32,9 @@ final class PacketSocket: FramePort {
         // Binding keeps a flood on another interface from waking the caller. Protocol 0 keeps the socket's EtherType.
         if index != 0 { _ = unsafe bind(socket.rawValue, Self.address(of: index, type: [0, 0]), Self.address.length) }
         var pollDescriptor = pollfd(fd: socket.rawValue, events: Int16(POLLIN), revents: 0)
-        guard unsafe poll(&pollDescriptor, 1, Int32(max(0, limit / .milliseconds(1)).rounded(.up))) > 0 else { return [] }
+        guard unsafe poll(&pollDescriptor, 1, Int32(max(0, limit / .milliseconds(1)).rounded(.up))) > 0 else {
+            return []
+        }
         var frames = [[UInt8]]()
         var buffer = [UInt8](repeating: 0, count: 128)
         for _ in 0..<1024 {

@@ -55,8 +55,12 @@ final class Socket: Sendable {
     }
 
     /// Calls `call` with a `msghdr` over `buffer`, which holds the control messages, the address and the payload.
-    private func withHeader(_ buffer: inout [UInt8], _ control: Int, _ address: Int, _ call: (inout msghdr) -> Int) -> Int
-    {
+    private func withHeader(
+        _ buffer: inout [UInt8],
+        _ control: Int,
+        _ address: Int,
+        _ call: (inout msghdr) -> Int
+    ) -> Int {
         unsafe buffer.withUnsafeMutableBytes { buffer in
             guard let base = buffer.baseAddress else { return -1 }
             var payload = unsafe iovec(iov_base: base + control + address, iov_len: buffer.count - control - address)

@@ -78,7 +78,11 @@ extension SystemNetwork {
     }
 
     /// Adds a static forwarding entry to a bridge; a sticky one stays even if the address is seen on another port.
-    package func addForwardingEntry(_ hardwareAddress: [UInt8], to port: String, isSticky: Bool = false) throws(SystemError) {
+    package func addForwardingEntry(
+        _ hardwareAddress: [UInt8],
+        to port: String,
+        isSticky: Bool = false
+    ) throws(SystemError) {
         try change(.neighbour, .replace, adding: [try entry(hardwareAddress, at: port, isSticky: isSticky)])
     }
 

@@ -80,7 +80,8 @@ package struct SystemNetwork: KernelNetwork {
         let hasIPv6 = FileSystem.exists("/proc/sys/net/ipv6")
         var failure: SystemError?
         for (name, message) in adding where hasIPv6 || message.header[RTM.familyOffset] != AF_INET6 {
-            do { try socket.request(object.newType, flags: flags, body: message.bytes, doing: "\(verb) \(name)") } catch {
+            do { try socket.request(object.newType, flags: flags, body: message.bytes, doing: "\(verb) \(name)") } catch
+            {
                 failure = failure ?? error
             }
         }
@@ -237,7 +238,9 @@ package struct SystemNetwork: KernelNetwork {
     package func setting(_ path: String) -> String? { try? FileSystem.readLine("/proc/sys/net/" + path) }
 
     package func set(_ path: String, to value: String) throws(SystemError) {
-        if let existing = setting(path), existing != value { try FileSystem.writeValue(value, to: "/proc/sys/net/" + path) }
+        if let existing = setting(path), existing != value {
+            try FileSystem.writeValue(value, to: "/proc/sys/net/" + path)
+        }
     }
 
     package func frames(ofType type: UInt16) throws(SystemError) -> any FramePort { try PacketSocket(type) }

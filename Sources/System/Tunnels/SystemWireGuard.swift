@@ -70,7 +70,10 @@ package struct SystemWireGuard: WireGuard {
         for var peer in peers {
             if let existingPrefixes = existingPeers.removeValue(forKey: peer.key) {
                 stalePrefixes.formUnion(existingPrefixes)
-                peer = WireGuardPeer(key: peer.key, allowed: peer.allowed.filter { !existingPrefixes.contains($0.network) })
+                peer = WireGuardPeer(
+                    key: peer.key,
+                    allowed: peer.allowed.filter { !existingPrefixes.contains($0.network) }
+                )
                 if peer.allowed.isEmpty { continue }
             }
             changes.append(.add(peer))

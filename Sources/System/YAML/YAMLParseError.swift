@@ -17,7 +17,9 @@ struct YAMLParseError: Error {
         if line.hasPrefix("```") {
             return "the lines with ``` belong to the page that this was copied from; remove them"
         }
-        if text.hasPrefix("//") { return "line 1 begins with //, which does not start a comment in JSON or YAML; remove it" }
+        if text.hasPrefix("//") {
+            return "line 1 begins with //, which does not start a comment in JSON or YAML; remove it"
+        }
         if YAMLDocument.isJSON(text),
             let comment = lines.prefix(place.line).firstIndex(where: { $0.drop { $0 == " " }.hasPrefix("//") })
         {

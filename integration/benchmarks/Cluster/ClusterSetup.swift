@@ -111,7 +111,9 @@ extension BenchmarkContext {
             ProgramCommand("integration/harness/sites", [verb, label] + words),
             timeout: .seconds(60)
         )
-        guard result.isSuccess else { throw BenchmarkFailure("integration/harness/sites \(verb): \(result.errorMessage)") }
+        guard result.isSuccess else {
+            throw BenchmarkFailure("integration/harness/sites \(verb): \(result.errorMessage)")
+        }
     }
 
     /// Runs a line of sh(1) on a machine, and returns its output.

@@ -124,7 +124,8 @@ struct LockWait: Sendable, Hashable {
     init?(of process: Int32) {
         let fields = ((try? FileSystem.readLine("/proc/\(process)/syscall")) ?? "").split(separator: " ")
         guard fields.count > 2, let call = Int(fields[0]), let descriptor = Int32(fields[1].dropFirst(2), radix: 16),
-            call == Self.syscallNumbers.flock || call == Self.syscallNumbers.fcntl && Int32(fields[2].dropFirst(2), radix: 16) == F_SETLKW,
+            call == Self.syscallNumbers.flock
+                || call == Self.syscallNumbers.fcntl && Int32(fields[2].dropFirst(2), radix: 16) == F_SETLKW,
             let path = FileSystem.linkTarget("/proc/\(process)/fd/\(descriptor)")
         else { return nil }
         self.process = process

@@ -45,7 +45,8 @@ extension ContainerRuntime {
             let paths = Set(files.map(\.path))
             var moved: [String: Bool] = [:]
             for file in files {
-                guard let oldDevice = devices[file.path], let newDevice = file.status()?.device, newDevice != oldDevice else { continue }
+                guard let oldDevice = devices[file.path], let newDevice = file.status()?.device, newDevice != oldDevice
+                else { continue }
                 moved[file.path] = paths.contains(file.path + "-wal")
             }
             return moved

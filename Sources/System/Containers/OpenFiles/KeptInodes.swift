@@ -122,7 +122,11 @@ struct KeptInodes: Sendable, Codable {
         let result = try await Tool("cp", package: "coreutils").run(["-a", path, placeholder], timeout: .seconds(600))
         guard result.isSuccess, placeholderFile.status?.inode == file.inode else {
             let reason = result.isSuccess ? "this kernel does not keep its inode number" : "it could not be copied"
-            throw readOnlyError(reportsFullDisk(result.errorMessage) ? .diskFull : .restoreObstructed, file.path, because: reason)
+            throw readOnlyError(
+                reportsFullDisk(result.errorMessage) ? .diskFull : .restoreObstructed,
+                file.path,
+                because: reason
+            )
         }
         try FileSystem.move(placeholder, to: path, durably: false)
         return placeholderFile

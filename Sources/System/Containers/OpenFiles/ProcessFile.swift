@@ -46,7 +46,9 @@ struct ProcessFile: Sendable {
             for mount in (try? MountEntry.parse(text.span)) ?? [] {
                 if mount.mountPoint == "/" {
                     places[mount.id] = .layer
-                } else if privateMountPoints.contains(mount.mountPoint) || specification.isPortable && mount.mountPoint == "/dev/shm" {
+                } else if privateMountPoints.contains(mount.mountPoint)
+                    || specification.isPortable && mount.mountPoint == "/dev/shm"
+                {
                     if mount.fileSystem == "tmpfs" { places[mount.id] = .memory }
                 } else {
                     places[mount.id] = mount.options.contains("ro") ? .readOnlyMount : .mount

@@ -101,7 +101,12 @@ package struct TaskChannel: Sendable {
             guard fields.count == 5, ["began", "ended", "shutdown"].contains(fields[0]), let time = Int64(fields[2]),
                 let value = Int64(fields[3])
             else { return nil }
-            return Line(kind: fields[0], task: .init(rawValue: fields[1]), time: Timestamp(rawValue: time), value: value)
+            return Line(
+                kind: fields[0],
+                task: .init(rawValue: fields[1]),
+                time: Timestamp(rawValue: time),
+                value: value
+            )
         }
     }
 }

@@ -67,7 +67,9 @@ struct FileHistory: Sendable {
         hasRun = !(isStopped && isContiguous && containerSegments.count == 1)
         isComplete =
             isContiguous
-            && containerSegments.dropFirst(isStopped ? 1 : 0).allSatisfy { $0.ended != nil && !$0.records.contains(.gap) }
+            && containerSegments.dropFirst(isStopped ? 1 : 0).allSatisfy {
+                $0.ended != nil && !$0.records.contains(.gap)
+            }
         ended = containerSegments.last?.ended
         let isOrigin = segments.first?.attempt != nil
         for (index, segment) in segments.enumerated() {
@@ -90,7 +92,8 @@ struct FileHistory: Sendable {
                 }
             }
             if index == 0 {
-                coversMount = !originalEntries.isEmpty && originalEntries.allSatisfy { $1.kind != .folder || listed.contains($0) }
+                coversMount =
+                    !originalEntries.isEmpty && originalEntries.allSatisfy { $1.kind != .folder || listed.contains($0) }
             }
         }
     }

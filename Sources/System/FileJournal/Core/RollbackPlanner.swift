@@ -202,8 +202,8 @@ struct RollbackPlanner {
             childCounts[path.parent, default: 0] -= 1
         }
         let needed = workFolders.union((Array(plan.moves.keys) + plan.contents.keys).flatMap(\.ancestors))
-        for (path, old) in history.originalEntries where old.kind != .file && now.entries[path].map({ isSame(old, $0) }) != true
-        {
+        for (path, old) in history.originalEntries
+        where old.kind != .file && now.entries[path].map({ isSame(old, $0) }) != true {
             switch old.kind {
             case .folder where needed.contains(path) || isOwn(path):
                 plan.missingFolders.insert(path)

@@ -74,7 +74,9 @@ struct MountTree: Sendable {
         MountTree(top: try asUser { try openBeneath(path, Self.pathOnly | O_DIRECTORY) }, user: user)
     }
 
-    func createFile(_ path: MountPath) throws -> OpenFile { try asUser { try openBeneath(path, O_RDWR | O_CREAT | O_EXCL) } }
+    func createFile(_ path: MountPath) throws -> OpenFile {
+        try asUser { try openBeneath(path, O_RDWR | O_CREAT | O_EXCL) }
+    }
 
     func createFolder(_ path: MountPath) throws {
         _ = try inParent(of: path) { try checked("make a folder", unsafe mkdirat($0.descriptor, $1, 0o700)) }

@@ -54,7 +54,12 @@ package struct MountRollback: Sendable {
     private var plan = RollbackPlan()
 
     /// Plans the rollback without changing the mount; `members` are the gang's other jobs, which roll back too.
-    package init(_ mount: TrackedMount, to point: ResumePoint, otherWriters: OtherWriters, members: [String] = []) throws {
+    package init(
+        _ mount: TrackedMount,
+        to point: ResumePoint,
+        otherWriters: OtherWriters,
+        members: [String] = []
+    ) throws {
         self.mount = mount
         incarnation = point.incarnation
         // Always write a segment, so that an attempt that ends before it has a container leaves no gap in the journal.
@@ -76,7 +81,9 @@ package struct MountRollback: Sendable {
     package var uncertainPaths: [String] {
         guard let (history, scanResult) = comparison else { return names(plan.uncertainPaths) }
         let used = plan.uncertainPaths.filter { path in
-            [history.originalEntries[path], scanResult.entries[path]].contains { $0.map { history.isUsedByJob($0.id) } ?? false }
+            [history.originalEntries[path], scanResult.entries[path]].contains {
+                $0.map { history.isUsedByJob($0.id) } ?? false
+            }
         }
         return names(used) + names(plan.uncertainPaths.subtracting(used))
     }
@@ -92,7 +99,14 @@ package struct MountRollback: Sendable {
         let writer = try SegmentWriter(.rollback(of: incarnation), in: mount.journal)
         for id in plan.shared { writer.add(.shared(id, time: writer.began)) }
         let backup = RollbackBackup(for: mount, bytes: backupSize(history, scanResult))
-        var run = RollbackRun(mount: mount, history: history, scanResult: scanResult, plan: plan, writer: writer, backup: backup)
+        var run = RollbackRun(
+            mount: mount,
+            history: history,
+            scanResult: scanResult,
+            plan: plan,
+            writer: writer,
+            backup: backup
+        )
         run.run()
         writer.flush()
         return RollbackResult(

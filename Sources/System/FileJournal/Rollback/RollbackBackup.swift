@@ -19,7 +19,9 @@ final class RollbackBackup {
     }
 
     /// The folder's path, in the container if `isInMount` and otherwise on the host; nil while the backup is empty.
-    var displayPath: String? { backupTree == nil ? nil : isInMount ? mount.target + pathInMount.text : sharedPath ?? localPath }
+    var displayPath: String? {
+        backupTree == nil ? nil : isInMount ? mount.target + pathInMount.text : sharedPath ?? localPath
+    }
 
     var pathInMount: MountPath { MountPath.top.appending(".godwit-set-aside-\(name)".utf8) }
 

@@ -40,7 +40,8 @@ struct RollbackRun {
     private func backUpSharedFiles() {
         var remainingBytes = backup.isInMount ? 0 : min(Self.sharedCopyLimit, storageBudget(in: mount.journal.path))
         for path in plan.uncertainPaths.subtracting(changed).sorted() {
-            guard let entry = scanResult.entries[path], history.isUsedByJob(entry.id), entry.size <= remainingBytes else { continue }
+            guard let entry = scanResult.entries[path], history.isUsedByJob(entry.id), entry.size <= remainingBytes
+            else { continue }
             remainingBytes -= entry.size
             // The job gets a warning about the file even if the backup fails.
             bestEffort("back up a shared file", of: mount.journals.job) {
@@ -134,7 +135,8 @@ struct RollbackRun {
     private func overwrite(_ path: MountPath, _ old: FileEntry, from copy: FileHistory.Copy?) throws -> Bool {
         let readOnlyFile = try tree.open(path)
         let current = try readOnlyFile.entry()
-        let hasOnlyGrown = try copy.map { try readOnlyFile.begins(with: old.size, of: data(of: $0), at: $0.offset) } ?? true
+        let hasOnlyGrown =
+            try copy.map { try readOnlyFile.begins(with: old.size, of: data(of: $0), at: $0.offset) } ?? true
         if hasOnlyGrown, current.version.hasSameSizeAndTime(old.version) { return false }
         try requireUnchanged(current, since: scanResult.entries[plan.moves[path] ?? path])
         let file = try tree.open(path, O_RDWR, id: current.id)

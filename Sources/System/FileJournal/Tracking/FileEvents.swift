@@ -36,14 +36,18 @@ final class FileEvents {
     func watch(mount: OpenFile, reportsCloses: Bool) throws {
         try user.withCredentials {
             try checked("watch a mount", godwit_fanotify_ignore_mount(foreignGroup.descriptor, mount.descriptor))
-            try checked("watch a mount", godwit_fanotify_hold_opens(jobGroup.descriptor, mount.descriptor, reportsCloses))
+            try checked(
+                "watch a mount",
+                godwit_fanotify_hold_opens(jobGroup.descriptor, mount.descriptor, reportsCloses)
+            )
         }
     }
 
     /// Starts or stops reporting writes to a file through this machine's other mounts; returns false on failure.
     @discardableResult
     func setWatched(_ file: OpenFile, _ isWatched: Bool) -> Bool {
-        (try? user.withCredentials { godwit_fanotify_watch_file(foreignGroup.descriptor, file.descriptor, isWatched) }) == 0
+        (try? user.withCredentials { godwit_fanotify_watch_file(foreignGroup.descriptor, file.descriptor, isWatched) })
+            == 0
     }
 
     /// Handles one batch of a group's events, and lets each open continue afterwards.

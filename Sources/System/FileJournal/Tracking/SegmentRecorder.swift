@@ -194,7 +194,8 @@ final class SegmentRecorder {
 
     private func isNew(_ entry: FileEntry) -> Bool {
         guard entry.size == 0, jobFiles.files[entry.id] == nil, firstVersions[entry.id] == nil else { return false }
-        return (entry.birthTime == 0 ? entry.version.modified : entry.birthTime) > WallClock.now().rawValue - Limit.creationAge
+        return (entry.birthTime == 0 ? entry.version.modified : entry.birthTime) > WallClock.now().rawValue
+            - Limit.creationAge
     }
 
     private func record(_ file: OpenFile, _ entry: FileEntry, at path: MountPath, access: WriteAccess?) {

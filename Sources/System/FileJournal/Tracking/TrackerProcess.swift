@@ -126,7 +126,9 @@ package final class TrackerProcess {
             let prefix = mounts[$0].prefix
             return path.starts(with: prefix) && (path.count == prefix.count || path[prefix.count] == UInt8(ascii: "/"))
         }
-        guard let index = enclosingMounts.max(by: { mounts[$0].prefix.count < mounts[$1].prefix.count }) else { return nil }
+        guard let index = enclosingMounts.max(by: { mounts[$0].prefix.count < mounts[$1].prefix.count }) else {
+            return nil
+        }
         let inner = MountPath(path[mounts[index].prefix.count...])
         let hidden = mounts[index].tree.hidden
         return hidden.isEmpty || hidden.isDisjoint(with: [inner] + inner.ancestors) ? (index, inner) : nil
@@ -169,7 +171,9 @@ package final class TrackerProcess {
         let mount = mounts[index]
         let descriptor = unsafe godwit_open_in_root(process, mount.settings.target)
         let containerMount = OpenFile(owning: try checked("find a mount", descriptor))
-        guard try containerMount.entry().id == mount.tree.top.entry().id, let path = containerMount.path else { return false }
+        guard try containerMount.entry().id == mount.tree.top.entry().id, let path = containerMount.path else {
+            return false
+        }
         mounts[index].prefix = path
         try events?.watch(mount: containerMount, reportsCloses: mount.tree.isNetwork)
         // The fanotify mark does not cover submounts.

@@ -18,7 +18,9 @@ struct ClassOptions {
     subscript(name: String) -> String? { launch.options[name].flatMap { $0.isEmpty ? nil : $0 } }
 
     func required(_ name: String, example: String) throws(ProviderError) -> String {
-        guard let value = self[name] else { throw configurationError("the option '\(name)' is missing; write \(example)") }
+        guard let value = self[name] else {
+            throw configurationError("the option '\(name)' is missing; write \(example)")
+        }
         return value
     }
 
@@ -43,11 +45,15 @@ struct ClassOptions {
     ) throws(ProviderError) -> (encoded: String, secrets: [String]) {
         let text = CloudInit.text(name: name, launch, noticeAddress: noticeAddress)
         guard text.utf8.count <= limitBytes else {
-            throw configurationError("its user data has \(text.utf8.count) bytes, and this cloud allows at most \(limitBytes)")
+            throw configurationError(
+                "its user data has \(text.utf8.count) bytes, and this cloud allows at most \(limitBytes)"
+            )
         }
         let encoded = Data(text.utf8).base64EncodedString()
         return (encoded, [text, encoded])
     }
 
-    func configurationError(_ message: String) -> ProviderError { ProviderError(.refused, "class \(launch.className): \(message)") }
+    func configurationError(_ message: String) -> ProviderError {
+        ProviderError(.refused, "class \(launch.className): \(message)")
+    }
 }

@@ -7,7 +7,10 @@ package struct CloudTimeouts: Sendable {
     /// How long a requested machine may take to appear in the cloud's listings.
     package var visibilityDelay: Duration
 
-    package init(pauses: [Duration] = [0.5, 1, 2, 4, 8].map { .seconds($0) }, visibilityDelay: Duration = .seconds(120)) {
+    package init(
+        pauses: [Duration] = [0.5, 1, 2, 4, 8].map { .seconds($0) },
+        visibilityDelay: Duration = .seconds(120)
+    ) {
         self.pauses = pauses
         self.visibilityDelay = visibilityDelay
     }

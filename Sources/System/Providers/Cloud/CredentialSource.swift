@@ -30,7 +30,10 @@ package enum CredentialSource: Sendable, CustomStringConvertible, CustomReflecta
             throw ProviderError(.refused, "cannot read credentials from \(path): \(SystemError.text(of: error.code))")
         }
         guard status.st_mode & S_IFMT == S_IFREG, bytes.count < limit else {
-            throw ProviderError(.refused, "\(path) is not a regular file smaller than 64 KiB; name the file with the credentials")
+            throw ProviderError(
+                .refused,
+                "\(path) is not a regular file smaller than 64 KiB; name the file with the credentials"
+            )
         }
         guard status.st_mode & 0o066 == 0 else {
             throw ProviderError(.refused, "other users can read or change \(path); run chmod 600 on it")

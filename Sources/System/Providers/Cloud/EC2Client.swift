@@ -37,8 +37,14 @@ struct EC2Client: Sendable {
                     let message = root?.descendant("Message")?.text ?? ""
                     let detail = code.isEmpty ? "status \(response.status), not an EC2 response" : "\(code): \(message)"
                     let (kind, remedy) = Self.classify(code, status: response.status)
-                    let redactedDetail = printable(detail, hiding: secrets + [key.id, key.secret, key.sessionToken ?? ""])
-                    failure = Failure(code: code, error: ProviderError(kind, "EC2 \(action): \(redactedDetail); \(remedy)"))
+                    let redactedDetail = printable(
+                        detail,
+                        hiding: secrets + [key.id, key.secret, key.sessionToken ?? ""]
+                    )
+                    failure = Failure(
+                        code: code,
+                        error: ProviderError(kind, "EC2 \(action): \(redactedDetail); \(remedy)")
+                    )
                     break
                 }
                 attempt += 1

@@ -81,12 +81,16 @@ struct RunInstancesRequest {
         if let price = options["spotPrice"] {
             guard isSpot else { throw options.configurationError("the option 'spotPrice' needs spot: true") }
             guard price.allSatisfy("0123456789.".contains), let number = decimalNumber(price), number > 0 else {
-                throw options.configurationError("the option 'spotPrice' is '\(printable(price))'; write dollars per hour, such as 0.05")
+                throw options.configurationError(
+                    "the option 'spotPrice' is '\(printable(price))'; write dollars per hour, such as 0.05"
+                )
             }
             parameters["InstanceMarketOptions.SpotOptions.MaxPrice"] = price
         }
         if try options.flag("hibernate") {
-            guard !isSpot else { throw options.configurationError("spot machines cannot be suspended; leave out 'hibernate'") }
+            guard !isSpot else {
+                throw options.configurationError("spot machines cannot be suspended; leave out 'hibernate'")
+            }
             parameters["HibernationOptions.Configured"] = "true"
         }
         let tags = [

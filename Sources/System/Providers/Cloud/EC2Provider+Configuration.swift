@@ -56,7 +56,11 @@ extension EC2Provider {
         if let profile = reader.text("profile", in: settings) {
             configuration.profile = profile
             if settings["credentials"] == nil {
-                reader.report("profile", in: settings, "a profile needs a credentials file; set its path in credentials")
+                reader.report(
+                    "profile",
+                    in: settings,
+                    "a profile needs a credentials file; set its path in credentials"
+                )
             }
         }
         configuration.caFile = reader.absolutePath("caFile", of: settings)

@@ -61,8 +61,10 @@ package struct EC2Provider: Provider {
 
     package func list(of clusterID: String) async throws(ProviderError) -> [FoundMachine] {
         let states = ["pending", "running", "stopping", "stopped", "shutting-down"]
-        let found = try await describe([("tag:\(EC2Instance.clusterTag)", [clusterID]), ("instance-state-name", states)])
-            .filter { $0.identity.clusterID == clusterID && !$0.identity.name.isEmpty && !$0.identity.token.isEmpty }
+        let found = try await describe([
+            ("tag:\(EC2Instance.clusterTag)", [clusterID]), ("instance-state-name", states),
+        ])
+        .filter { $0.identity.clusterID == clusterID && !$0.identity.name.isEmpty && !$0.identity.token.isEmpty }
         var seen: Set<MachineIdentity> = []
         // Of two instances with the same identity, the one that is not terminating is preferred.
         return (found.filter { !$0.isTerminating } + found.filter(\.isTerminating)).compactMap { instance in
@@ -73,7 +75,10 @@ package struct EC2Provider: Provider {
 
     package func failedStarts(among machines: [MachineIdentity]) async throws(ProviderError) -> [FoundMachine] {
         guard let clusterID = machines.first?.clusterID else { return [] }
-        let instances = Dictionary(grouping: try await describe([("tag:\(EC2Instance.clusterTag)", [clusterID])]), by: \.identity)
+        let instances = Dictionary(
+            grouping: try await describe([("tag:\(EC2Instance.clusterTag)", [clusterID])]),
+            by: \.identity
+        )
         return machines.compactMap { machine in
             let reasons = (instances[machine] ?? []).map(\.startFailure)
             guard !reasons.contains(nil), case let reason?? = reasons.first else { return nil }
@@ -109,7 +114,10 @@ package struct EC2Provider: Provider {
     private func resume(_ instance: EC2Instance) async throws(ProviderError) {
         guard instance.condition != .running else { return }
         guard instance.condition == .suspended else {
-            throw ProviderError(.uncertain, "machine \(instance.identity.name) is still stopping; it will be resumed later")
+            throw ProviderError(
+                .uncertain,
+                "machine \(instance.identity.name) is still stopping; it will be resumed later"
+            )
         }
         do { _ = try await client.call("StartInstances", ["InstanceId.1": instance.id]) } catch { throw error.error }
     }

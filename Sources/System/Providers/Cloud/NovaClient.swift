@@ -89,7 +89,11 @@ final class NovaClient: Sendable {
             )
             guard response.status == 401, cachedSession != nil else {
                 let subject = "Nova \(method) \(printable(String(path.prefix { $0 != "?" })))"
-                return Reply(response: response, subject: subject, secrets: secrets + credentials.secrets + [session.token])
+                return Reply(
+                    response: response,
+                    subject: subject,
+                    secrets: secrets + credentials.secrets + [session.token]
+                )
             }
             // The token has expired or was revoked. If a new one is refused too, that response is returned.
             cachedSession = nil
@@ -105,7 +109,9 @@ final class NovaClient: Sendable {
         var attempt = 0
         while true {
             let response = try await http.call(request)
-            guard response.status == 429, try await configuration.timeouts.pause(after: attempt) else { return response }
+            guard response.status == 429, try await configuration.timeouts.pause(after: attempt) else {
+                return response
+            }
             attempt += 1
         }
     }
@@ -116,7 +122,9 @@ final class NovaClient: Sendable {
             HTTPRequest("POST", "\(keystone)/auth/tokens", body: credentials.login),
             credentials
         )
-        let tokenResponse = try Reply(response: response, subject: "Keystone", secrets: credentials.secrets).value(TokenResponse.self)
+        let tokenResponse = try Reply(response: response, subject: "Keystone", secrets: credentials.secrets).value(
+            TokenResponse.self
+        )
         guard let token = response.headers["x-subject-token"], !token.isEmpty else {
             throw ProviderError(.uncertain, "Keystone: the answer has no token; check the address")
         }
@@ -126,15 +134,23 @@ final class NovaClient: Sendable {
         return session
     }
 
-    private func endpoint(in tokenResponse: TokenResponse, _ credentials: OpenRC, isSecure: Bool) throws(ProviderError) -> String {
+    private func endpoint(
+        in tokenResponse: TokenResponse,
+        _ credentials: OpenRC,
+        isSecure: Bool
+    ) throws(ProviderError) -> String {
         if let endpoint = configuration.endpoint { return endpoint }
         let region = configuration.region ?? credentials["REGION_NAME"]
         // Older openrc files use `publicURL` instead of `public`.
         let interface =
             configuration.interface?.rawValue ?? String((credentials["INTERFACE"] ?? "public").prefix { $0 != "U" })
         let computeEndpoints = (tokenResponse.token.catalog ?? []).filter { $0.type == "compute" }.flatMap(\.endpoints)
-        let matchingEndpoints = computeEndpoints.filter { $0.interface == interface && (region == nil || $0.region == region) }
-        guard Set(matchingEndpoints.map(\.region)).count == 1, let url = matchingEndpoints.first.flatMap({ baseURL($0.url) }) else {
+        let matchingEndpoints = computeEndpoints.filter {
+            $0.interface == interface && (region == nil || $0.region == region)
+        }
+        guard Set(matchingEndpoints.map(\.region)).count == 1,
+            let url = matchingEndpoints.first.flatMap({ baseURL($0.url) })
+        else {
             let offers = computeEndpoints.map { "\($0.region ?? "") \($0.interface)" }.sorted().joined(separator: ", ")
             let detail = computeEndpoints.isEmpty ? "has no compute service" : "offers compute as \(printable(offers))"
             throw ProviderError(.refused, "Keystone's catalog \(detail); set region and interface, or endpoint")

@@ -32,7 +32,8 @@ struct NovaServer: Decodable {
         func tag(_ prefix: String) -> String? {
             tags?.first { $0.hasPrefix(prefix) }.map { String($0.dropFirst(prefix.count)) }
         }
-        guard let clusterID = tag(Self.clusterTag), let token = tag(Self.tokenTag), let name = metadata?[Self.nameKey] ?? name
+        guard let clusterID = tag(Self.clusterTag), let token = tag(Self.tokenTag),
+            let name = metadata?[Self.nameKey] ?? name
         else { return nil }
         return MachineIdentity(clusterID: clusterID, name: name, token: token)
     }

@@ -50,7 +50,9 @@ package struct OpenStackProvider: Provider {
     package func start(_ machine: MachineIdentity, _ launch: Launch) async throws(ProviderError) {
         // Look for the server before validating the options, which may have changed since an earlier call created it.
         if let server = try await findExisting(machine) {
-            guard !server.isTerminating else { throw ProviderError(.refused, "machine \(machine.name) is being deleted") }
+            guard !server.isTerminating else {
+                throw ProviderError(.refused, "machine \(machine.name) is being deleted")
+            }
             do { return try await resume(server, machine) } catch { throw launch.isWaking ? error : error.asUncertain }
         }
         guard !launch.isWaking else {
@@ -85,8 +87,10 @@ package struct OpenStackProvider: Provider {
 
     package func list(of clusterID: String) async throws(ProviderError) -> [FoundMachine] {
         var found: [FoundMachine] = []
-        for (identity, group) in Dictionary(grouping: try await servers(tagged: [NovaServer.clusterTag + clusterID]), by: \.identity)
-        {
+        for (identity, group) in Dictionary(
+            grouping: try await servers(tagged: [NovaServer.clusterTag + clusterID]),
+            by: \.identity
+        ) {
             guard let identity, identity.clusterID == clusterID, let server = await deduplicate(group) else { continue }
             found.append(FoundMachine(identity, server.condition))
         }
@@ -179,12 +183,17 @@ package struct OpenStackProvider: Provider {
         let reply = try await nova.call("DELETE", "/servers/\(percentEncoded(id))")
         guard !reply.response.isSuccess, reply.response.status != 404 else { return }
         guard reply.response.status == 409 else { throw reply.error }
-        throw ProviderError(.uncertain, "server \(printable(id)) is busy or locked in Nova; the deletion will be retried")
+        throw ProviderError(
+            .uncertain,
+            "server \(printable(id)) is busy or locked in Nova; the deletion will be retried"
+        )
     }
 
     /// Chooses one of the servers with the same identity; the others are deleted, now or by a later call.
     private func deduplicate(_ servers: [NovaServer]) async -> NovaServer? {
-        let liveServers = servers.filter { !$0.isTerminating }.sorted { ($0.created ?? "", $0.id) < ($1.created ?? "", $1.id) }
+        let liveServers = servers.filter { !$0.isTerminating }.sorted {
+            ($0.created ?? "", $0.id) < ($1.created ?? "", $1.id)
+        }
         for duplicate in liveServers.dropFirst() where duplicate.id != liveServers[0].id {
             await bestEffort("delete a duplicate server") { try await delete(duplicate.id) }
         }

@@ -20,7 +20,9 @@ extension LocalMachine {
         let identityFile = "\(folder)/node.pem"
         let configuration = "\(folder)/agent.yaml"
         // Keep an existing identity file, because the agent replaces the initial one with its own key.
-        if !FileSystem.exists(identityFile) { try FileSystem.writeAtomically(launch.identity, to: identityFile, mode: 0o600) }
+        if !FileSystem.exists(identityFile) {
+            try FileSystem.writeAtomically(launch.identity, to: identityFile, mode: 0o600)
+        }
         let text = """
             identity: {bundle: \(jsonString(identityFile))}
             listen: {address: \(record.address)}
@@ -34,7 +36,9 @@ extension LocalMachine {
             """
         try FileSystem.writeAtomically(text, to: configuration, mode: 0o600)
         // nsenter(1) execs the program directly. ip-netns(8) would also create a mount namespace, which CRIU refuses.
-        var arguments = ["--net=\(NetworkNamespace.path(resourceName))", BundledPrograms.shell, "-c", Self.startScript, "boot"]
+        var arguments = [
+            "--net=\(NetworkNamespace.path(resourceName))", BundledPrograms.shell, "-c", Self.startScript, "boot",
+        ]
         arguments += [program, "run", "--config", configuration]
         arguments += launch.seeds.flatMap { ["--join", $0] } + settings.flatMap { ["--set", $0] }
         let environment = Programs.environment(from: ProcessRunner.environment)

@@ -34,14 +34,19 @@ struct LocalNetwork {
         if hasBridge, ownAddresses.contains(firstAddress) { return }
         // Refuse a subnet that is already routed, because the bridge would divert its traffic.
         let routes = try await Self.ip(["route show root \(subnet)", "route show match \(subnet)"])
-        let conflictingRoute = routes.split(separator: "\n").first { $0.contains(" scope link") && !$0.contains(bridge) }
+        let conflictingRoute = routes.split(separator: "\n").first {
+            $0.contains(" scope link") && !$0.contains(bridge)
+        }
         if let conflictingRoute, !conflictingRoute.hasPrefix("default") {
             throw ProviderError(.refused, "\(subnet) overlaps the route '\(conflictingRoute)'; choose another `subnet`")
         }
         // A fixed MAC address keeps the bridge from changing it when ports come and go.
-        let creationCommands = hasBridge ? [] : ["link add \(bridge) address \(Self.macAddress("02:6c", firstAddress)) type bridge"]
+        let creationCommands =
+            hasBridge ? [] : ["link add \(bridge) address \(Self.macAddress("02:6c", firstAddress)) type bridge"]
         try await Self.ip(
-            creationCommands + ["address replace \(firstAddress)/\(subnet.length) dev \(bridge)", "link set \(bridge) up"]
+            creationCommands + [
+                "address replace \(firstAddress)/\(subnet.length) dev \(bridge)", "link set \(bridge) up",
+            ]
         )
     }
 

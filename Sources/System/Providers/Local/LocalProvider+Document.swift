@@ -31,6 +31,13 @@ extension LocalProvider {
         let program = reader.program("program", of: settings) ?? Self.ownProgram
         let agentSettings = reader.agentSettings(of: settings, except: LocalMachine.reservedSettings)
         guard let folder, reader.problems.count == problemCount else { return nil }
-        self.init(folder: folder, subnet: subnet, range: range, bridge: bridge, program: program, settings: agentSettings)
+        self.init(
+            folder: folder,
+            subnet: subnet,
+            range: range,
+            bridge: bridge,
+            program: program,
+            settings: agentSettings
+        )
     }
 }

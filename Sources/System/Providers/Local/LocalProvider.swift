@@ -77,7 +77,8 @@ package struct LocalProvider: Provider {
 
     package func suspend(_ machine: MachineIdentity) async throws(ProviderError) {
         try await withLockedMachine(machine) { existing, _ in
-            guard let existing, existing.identity == machine, ![.suspended, .removing].contains(existing.record.phase) else {
+            guard let existing, existing.identity == machine, ![.suspended, .removing].contains(existing.record.phase)
+            else {
                 return
             }
             try await suspend(existing)

@@ -36,7 +36,10 @@ struct PilotRecord: Codable, Equatable, Sendable {
                 return Verdict(condition: .stopping, cancellations: activeJobs.filter { $0.state != .ending }.map(\.id))
             }
             // An unconfirmed submission must not block the next pilot. Its record stays, in case the job still appears.
-            return Verdict(condition: isListConclusive || id == nil ? nil : .stopping, canDeleteRecord: isListConclusive)
+            return Verdict(
+                condition: isListConclusive || id == nil ? nil : .stopping,
+                canDeleteRecord: isListConclusive
+            )
         }
         guard isListConclusive else { return Verdict(condition: .running) }
         if let job = activeJobs.first {
@@ -46,7 +49,8 @@ struct PilotRecord: Codable, Equatable, Sendable {
             return Verdict(condition: job.preempted != nil || job.state == .ending ? .reclaimed : .running)
         }
         guard let job = jobs.first else {
-            let message = id.map { "batch job \($0) has ended" } ?? "its submission got no answer, and made no batch job"
+            let message =
+                id.map { "batch job \($0) has ended" } ?? "its submission got no answer, and made no batch job"
             return Verdict(condition: .failed(message))
         }
         let status = job.exitCode.flatMap { $0 == 0 ? nil : ", exit status \($0)" } ?? ""

@@ -50,7 +50,9 @@ package struct PilotScript: Sendable {
     func options(for name: String, _ launch: Launch, timeLimit: Duration) throws(ProviderError) -> [String] {
         let classValues = try ClassOptions(launch, known: Self.classOptions)
         // A pilot's initial identity can be used only once, so a requeued pilot could not join.
-        var arguments = ["--job-name=godwit-\(name)", "--nodes=1", "--ntasks=1", "--no-requeue", "--open-mode=truncate"]
+        var arguments = [
+            "--job-name=godwit-\(name)", "--nodes=1", "--ntasks=1", "--no-requeue", "--open-mode=truncate",
+        ]
         arguments.append("--cpus-per-task=\(Int(launch.vcpus.rounded(.up)))")
         arguments.append("--mem=\((launch.memory + Self.agentMemoryBytes) >> 20)M")
         arguments.append("--time=\(Int((timeLimit.inSeconds / 60).rounded(.up)))")
@@ -69,7 +71,8 @@ package struct PilotScript: Sendable {
             "limits.memory=\(launch.memory)",
         ]
         if launch.isOwned { defaultSettings.append("listen.address=127.0.0.1") }
-        let arguments = launch.seeds.flatMap { ["--join", $0] } + (defaultSettings + settings).flatMap { ["--set", $0] }
+        let arguments =
+            launch.seeds.flatMap { ["--join", $0] } + (defaultSettings + settings).flatMap { ["--set", $0] }
         return #"""
             #!/bin/bash
             end=$(($(date +%s) + \#(Int(timeLimit.inSeconds))))
