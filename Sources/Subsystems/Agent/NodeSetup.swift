@@ -62,7 +62,8 @@ struct NodeSetup {
         existingFile = fileExists ? (try FileSystem.read(file), isEdited) : nil
         // A rootless agent takes any free metrics port, because other users of the machine may run agents too.
         let standardSettings = Privileges.current.isRoot || isEdited ? [] : ["metrics.port=0"]
-        let pathSettings = options.folder == nil ? standardSettings : Self.pathSettings(in: folder, name: "\(cluster)-\(name)")
+        let pathSettings =
+            options.folder == nil ? standardSettings : Self.pathSettings(in: folder, name: "\(cluster)-\(name)")
         configuration = try Self.read(isEdited ? file : nil, role, pathSettings + defaults(folder) + options.settings)
         try requireNewMachine()
         try UserFolders.prepare(configuration)
@@ -130,7 +131,9 @@ struct NodeSetup {
     /// After a failure, both files are as they were before.
     func write(_ identity: IdentityBundle) throws {
         do {
-            if let existingFile, existingFile.isEdited { try FileSystem.writeAtomically(existingFile.bytes, to: backupFile, mode: 0o600) }
+            if let existingFile, existingFile.isEdited {
+                try FileSystem.writeAtomically(existingFile.bytes, to: backupFile, mode: 0o600)
+            }
             let header =
                 "# Written for node \(node) when it was set up. Values that differ from their defaults are its own.\n"
             let mode = FileSystem.status(configurationFile)?.mode ?? 0o644

@@ -99,7 +99,8 @@ struct MaintenanceService: Service {
         let state = await replica.state
         let unlistedJobs = holders.filter { state.job($0) == nil }
         // Keep the images of a job that is in neither the state nor the archive, since this replica may be lagging.
-        let archived = unlistedJobs.isEmpty ? [] : Set(unlistedJobs).subtracting(try await replica.forgotten(among: unlistedJobs))
+        let archived =
+            unlistedJobs.isEmpty ? [] : Set(unlistedJobs).subtracting(try await replica.forgotten(among: unlistedJobs))
         await host.releaseImages(of: holders.filter { state.job($0)?.state.isFinal ?? archived.contains($0) })
     }
 
@@ -134,7 +135,9 @@ struct MaintenanceService: Service {
         let state = await replica.state
         // Jobs that are still to be fetched into the archive must not be mistaken for deleted ones.
         guard try await replica.archiveGaps().isEmpty else { return }
-        for job in try await replica.forgotten(among: jobsWithOutput.filter { state.job($0) == nil }) { await forget(job) }
+        for job in try await replica.forgotten(among: jobsWithOutput.filter { state.job($0) == nil }) {
+            await forget(job)
+        }
     }
 
     private func forget(_ job: JobID) async {

@@ -130,7 +130,8 @@ package struct Notifier: Sendable {
         do {
             let command = ProgramCommand(sendmail, ["-i", address])
             let result = try await ProcessRunner.run(command, input: Array(text.utf8), timeout: Self.timeLimit)
-            return result.isSuccess ? .sent : .failed("\(sendmail) rejected the mail: \(result.errorMessage.prefix(200))")
+            return result.isSuccess
+                ? .sent : .failed("\(sendmail) rejected the mail: \(result.errorMessage.prefix(200))")
         } catch {
             return .failed("\(error)")
         }

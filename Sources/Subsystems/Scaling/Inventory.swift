@@ -62,6 +62,8 @@ struct Inventory {
     }
 
     private func entry(of record: MachineRecord) -> FoundMachine? {
-        found.first { $0.identity.name == record.name.rawValue && ($0.identity.token == record.token || $0.identity.token.isEmpty) }
+        found.first {
+            $0.identity.name == record.name.rawValue && ($0.identity.token == record.token || $0.identity.token.isEmpty)
+        }
     }
 }

@@ -85,7 +85,11 @@ struct ProviderCalls: Sendable {
             return settings.provider == request.provider && settings.via.contains(dependencies.facts.node)
                 && (isWanted || action != .start && action != .wake)
         }
-        let machineIdentity = MachineIdentity(clusterID: state.machines.owner, name: request.machine, token: request.token)
+        let machineIdentity = MachineIdentity(
+            clusterID: state.machines.owner,
+            name: request.machine,
+            token: request.token
+        )
         var reply = WireProviderReply.with { $0.canList = provider.canList }
         let settings = try state.machines.requireClass(request.className)
         do throws(ProviderError) {

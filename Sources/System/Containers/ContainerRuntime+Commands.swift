@@ -120,7 +120,8 @@ extension ContainerRuntime {
         let folder = "\(container.path)/command-\(UInt64.random(in: 0 ... .max))"
         let document = try JSONEncoder().encode(process)
         let execArguments = ["exec", "--process", folder + "/process.json", "--pid-file", folder + "/pid", id.rawValue]
-        var command = ProgramCommand.tool(runc.path, ["--root", configuration.runcRoot] + execArguments).withStandardUmask
+        var command = ProgramCommand.tool(runc.path, ["--root", configuration.runcRoot] + execArguments)
+            .withStandardUmask
         let program = try withErrorContext("starting a program in the container") { () throws(SystemError) in
             try FileSystem.createFolder(folder, mode: 0o700)
             try FileSystem.writePlain(Array(document), to: folder + "/process.json")

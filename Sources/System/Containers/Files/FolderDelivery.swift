@@ -25,7 +25,8 @@ struct FolderDelivery {
         let target = ([root] + names).joined(separator: "/")
         if let file = FileSystem.status(source), file.kind == .file {
             if !names.isEmpty { try copy(source, .file, mode: file.mode, to: target) }
-        } else if replacesFolder, !names.isEmpty, try unixUser.withCredentials({ FileSystem.status(target)?.kind }) != .file
+        } else if replacesFolder, !names.isEmpty,
+            try unixUser.withCredentials({ FileSystem.status(target)?.kind }) != .file
         {
             try replace(target, with: source)
         } else {

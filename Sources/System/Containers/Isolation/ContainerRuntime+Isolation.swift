@@ -104,7 +104,10 @@ extension ContainerRuntime {
     /// The staging folder for a container's mount sources during its start.
     func stage(of id: ContainerID, isShifted: Bool) -> MountStage {
         isShifted
-            ? MountStage(path: "\(Mounts.idMappedStagingFolder)/\(networkPrefix)\(id).sources", group: UserNamespace.firstID)
+            ? MountStage(
+                path: "\(Mounts.idMappedStagingFolder)/\(networkPrefix)\(id).sources",
+                group: UserNamespace.firstID
+            )
             : MountStage(path: "\(configuration.runtimeFolder)/mounts/\(id)")
     }
 

@@ -154,7 +154,12 @@ struct ContainerLink: Sendable {
     func divert(_ network: ContainerNetwork) async throws {
         try await atBridge { (kernel) throws(SystemError) in
             try? kernel.set("ipv6/conf/\(hold)/disable_ipv6", to: "1")
-            try kernel.configureLink(hold, mtu: network.routed?.mtu, hardwareAddress: Self.portAddress(), queueLength: 4096)
+            try kernel.configureLink(
+                hold,
+                mtu: network.routed?.mtu,
+                hardwareAddress: Self.portAddress(),
+                queueLength: 4096
+            )
             try kernel.configureLink(hold, bridge: bridge.name)
         }
         try await forward(hold)
