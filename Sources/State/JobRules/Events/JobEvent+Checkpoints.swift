@@ -187,8 +187,13 @@ extension JobEvent {
         other: (generation: CheckpointGeneration, holders: [NodeID])?,
         because why: String
     ) -> Self {
-        let alternative = other.map { "; checkpoint \($0.generation) on \(JobChange.names($0.holders)) can be restored" }
-        return Self(.warned, "\(why) Checkpoint \(generation) is there\(alternative ?? ", so the job waits for that node").")
+        let alternative = other.map {
+            "; checkpoint \($0.generation) on \(JobChange.names($0.holders)) can be restored"
+        }
+        return Self(
+            .warned,
+            "\(why) Checkpoint \(generation) is there\(alternative ?? ", so the job waits for that node")."
+        )
     }
 
     // MARK: Restarts from the beginning

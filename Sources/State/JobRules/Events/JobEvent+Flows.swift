@@ -27,7 +27,11 @@ extension JobEvent {
     }
 
     static func dependencyFailed(_ broken: DependencyStatus) -> Self {
-        Self(.cancelled, reason: Reason(.dependencyFailed, job: broken.job), "\(broken.unmetConditionText), so it does not run.")
+        Self(
+            .cancelled,
+            reason: Reason(.dependencyFailed, job: broken.job),
+            "\(broken.unmetConditionText), so it does not run."
+        )
     }
 
     /// All children of a parent have ended; `summary` counts them.

@@ -23,7 +23,8 @@ extension JobTable {
         else { throw Refusal(.stale, "Job \(id) cannot begin a block of tasks.") }
         // Blocks shrink towards the end of the array, so that all nodes finish together (guided self-scheduling).
         let waitingCount = self.count(of: .queuedChildren(of: array.id))
-        let placedCount = self.count(of: .children(of: array.id)) - self.count(of: .throttled(by: array.id)) - waitingCount
+        let placedCount =
+            self.count(of: .children(of: array.id)) - self.count(of: .throttled(by: array.id)) - waitingCount
         let share = (waitingCount + (array.tasks?.implicitCount ?? 0)) / max(2, placedCount)
         // Half of the limit on live jobs is kept free for new submissions.
         let freeRecords = isFull ? 0 : limits.liveJobs / 2 - liveJobCount

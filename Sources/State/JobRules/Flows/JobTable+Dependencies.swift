@@ -59,7 +59,9 @@ extension JobTable {
                 )
             }
             let predecessors = unmet.map(\.job) + (next.flow?.steps ?? []).map(\.job)
-            stack += predecessors.filter { seen.insert($0).inserted }.compactMap { records[$0] }.filter { !$0.state.isFinal }
+            stack += predecessors.filter { seen.insert($0).inserted }.compactMap { records[$0] }.filter {
+                !$0.state.isFinal
+            }
         }
     }
 
@@ -100,7 +102,8 @@ extension JobTable {
             // Tasks or runs that are in the queue already cannot be taken back.
             guard count(of: .children(of: sibling.id)) == 0, let dependencies = sibling.flow?.awaited else { continue }
             var change = JobChange(sibling, at: time, in: cluster)
-            for (position, awaited) in dependencies.enumerated() where awaited.isMet && awaited.name == job.specification.name {
+            for (position, awaited) in dependencies.enumerated()
+            where awaited.isMet && awaited.name == job.specification.name {
                 try? change.record.flow?.awaited?[position].update(from: job)
             }
             guard change.record.flow?.awaited != dependencies else { continue }

@@ -221,7 +221,8 @@ extension JobRecord {
             let broken = child.flow?.awaited?.filter(\.isBroken) ?? []
             let stepNames = flow?.steps?.map(\.name) ?? []
             flow?.steps?[position].isSkipped =
-                child.isSkipped || !broken.isEmpty && !broken.contains { $0.on == .success && !stepNames.contains($0.name) }
+                child.isSkipped
+                || !broken.isEmpty && !broken.contains { $0.on == .success && !stepNames.contains($0.name) }
         }
     }
 }

@@ -11,13 +11,16 @@ struct PendingDependents {
         let dependencyCount: Int
         let sortKey: JobSortKey
 
-        static func < (left: Self, right: Self) -> Bool { (left.dependencyCount, left.sortKey) < (right.dependencyCount, right.sortKey) }
+        static func < (left: Self, right: Self) -> Bool {
+            (left.dependencyCount, left.sortKey) < (right.dependencyCount, right.sortKey)
+        }
     }
 
     private var endedJobs = SortedMap<Key, [JobID]>()
 
     fileprivate mutating func add(_ ended: JobID, for dependent: JobRecord) {
-        endedJobs.update(Key(dependencyCount: dependent.flow?.awaited?.count ?? 0, sortKey: dependent.sortKey)) { jobs in
+        endedJobs.update(Key(dependencyCount: dependent.flow?.awaited?.count ?? 0, sortKey: dependent.sortKey)) {
+            jobs in
             if jobs == nil { jobs = [] }
             jobs?.append(ended)
         }

@@ -38,7 +38,8 @@ extension GangChange {
             stop(grace: grace, "Its command has ended.")
         } else if let (member, end) = failure {
             stop(grace: ExitDiagnosis.isLoss(end.exit) ? .zero : grace, member.diagnosis(of: end))
-        } else if let leavingMember = members.first(where: { $0.record.state == .stopping })?.record ?? displacedMember {
+        } else if let leavingMember = members.first(where: { $0.record.state == .stopping })?.record ?? displacedMember
+        {
             stop(grace: leavingMember.request?.grace ?? .zero, "\(leavingMember.memberTitle): \(leavingMember.message)")
         }
     }

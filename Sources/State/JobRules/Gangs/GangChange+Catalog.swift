@@ -30,7 +30,8 @@ extension GangChange {
         let entry = gang.record.catalog[index]
         let nodes = gang.nodes
         func copyCounts(_ part: CatalogEntry) -> (Int, Int) { (nodes.liveHolders(of: part).count, part.holders.count) }
-        guard let parts = parts(of: entry.generation), let leastReplicated = parts.min(by: { copyCounts($0) < copyCounts($1) })
+        guard let parts = parts(of: entry.generation),
+            let leastReplicated = parts.min(by: { copyCounts($0) < copyCounts($1) })
         else { return gang.retire(index) }
         // The checkpoint is only as durable and available as the part with the fewest copies.
         gang.record.catalog[index].node = leastReplicated.holders[0]
