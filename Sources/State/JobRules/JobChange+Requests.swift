@@ -36,7 +36,9 @@ extension JobChange {
     /// The advice for a user whose request needs a running job.
     var notRunningRemedy: String {
         let name = record.specification.name
-        guard record.state == .suspended else { return "Wait until it runs; `godwit job show \(name)` shows its state." }
+        guard record.state == .suspended else {
+            return "Wait until it runs; `godwit job show \(name)` shows its state."
+        }
         return record.goodCheckpoints.isEmpty
             ? "Restart it with `godwit job restore \(name) --from-beginning`."
             : "Continue it with `godwit job restore \(name)`."
@@ -95,7 +97,10 @@ extension JobChange {
                     + "Good ones: \(completeList)."
             )
         }
-        throw Refusal(.notFound, "'\(record.specification.name)' has no checkpoint \(generation). Good ones: \(completeList).")
+        throw Refusal(
+            .notFound,
+            "'\(record.specification.name)' has no checkpoint \(generation). Good ones: \(completeList)."
+        )
     }
 
     /// Refuses the restore unless a live node has the generation or, for nil, any generation.

@@ -34,7 +34,10 @@ extension JobTable {
         guard var record = records[id], record.isArchivable else { return }
         records[id] = nil
         // Key rotation does not reach the archives, so they get no secrets, not even encrypted ones.
-        record.specification = record.specification.withoutValues(JobRecord.redactedValue, andParts: record.hasSealedParts)
+        record.specification = record.specification.withoutValues(
+            JobRecord.redactedValue,
+            andParts: record.hasSealedParts
+        )
         record.sealedEnvironment = nil
         lastArchived += 1
         acceptance.archived.append(ArchivedRecord(number: lastArchived, record: record))
@@ -45,7 +48,9 @@ extension JobTable {
         var expiredIDs = jobs(in: .archivable).prefix { ($0.ended ?? time) + limits.endedRetention <= time }.map(\.id)
         if !cluster.archivesJobs {
             let ended = jobs(in: .all).compactMap { job in job.ended.map { JobSortKey(time: $0, id: job.id) } }
-            expiredIDs += ended.sorted().dropLast(limits.endedJobs).map(\.id).filter { records[$0]?.isArchivable == true }
+            expiredIDs += ended.sorted().dropLast(limits.endedJobs).map(\.id).filter {
+                records[$0]?.isArchivable == true
+            }
         }
         var acceptance = Acceptance()
         acceptance.pruned = Set(expiredIDs).sorted()

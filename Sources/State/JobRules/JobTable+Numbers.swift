@@ -46,8 +46,11 @@ extension JobRecord {
     package var logFile: String? {
         let index = flow?.variables?.last { $0.name == Self.indexVariable }.flatMap { Int($0.value) } ?? index
         let (jobNumber, array) = tasks == nil ? (number, arrayNumber) : (nil, number)
-        return specification.logFile(ofTask: index)?.replacing("$GODWIT_JOB_NUMBER", with: jobNumber?.description ?? "*")
-            .replacing("$" + Self.arrayVariable, with: array?.description ?? "*")
+        return specification.logFile(ofTask: index)?.replacing(
+            "$GODWIT_JOB_NUMBER",
+            with: jobNumber?.description ?? "*"
+        )
+        .replacing("$" + Self.arrayVariable, with: array?.description ?? "*")
     }
 
     private static let arrayVariable = "GODWIT_ARRAY_NUMBER"

@@ -47,7 +47,8 @@ extension JobChange {
     }
 
     /// Records that a notification was sent or given up.
-    mutating func finishNotification(_ notification: JobNotification, isSent: Bool, _ sentence: String) throws(Refusal) {
+    mutating func finishNotification(_ notification: JobNotification, isSent: Bool, _ sentence: String) throws(Refusal)
+    {
         guard record.pendingNotifications.contains(notification) else {
             throw Refusal(.stale, "Job \(record.id) has no such pending notification.")
         }

@@ -100,7 +100,9 @@ extension JobChange {
         set(&updatedSpecification.scheduling.queue, to: control.queue)
         set(&updatedSpecification.scheduling.reservation, to: control.reservation)
         updatedSpecification.scheduling.priority = control.priority ?? before.priority
-        if let timeLimit = control.timeLimit { updatedSpecification.scheduling.timeLimit = timeLimit == .zero ? nil : timeLimit }
+        if let timeLimit = control.timeLimit {
+            updatedSpecification.scheduling.timeLimit = timeLimit == .zero ? nil : timeLimit
+        }
         updatedSpecification.resources.memory = record.memoryLimit
         var options = try shares.admit(
             updatedSpecification,
