@@ -74,7 +74,9 @@ package struct MachineTable: Sendable, Codable, Equatable {
     package func machineNames(of settings: ClassSettings) -> [NodeID] {
         guard settings.nodes.isEmpty else { return settings.nodes }
         let existingMachines = all.lazy.filter { $0.className == settings.name && $0.power != .off }
-        let count = existingMachines.compactMap { settings.number(of: $0.name) }.reduce(settings.maximum) { max($0, $1 + 1) }
+        let count = existingMachines.compactMap { settings.number(of: $0.name) }.reduce(settings.maximum) {
+            max($0, $1 + 1)
+        }
         return (0..<count).map(settings.machine)
     }
 
@@ -201,9 +203,13 @@ package struct MachineTable: Sendable, Codable, Equatable {
     private mutating func removeRecords(_ settings: ClassSettings, where isSelected: (NodeID) -> Bool) throws(Refusal) {
         let selected = all.filter { $0.className == settings.name && isSelected($0.name) }
         let hasFixedNodes = !settings.nodes.isEmpty
-        if let remaining = selected.first(where: { hasFixedNodes ? [.booting, .stopping].contains($0.power) : $0.power != .off }) {
+        if let remaining = selected.first(where: {
+            hasFixedNodes ? [.booting, .stopping].contains($0.power) : $0.power != .off
+        }) {
             let options = settings.minimum > 0 ? "--minimum 0 --maximum 0" : "--maximum 0"
-            let remedy = hasFixedNodes ? "Try again when that has finished" : "`godwit scale set \(settings.name) \(options)` first"
+            let remedy =
+                hasFixedNodes
+                ? "Try again when that has finished" : "`godwit scale set \(settings.name) \(options)` first"
             throw Refusal(.conflict, "Machine \(remaining.name) is \(remaining.power.rawValue). \(remedy).")
         }
         all.removeAll { $0.className == settings.name && isSelected($0.name) }
@@ -229,7 +235,8 @@ package struct MachineTable: Sendable, Codable, Equatable {
     ) throws(Refusal) -> String {
         let node = NodeID(rawValue: name)
         let machineClass = settings(name) == nil ? classes.first { machineNames(of: $0).contains(node) } : nil
-        let selectedClasses = if let machineClass { [machineClass] } else if name.isEmpty { classes } else { [try requireClass(name)] }
+        let selectedClasses =
+            if let machineClass { [machineClass] } else if name.isEmpty { classes } else { [try requireClass(name)] }
         defer { revision += 1 }
         switch (verb, machineClass) {
         case (.start, _) where !name.isEmpty:
@@ -258,7 +265,8 @@ package struct MachineTable: Sendable, Codable, Equatable {
         }
     }
 
-    private func startableMachines(_ count: Int, of settings: ClassSettings, only: NodeID?) throws(Refusal) -> [NodeID] {
+    private func startableMachines(_ count: Int, of settings: ClassSettings, only: NodeID?) throws(Refusal) -> [NodeID]
+    {
         if let only, let record = self[only], record.power.isPaid || record.manualOverride == .started,
             !settings.nodes.isEmpty || settings.number(of: only) ?? 0 < settings.maximum
         {
@@ -321,8 +329,9 @@ package struct MachineTable: Sendable, Codable, Equatable {
             let machineEntries = keepers.indices.filter { keepers[$0].machine == new.machine }
             // At most eight records are kept per machine. Output goes to a different node only after a leader change,
             // so the oldest of eight is far older than any retained job.
-            if let surplus = machineEntries.last.flatMap({ keepers[$0].keeper == new.keeper ? $0 : machineEntries.count >= 8 ? machineEntries[0] : nil })
-            {
+            if let surplus = machineEntries.last.flatMap({
+                keepers[$0].keeper == new.keeper ? $0 : machineEntries.count >= 8 ? machineEntries[0] : nil
+            }) {
                 keepers.remove(at: surplus)
             }
             keepers.append(new)
@@ -336,7 +345,10 @@ package struct MachineTable: Sendable, Codable, Equatable {
             throw Refusal(.conflict, "The cluster does not expect this machine \(name). Stop it.")
         }
         guard record.key ?? key == key, key.utf8.count <= 4096 else {
-            throw Refusal(.conflict, "Machine \(name) already has a certificate for another key. Tell an administrator.")
+            throw Refusal(
+                .conflict,
+                "Machine \(name) already has a certificate for another key. Tell an administrator."
+            )
         }
         guard record.key == nil else { return false }
         record.key = key

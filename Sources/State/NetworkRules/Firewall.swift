@@ -108,7 +108,9 @@ package struct Firewall: Sendable, Equatable {
     /// The chain `inner` handles packets from the cluster's interfaces, and `outer` those from other interfaces.
     /// `names` redirects the DNS queries of isolated containers, and `leaving` masquerades outbound traffic.
     private var baseChains: [String] {
-        func onClusterInterfaces(_ side: String, _ rest: String) -> [String] { machine.interfaces.map { "\(side) \"\($0)\" \(rest)" } }
+        func onClusterInterfaces(_ side: String, _ rest: String) -> [String] {
+            machine.interfaces.map { "\(side) \"\($0)\" \(rest)" }
+        }
         let sitePort = "udp dport \(machine.sitePort)"
         let link = "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert, mld2-listener-report } accept"
         let probes = "ip6 saddr fe80::/64 ip6 daddr fe80::/64 icmpv6 type { echo-request, echo-reply } accept"
@@ -143,7 +145,11 @@ package struct Firewall: Sendable, Equatable {
                 onClusterInterfaces("iifname", "goto inner"),
                 forEachFamily { "\($0) daddr @cluster_\($0) goto outer" }
             ),
-            chain("output", ["type filter hook output priority filter", link, probes], onClusterInterfaces("oifname", "goto judge")),
+            chain(
+                "output",
+                ["type filter hook output priority filter", link, probes],
+                onClusterInterfaces("oifname", "goto judge")
+            ),
             chain(
                 "names",
                 [
@@ -227,7 +233,9 @@ package struct Firewall: Sendable, Equatable {
     private var workspaceRules: [String] {
         let workspaceAddresses = addresses(of: plan.containers.filter(\.refusesConnections))
         return ["ip", "ip6"].compactMap { family in
-            Self.list(workspaceAddresses, family).map { "\(family) daddr \($0) tcp flags & (syn | ack) == syn counter drop" }
+            Self.list(workspaceAddresses, family).map {
+                "\(family) daddr \($0) tcp flags & (syn | ack) == syn counter drop"
+            }
         }
     }
 

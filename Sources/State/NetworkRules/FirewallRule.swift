@@ -30,7 +30,9 @@ package struct FirewallRule: Sendable, Codable, Equatable {
             var candidates: [Party] =
                 isLabel(name) ? [.site(SiteID(rawValue: name)), .guest(name), .account(AccountID(rawValue: name))] : []
             let components = name.split(separator: "/").map(String.init)
-            if components.count == 2, components.allSatisfy(isLabel) { candidates = [.job(components[1], of: UserID(rawValue: components[0]))] }
+            if components.count == 2, components.allSatisfy(isLabel) {
+                candidates = [.job(components[1], of: UserID(rawValue: components[0]))]
+            }
             let match = ([.containers, .guests, .names] + candidates).first { $0.description == text }
             guard let party = match ?? IPPrefix(text).map(Party.network) else { return nil }
             self = party

@@ -80,7 +80,9 @@ package struct GatewayElection: Sendable {
             own.holds = true
             announcementsLeft = 3
         }
-        guard own.holds, announcementsLeft > 0 || lastAnnouncement.map({ now - $0 >= .seconds(1) }) ?? true else { return nil }
+        guard own.holds, announcementsLeft > 0 || lastAnnouncement.map({ now - $0 >= .seconds(1) }) ?? true else {
+            return nil
+        }
         lastAnnouncement = now
         announcementsLeft = max(0, announcementsLeft - 1)
         return .hold

@@ -121,7 +121,9 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
         case .addGuest(let name, let key, let gateway, let until, let user, let time):
             let place = try nextFreeAddress(in: network.requireEnabled().guests)
             guard gateways.contains(gateway), let entrance = entrance(at: gateway) else {
-                let gatewayList = entrances.map(\.node).filter(gateways.contains).map(\.rawValue).joined(separator: ", ")
+                let gatewayList = entrances.map(\.node).filter(gateways.contains).map(\.rawValue).joined(
+                    separator: ", "
+                )
                 throw gatewayList.isEmpty
                     ? Refusal(.conflict, "No gateway accepts VPN clients yet. `godwit status` says what is wrong.")
                     : Refusal(

@@ -9,7 +9,12 @@ extension NodeRecord {
         for device in changed.prefix(64) {
             let statusText = device.fault.map { "takes no jobs: \($0.error)" } ?? "is healthy again"
             let reason = Reason(.gpuHealthChanged, node: node, names: ["gpu": device.id])
-            audit.add("GPU \(device.index) of node \(node) \(statusText).", reason: reason, by: "node:\(node)", at: time)
+            audit.add(
+                "GPU \(device.index) of node \(node) \(statusText).",
+                reason: reason,
+                by: "node:\(node)",
+                at: time
+            )
         }
     }
 }

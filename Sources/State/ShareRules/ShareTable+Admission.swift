@@ -16,10 +16,13 @@ extension ShareTable {
         var options = specification.scheduling
         try check(priority: options.priority, timeLimit: options.timeLimit)
         let isNewAccount = before == nil || before?.account != options.account
-        if isNewAccount { options.account = try chooseAccount(options.account, for: user, isAdministrator: isAdministrator) }
+        if isNewAccount {
+            options.account = try chooseAccount(options.account, for: user, isAdministrator: isAdministrator)
+        }
         let settings = effectiveSettings(of: options.account ?? AccountID(rawValue: user.rawValue))
         if isNewAccount { try requireCapacity(for: specification, in: settings) }
-        if !isAdministrator, options.priority > max(settings.highestPriority, isNewAccount ? 0 : before?.priority ?? 0) {
+        if !isAdministrator, options.priority > max(settings.highestPriority, isNewAccount ? 0 : before?.priority ?? 0)
+        {
             throw Refusal(
                 .invalid,
                 "Account '\(settings.name)' allows priorities up to \(settings.highestPriority). Ask for less, or have an "
@@ -65,7 +68,11 @@ extension ShareTable {
         return admitted
     }
 
-    private func chooseAccount(_ requested: AccountID?, for user: UserID, isAdministrator: Bool) throws(Refusal) -> AccountID? {
+    private func chooseAccount(
+        _ requested: AccountID?,
+        for user: UserID,
+        isAdministrator: Bool
+    ) throws(Refusal) -> AccountID? {
         let personalAccount = AccountID(rawValue: user.rawValue)
         let usableAccounts = accounts.lazy.filter { $0.hasMember(user) }.map(\.name)
         guard let requested else {
@@ -76,7 +83,11 @@ extension ShareTable {
             return try chooseAccount(personalAccount, for: user, isAdministrator: false)
         }
         // A member of an account gets no personal account, which would evade the quota.
-        if usableAccounts.contains(requested) || (requested == personalAccount && usableAccounts.isEmpty && account(personalAccount) == nil) { return requested }
+        if usableAccounts.contains(requested)
+            || (requested == personalAccount && usableAccounts.isEmpty && account(personalAccount) == nil)
+        {
+            return requested
+        }
         guard account(requested) != nil else { throw .unknown("account", requested, among: accounts.map(\.name)) }
         try require(requested != ShareAccount.standard, "No job can be charged to 'default'. Leave `account` out.")
         try require(
@@ -92,7 +103,9 @@ extension ShareTable {
             settings.quota.memory == nil || job.resources.memory != nil,
             "Account '\(settings.name)' has a quota of memory. Say what the job needs with `resources.memory`."
         )
-        guard let limit = settings.quota.exceeded(by: Amounts(job.resources).totalForGang(job.memberCount)) else { return }
+        guard let limit = settings.quota.exceeded(by: Amounts(job.resources).totalForGang(job.memberCount)) else {
+            return
+        }
         throw Refusal(
             .invalid,
             "The job could never start: account '\(settings.name)' may have \(limit) at once. Ask for less, or have an "
@@ -107,7 +120,10 @@ extension ShareTable {
     }
 
     /// The shorter of the account's and the queue's time limit.
-    private func timeLimit(of options: SchedulingOptions, by settings: ShareAccount) -> (maximum: Duration, source: String)? {
+    private func timeLimit(
+        of options: SchedulingOptions,
+        by settings: ShareAccount
+    ) -> (maximum: Duration, source: String)? {
         var bounds = settings.quota.timeLimit.map { [($0, "account '\(settings.name)'")] } ?? []
         if let queue = options.queue.flatMap(queue), let maximum = queue.timeLimit {
             bounds.append((maximum, "queue '\(queue.name)'"))
@@ -118,7 +134,10 @@ extension ShareTable {
     private func applyTimeLimit(_ options: inout SchedulingOptions, by settings: ShareAccount) throws(Refusal) {
         guard let (maximum, source) = timeLimit(of: options, by: settings) else { return }
         let requested = options.timeLimit ?? maximum
-        try require(requested <= maximum, "The time limit of \(source) is \(maximum.documentText). Ask for that or less.")
+        try require(
+            requested <= maximum,
+            "The time limit of \(source) is \(maximum.documentText). Ask for that or less."
+        )
         options.timeLimit = requested
     }
 

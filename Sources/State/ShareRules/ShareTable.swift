@@ -193,7 +193,10 @@ package struct ShareTable: Sendable, Codable, Equatable {
 
     private func check(_ labels: [Label]) throws(Refusal) {
         let fits = labels.allSatisfy { (1...63).contains($0.key.utf8.count) && $0.value.utf8.count <= 255 }
-        try require(fits && labels.count <= 64, "Give at most 64 labels, with keys of 1 to 63 bytes and values up to 255.")
+        try require(
+            fits && labels.count <= 64,
+            "Give at most 64 labels, with keys of 1 to 63 bytes and values up to 255."
+        )
     }
 
     private func list(_ names: [some CustomStringConvertible]) -> String? {

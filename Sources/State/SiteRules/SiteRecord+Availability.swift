@@ -28,7 +28,9 @@ extension SiteRecord {
         // If the list is too long, merge two consecutive outages that are close in time, so that old outages still
         // expire.
         func span(_ index: Int) -> Duration { recentOutages[index].end - recentOutages[max(0, index - 2)].end }
-        if recentOutages.count > Self.outageLimit, let index = recentOutages.indices.dropFirst(2).min(by: { span($0) < span($1) }) {
+        if recentOutages.count > Self.outageLimit,
+            let index = recentOutages.indices.dropFirst(2).min(by: { span($0) < span($1) })
+        {
             let earlier = recentOutages.remove(at: index - 1)
             recentOutages[index - 1].duration += earlier.duration
         }

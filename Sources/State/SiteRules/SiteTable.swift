@@ -31,7 +31,8 @@ package struct SiteTable: Sendable, Codable, Equatable {
     package private(set) subscript(site: SiteID) -> SiteRecord {
         get {
             let position = records.firstSortedIndex { $0.site >= site }
-            return position < records.count && records[position].site == site ? records[position] : SiteRecord(site: site)
+            return position < records.count && records[position].site == site
+                ? records[position] : SiteRecord(site: site)
         }
         set {
             records.removeAll { $0.site == site }
@@ -52,7 +53,8 @@ package struct SiteTable: Sendable, Codable, Equatable {
     package func linkLimit(between one: SiteID, and other: SiteID) -> Int? {
         let sitePair = (min(one, other), max(one, other))
         let position = links.firstSortedIndex { ($0.first, $0.second) >= sitePair }
-        return position < links.count && (links[position].first, links[position].second) == sitePair ? links[position].megabits : nil
+        return position < links.count && (links[position].first, links[position].second) == sitePair
+            ? links[position].megabits : nil
     }
 
     /// Applies a command, or refuses it and changes nothing; `known` are the sites that have nodes.

@@ -162,7 +162,8 @@ extension JobTable {
         change.record.flow?.service?.isReady = isReady
         if status.versions.count > ServiceStatus.versionLimit {
             let usedVersions = Set(instances.map(\.instance?.version) + [status.target, status.stable])
-            for version in status.versions.dropLast(ServiceStatus.versionLimit) where !usedVersions.contains(version.number) {
+            for version in status.versions.dropLast(ServiceStatus.versionLimit)
+            where !usedVersions.contains(version.number) {
                 change.record.flow?.service?.versions.removeAll { $0.number == version.number }
                 guard let template = records[version.template] else { continue }
                 var dropped = JobChange(template, at: time, in: cluster)
