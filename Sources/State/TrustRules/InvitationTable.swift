@@ -139,7 +139,8 @@ package struct InvitationTable: Sendable, Codable, Equatable {
         var prunedTable = self
         prunedTable.prune(at: invitation.created)
         if case .ownedNodes = invitation.grant,
-            prunedTable.all.count >= Self.limit / 2 || prunedTable.all.count(where: { $0.by == invitation.by }) >= Self.ownedLimit
+            prunedTable.all.count >= Self.limit / 2
+                || prunedTable.all.count(where: { $0.by == invitation.by }) >= Self.ownedLimit
         {
             throw Refusal(
                 .exhausted,

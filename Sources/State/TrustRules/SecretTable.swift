@@ -63,7 +63,9 @@ package struct SecretTable: Sendable, Codable, Equatable {
 
     /// An error message if a job uses a secret that its owner lacks.
     package func missingSecretMessage(for job: JobSpecification, owner: UserID) -> String? {
-        job.files.secretNames.first { position($0, owner) == nil }.map { Self.missingSecretMessage(for: $0, owner: owner) }
+        job.files.secretNames.first { position($0, owner) == nil }.map {
+            Self.missingSecretMessage(for: $0, owner: owner)
+        }
     }
 
     /// The error message for a missing secret.
@@ -86,7 +88,11 @@ package struct SecretTable: Sendable, Codable, Equatable {
         case .setSecret(let secret):
             try requireKey(of: secret)
             var others = all.filter { $0.owner != secret.owner || $0.name != secret.name }
-            try Self.requireWithinLimit(others.filter { $0.owner == secret.owner } + [secret], Self.limits.ofUser, "A user")
+            try Self.requireWithinLimit(
+                others.filter { $0.owner == secret.owner } + [secret],
+                Self.limits.ofUser,
+                "A user"
+            )
             try Self.requireWithinLimit(others + [secret], Self.limits.all, "A cluster")
             others.insert(secret, at: others.count { ($0.owner, $0.name) < (secret.owner, secret.name) })
             all = others

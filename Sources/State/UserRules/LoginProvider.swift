@@ -84,7 +84,9 @@ package struct LoginProvider: Sendable, Codable, Equatable {
 
     /// The candidate user names, in order of preference, derived from the person's name at the provider.
     package func userNames(for preferredName: String) -> some Sequence<UserID> {
-        let components = preferredName.lowercased().prefix { $0 != "@" }.split { !($0.isASCII && ($0.isLetter || $0.isNumber)) }
+        let components = preferredName.lowercased().prefix { $0 != "@" }.split {
+            !($0.isASCII && ($0.isLetter || $0.isNumber))
+        }
         let base = components.joined(separator: "-").prefix(24).split(separator: "-").joined(separator: "-")
         return (1...UserTable.userLimit).lazy.map { [name] number in
             UserID(rawValue: "\(base.isEmpty ? "user" : base)\(number == 1 ? "" : String(number))-\(name)")

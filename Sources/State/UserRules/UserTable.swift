@@ -209,7 +209,9 @@ package struct UserTable: Sendable, Codable, Equatable {
             )
         }
         prune(at: key.created)
-        if isFull, let oldest = userKeys.min(by: { ($0.created, $0.id) < ($1.created, $1.id) }) { keys[oldest.id] = nil }
+        if isFull, let oldest = userKeys.min(by: { ($0.created, $0.id) < ($1.created, $1.id) }) {
+            keys[oldest.id] = nil
+        }
         keys[key.id] = key
         return true
     }

@@ -176,7 +176,8 @@ struct Assembly: Sendable {
         serviceSources.noteActivity = { await serviceLoads.noteActivity(of: $0) }
         serviceSources.pin = { try await files.pinned($0, for: $1, of: $2) }
         let internalSubsystems =
-            coreSubsystems.compactMap(\.self) + parts.unknownData(keeper, content) + networking.subsystems.map(unlessUserOwned)
+            coreSubsystems.compactMap(\.self) + parts.unknownData(keeper, content)
+            + networking.subsystems.map(unlessUserOwned)
         problems = AgentProblems(node: settings.facts, replica: base.replica, controller: controller) {
             await internalSubsystems.problems()
         }
@@ -191,7 +192,8 @@ struct Assembly: Sendable {
             serviceSources,
             functionSources
         )
-        subsystems = internalSubsystems + control + [unlessUserOwned(parts.users(trust, jobs: control.flatMap(\.routes)))]
+        subsystems =
+            internalSubsystems + control + [unlessUserOwned(parts.users(trust, jobs: control.flatMap(\.routes)))]
 
         leader = LeaderLoop(
             subsystems.flatMap(\.controllers),
