@@ -59,7 +59,12 @@ package struct CallerCredentials: Sendable {
         if let key = await replica.users.key(hash: hash, at: time), key.user.rawValue == call.peer.commonName {
             let origins = key.origins + (key.kind == .token ? [.token(id: key.id)] : [])
             let authenticationTime = storesOrigins ? key.authenticated ?? key.created : nil
-            return Grant(expires: key.expires, limit: key.grantLimit, origins: origins, authenticated: authenticationTime)
+            return Grant(
+                expires: key.expires,
+                limit: key.grantLimit,
+                origins: origins,
+                authenticated: authenticationTime
+            )
         }
         let tokens = await replica.activeTokens().values
         guard let key = tokens.first(where: { $0.hash == hash && $0.user.rawValue == call.peer.commonName }) else {

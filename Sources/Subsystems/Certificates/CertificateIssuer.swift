@@ -64,7 +64,10 @@ package struct CertificateIssuer: Sendable {
             isRevoked: revocations.revokes(certificate),
             now: moment
         ) {
-            logger.warning("certificate.renewal.refused", metadata: ["node": "\(requester)", "reason": "\(refusalMessage)"])
+            logger.warning(
+                "certificate.renewal.refused",
+                metadata: ["node": "\(requester)", "reason": "\(refusalMessage)"]
+            )
             throw RPCFailure(.forbidden, refusalMessage)
         }
         let signed: (pem: [UInt8], certificate: Certificate)

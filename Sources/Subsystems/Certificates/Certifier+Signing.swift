@@ -88,7 +88,8 @@ extension Certifier {
         let name = NodeID(rawValue: request.machine)
         let state = try await replica.state(on: facts.node) { state in
             guard let record = state.machines[name] else { return false }
-            return record.power == .booting && record.token == request.token && (request.isNewcomer || record.key == key)
+            return record.power == .booting && record.token == request.token
+                && (request.isNewcomer || record.key == key)
         }
         guard let record = state.machines[name], let settings = state.machines.settings(of: name) else {
             throw RPCFailure(.conflict, "no class has machine \(name)")

@@ -177,7 +177,11 @@ package actor TrustService: Service {
     func ask(attempt: Int) async {
         let status = await replica.status
         guard !status.hasLeaderContact(at: replica.clock()),
-            let reply = await sources?.ask(attempt: attempt, after: max(status.applied, fetchedTrust?.index ?? 0), status)
+            let reply = await sources?.ask(
+                attempt: attempt,
+                after: max(status.applied, fetchedTrust?.index ?? 0),
+                status
+            )
         else { return }
         fetchedTrust = (Trust(reply), reply.index, isFromSeed: !status.membership.contains(status.member))
         await reconcile()

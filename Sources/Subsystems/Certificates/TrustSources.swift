@@ -41,7 +41,12 @@ package struct TrustSources: Sendable {
             )
             reply = try? bytes.map { try WireTrustFetchReply(serializedBytes: Array($0.readableBytesView)) }
         } else if !voters.isEmpty {
-            reply = try? await link.call(.trustFetch, request, on: voters[attempt % voters.count], timeout: Self.timeout)
+            reply = try? await link.call(
+                .trustFetch,
+                request,
+                on: voters[attempt % voters.count],
+                timeout: Self.timeout
+            )
         }
         guard let reply, reply.index > index, reply.lineage == directory.lineage ?? reply.lineage else { return nil }
         return reply

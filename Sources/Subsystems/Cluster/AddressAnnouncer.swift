@@ -49,8 +49,11 @@ struct AddressAnnouncer: Sendable {
         _ = await announce(ownAddress, to: [], at: Array(hints.subtracting(tried).prefix(Self.hintLimit)))
     }
 
-    private func announce(_ ownAddress: PeerAddress, to nodes: [NodeID], at addresses: [PeerAddress]) async -> Set<PeerAddress>
-    {
+    private func announce(
+        _ ownAddress: PeerAddress,
+        to nodes: [NodeID],
+        at addresses: [PeerAddress]
+    ) async -> Set<PeerAddress> {
         await withTaskGroup(of: [PeerAddress]?.self) { group in
             for node in nodes {
                 group.addTask { try? await peers.announce(ownAddress, to: node, timeout: Self.timeout) }

@@ -138,7 +138,9 @@ extension ClusterNode: PeerDelegate {
             let status = await replica.status
             if status.membership.contains(member) { return }
             do throws(MembershipError) {
-                let others = cache.withLock { $0.joiningMembers.filter { $0 != member && !status.membership.contains($0) } }
+                let others = cache.withLock {
+                    $0.joiningMembers.filter { $0 != member && !status.membership.contains($0) }
+                }
                 let steps = ([member] + others.sorted()).map { MembershipChange.Step.learner($0) }
                 _ = try await replica.changeMembership(MembershipChange(steps))
                 return
@@ -151,7 +153,9 @@ extension ClusterNode: PeerDelegate {
         }
     }
 
-    package func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool { cache.withLock { $0.departed[node] == member } }
+    package func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool {
+        cache.withLock { $0.departed[node] == member }
+    }
 
     package func runtimeStatus() -> PeerRuntimeStatus {
         cache.withLock(\.cachedStatus)

@@ -71,7 +71,9 @@ package final class LeaseFile: Sendable {
         }
         let fields = text.split(separator: " ")
         if fields == ["none"] { return .unlimited }
-        guard fields.count == 4, fields[0] == "boot", fields[2] == "until", let end = Int64(fields[3]) else { return nil }
+        guard fields.count == 4, fields[0] == "boot", fields[2] == "until", let end = Int64(fields[3]) else {
+            return nil
+        }
         return fields[1] == Self.bootID ? .until(nanoseconds: end) : .otherBoot
     }
 

@@ -106,7 +106,9 @@ package final class ViewFollower: ViewSource {
         } catch {
             throw (error as? RPCFailure)?.wasNotBegun == true ? .notAppended("\(error)") : .unknown("\(error)")
         }
-        guard reply.outcomes.count == commands.count else { throw .unknown("the leader's reply has the wrong number of outcomes") }
+        guard reply.outcomes.count == commands.count else {
+            throw .unknown("the leader's reply has the wrong number of outcomes")
+        }
         let outcomes = reply.outcomes.map { outcome -> Outcome in
             outcome.refusalCode.isEmpty
                 ? .accepted(Acceptance())

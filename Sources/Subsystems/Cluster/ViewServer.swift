@@ -162,7 +162,8 @@ package final class ViewServer: Sendable {
 
     /// Decodes and authorizes a node's command.
     private func command(_ bytes: Data, of node: NodeID, at site: SiteID) async throws(Refusal) -> Command {
-        guard bytes.count <= Self.maximumCommandSize, let command = try? StateCoding.decode(Command.self, from: Array(bytes))
+        guard bytes.count <= Self.maximumCommandSize,
+            let command = try? StateCoding.decode(Command.self, from: Array(bytes))
         else { throw Refusal(.invalid, "The leader cannot read what node \(node) proposes; upgrade the older one.") }
         guard command.hasPlausibleNumbers else {
             throw Refusal(.invalid, "Node \(node) sent a number that is out of range.")

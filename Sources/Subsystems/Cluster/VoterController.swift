@@ -61,7 +61,8 @@ struct VoterController: LeaderController {
                     // A member counts as caught up within 1,000 entries of the leader's log.
                     isCaughtUp: member == status.member || peer.map { $0.match + 1000 >= status.lastIndex } ?? false,
                     isAnswering: peer.map { $0.heardUntil.duration(to: moment) < responseTimeout } ?? false,
-                    mayVote: record?.label(NodeOffer.nonVoterLabel.key) != NodeOffer.nonVoterLabel.value && record?.machineRank == nil
+                    mayVote: record?.label(NodeOffer.nonVoterLabel.key) != NodeOffer.nonVoterLabel.value
+                        && record?.machineRank == nil
                         && record.map { state.access.mayVote($0.node) } ?? state.access.voters.isEmpty
                 )
             )

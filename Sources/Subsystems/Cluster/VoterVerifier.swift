@@ -49,7 +49,9 @@ final class VoterVerifier: Sendable {
 
     /// Starts verifying a member; Raft retransmits the messages that are dropped meanwhile.
     func verify(_ member: RaftMemberID) {
-        guard let node = directory.node(of: member), state.withLock({ $0.pendingNodes.insert(node).inserted }) else { return }
+        guard let node = directory.node(of: member), state.withLock({ $0.pendingNodes.insert(node).inserted }) else {
+            return
+        }
         Task(name: "cluster.witnesses") {
             if await isVoter(member, on: node) {
                 confirm(member)
