@@ -199,7 +199,9 @@ struct CheckpointArchiveHandler: Sendable {
             completedIterations: description.completedIterations,
             seal: record.seal
         )
-        try await commitImport(CheckpointImport(submission: submission, job: job, entry: entry, by: call.user, time: moment))
+        try await commitImport(
+            CheckpointImport(submission: submission, job: job, entry: entry, by: call.user, time: moment)
+        )
         // A job that waits would otherwise start from the beginning.
         if await replica.state.job(job)?.state == .queued {
             _ = try await replica.commit(

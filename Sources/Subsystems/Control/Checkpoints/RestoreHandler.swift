@@ -71,7 +71,8 @@ struct RestoreHandler: Sendable {
         var reply = try Self.restoreReply(after, decisions.map(\.decision), fromBeginning: request.fromBeginning)
         // A running job loses the work that it did after the checkpoint.
         if record.state == .running, let entry = record.checkpoint(CheckpointGeneration(rawValue: reply.generation)) {
-            reply.message += " What it did in the \((requestTime - entry.taken).text) since that checkpoint is repeated."
+            reply.message +=
+                " What it did in the \((requestTime - entry.taken).text) since that checkpoint is repeated."
         }
         reply.seconds = began.duration(to: .now).inSeconds
         return reply

@@ -46,7 +46,9 @@ package struct AgentProblems: Sendable {
         let statuses = await controller.allRuntimeStatuses
         let state = await replica.state
         if state.access.isEnforced(.privacy),
-            let missingCapability = node.capabilities.first(where: { $0.name == UserNamespace.capabilityName && !$0.isPresent })
+            let missingCapability = node.capabilities.first(where: {
+                $0.name == UserNamespace.capabilityName && !$0.isPresent
+            })
         {
             add(.noUserNamespaces, "\(missingCapability.cost) \(missingCapability.remedy)")
         }

@@ -69,8 +69,11 @@ struct ChangesHandler: Sendable {
     ///
     /// Jobs that the viewer may not see still trigger a refresh, because they affect counts and the queue, but their
     /// IDs are omitted.
-    private static func message(_ changed: [JobID], in state: ClusterState, for visibility: Visibility) -> WireChangesReply
-    {
+    private static func message(
+        _ changed: [JobID],
+        in state: ClusterState,
+        for visibility: Visibility
+    ) -> WireChangesReply {
         guard changed.count <= jobLimit else { return .with { $0.topics = ["jobs", "services"] } }
         let jobs = changed.compactMap(state.job).filter { visibility.includes($0) }
         return .with { message in
