@@ -113,7 +113,7 @@ import Testing
         }
         // The kernel would say that the script is not there.
         let broken = #expect(throws: ContainerError.self) { try arguments("/work/in/broken") }
-        #expect(broken?.code == .programInvalid && broken?.reason.contains("run by /bin/none, which") == true)
+        #expect(broken?.code == .programInvalid && broken?.reason.contains("interpreter /bin/none, which") == true)
         let windows = #expect(throws: ContainerError.self) { try arguments("in/windows") }
         #expect(windows?.reason.contains("Windows line endings") == true && windows?.remedy.contains("sed -i") == true)
     }
