@@ -50,7 +50,7 @@ enum Programs {
         while let component = rest.popFirst() {
             let next = "\(currentFolder)/\(component)"
             guard let status = FileSystem.status(next), linkCount < 40 else { return "\(next) cannot be inspected" }
-            guard Privileges.current.trusts(clusterID: status.user) else {
+            guard Privileges.current.trusts(owner: status.user) else {
                 return "\(next) belongs to user \(status.user), who could act as the agent; chown it to root"
             }
             if let target = FileSystem.linkTarget(next) {
