@@ -32,7 +32,7 @@ struct ScrubPlanTests {
         #expect(plan.next(now: start + .seconds(20)) == "a/2")
         #expect(plan.next(now: start + .seconds(20)) == nil)
         var never = ScrubPlan(period: nil)
-        never.follow(["a/1"], now: start)
+        never.update(["a/1"], now: start)
         #expect(never.next(now: start + .seconds(1_000_000)) == nil)
     }
 }

@@ -153,7 +153,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         case paper
         case pinned
         /// The deadline needs `needed` vCPUs now, planned at this quantile of the remaining work.
-        case decayFactor(needed: Double, quantile: Double)
+        case kept(needed: Double, quantile: Double)
         case dropped
         case overdue
         case service
