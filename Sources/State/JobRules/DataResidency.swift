@@ -7,7 +7,9 @@ extension NodeRecord {
     /// Whether the node may hold data that is restricted to these sites; nil means unrestricted data.
     ///
     /// A node that belongs to a user never holds restricted data, because its owner can claim any site for it.
-    package func isInside(_ sites: [SiteID]?) -> Bool { sites.map { owner == nil && $0.contains(site) } ?? true }
+    package func isInAllowedSites(_ sites: [SiteID]?) -> Bool {
+        sites.map { owner == nil && $0.contains(site) } ?? true
+    }
 }
 
 extension [SiteID] {

@@ -108,7 +108,9 @@ extension WireSharesReply {
         for job in state.waitingJobs { count(job) }
 
         let capacity = capacities.reduce(Amounts.zero) { $0 + $1.amounts }
-        let accountRules = Set(shares.accounts.map(\.name) + ledger.accounts + waiting.keys).sorted().map(shares.rules)
+        let accountRules = Set(shares.accounts.map(\.name) + ledger.accounts + waiting.keys).sorted().map(
+            shares.effectiveSettings
+        )
         let used = accountRules.map { ledger.used(by: $0.name, at: time) }
         let totalWeight = accountRules.reduce(0) { $0 + ($1.name == ShareAccount.standard ? 0 : $1.weight) }
         let usage = used.reduce(0) { $0 + $1.dominantShare(of: capacity) }
