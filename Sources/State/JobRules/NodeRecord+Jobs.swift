@@ -18,7 +18,7 @@ extension NodeOwner {
 extension NodeRecord {
     /// Whether the node's owner and site allow it to have any data of a job.
     package func admits(_ job: JobRecord) -> Bool {
-        isInside(job.specification.allowedSites) && owner?.admits(job.specification, of: job.submitter) != false
+        isInAllowedSites(job.specification.allowedSites) && owner?.admits(job.specification, of: job.submitter) != false
     }
 
     /// Whether the node may write, read or store a job's checkpoints.
