@@ -51,7 +51,7 @@ struct LineagePageTests {
         request.pageSize = size
         repeat {
             var page = try LineagePage(request, view: view, store: store)
-            try await page.fill(above: [], below: below, overseen: isOwner ? [id, other] : [])
+            try await page.fill(ancestors: [], descendants: below, auditable: isOwner ? [id, other] : [])
             #expect(page.reply.jobs.count <= min(50, Int(size)))
             jobs += page.reply.jobs.map(\.id)
             request.pageToken = page.reply.nextPageToken
