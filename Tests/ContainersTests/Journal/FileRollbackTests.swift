@@ -215,7 +215,7 @@ import Testing
         let records = "begin 0 0\nseen  folder 1 0 0 493 0 0 \nlisted \nend 9000000000\n"
         let segment = Segment(id: .start(of: 1), records: JournalRecord.parse(Array(records.utf8)), dataSize: 0)
         let history = FileHistory([segment], incarnations: 1, isStopped: false)
-        var now = MountScan(entries: history.before)
+        var now = MountScan(entries: history.originalEntries)
         for (name, second) in [("/early", 1), ("/lock", 8), ("/later", 10)] {
             let version = FileVersion(id: FileID(10 + second), size: 0, modified: Int64(second) * 1_000_000_000)
             now.entries[MountPath(name.utf8)] = FileEntry(kind: .file, version: version, mode: 0, user: 0, group: 0)
