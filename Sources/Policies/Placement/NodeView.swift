@@ -142,7 +142,7 @@ package struct NodeView: Sendable {
         return FluidSchedule.latest(all, capacity: free).isFeasible
     }
 
-    /// Whether the admitted deadlines lack more resources than in an earlier view of the same node.
+    /// Whether the shortfall for admitted deadlines has grown since an earlier view of the same node.
     func breaksGuarantees(since before: NodeView) -> Bool {
         if isGuaranteed.vcpus, pinned > max(before.pinned, capacity.vcpus) + 1e-9 { return true }
         if isGuaranteed.memory, capacity.memory > max(before.capacity.memory, capacity.memoryLimit) { return true }
@@ -178,7 +178,7 @@ struct NodeCapacity: Sendable {
     let isUnrestricted: Bool
     let machineRank: Int?
     let seed: UInt64
-    /// Whether the node ends with a batch allocation.
+    /// Whether the node exists only during a batch allocation.
     var isPilot = false
     /// Whether the node runs an exclusive job.
     private(set) var isExclusive = false

@@ -100,13 +100,13 @@ struct ServiceDemand {
     /// A target may be exceeded by this factor before instances are added.
     private static let tolerance = 1.1
 
-    /// The measured value of the target.
+    /// The current value of the scaling metric.
     private(set) var value = 0.0
     private(set) var guarantee: Double
     private(set) var instances = 1
     /// Whether the target is missed.
     private(set) var missesTarget = false
-    /// Why the target is missed regardless of the instance bounds.
+    /// Why the target is missed for a cause other than the maximum instance count.
     private(set) var limit: ScalingLimit?
     /// Why the target is missed if no instance may be added.
     private(set) var limitAtMaximum = ScalingLimit.maximumInstances
@@ -184,7 +184,7 @@ struct ServiceDemand {
             }
             if busiestThreadUsage >= 0.85, metrics.maximumVCPUs > 1.1 { limitAtMaximum = .singleThread }
         }
-        // If the largest guarantee did not help, release the CPU that the instances cannot use to jobs with deadlines.
+        // If the largest guarantee did not help, lower it, so that jobs with deadlines get the unused CPU.
         let cause = limit ?? limitAtMaximum
         let isFutile = cause == metrics.limit && (cause == .notCPUBound || cause == .singleThread)
         guarantee = isFutile ? min(guarantee, max(1, 1.2 * metrics.peak)) : metrics.maximumVCPUs

@@ -108,7 +108,7 @@ extension FileService {
         return LocalInput(name: fileName, path: scratch.entry(digest, of: job.submitter).content)
     }
 
-    /// Stores what a call has written to `folder` at its function's output, or keeps it for the caller.
+    /// Copies a call's result from `folder` to the function's output, or keeps it for the caller.
     package func storeResult(_ folder: String, of id: JobID) async throws -> [String] {
         let job = try await record(id)
         var specification = job.specification

@@ -122,6 +122,6 @@ extension Endpoint {
 }
 
 extension WireContainerFolder {
-    /// A relative folder starts in the job's working directory.
+    /// A relative path is resolved against the job's working directory.
     fileprivate var start: String { folder.hasPrefix("/") ? folder : "./" + folder }
 }

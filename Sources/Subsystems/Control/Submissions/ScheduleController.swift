@@ -13,7 +13,7 @@ struct ScheduleController: LeaderController {
     private static let zoneFolder = BundledPrograms.substitute(for: "/usr/share/zoneinfo") ?? "/usr/share/zoneinfo"
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
-        // Raise the state format if schedules or failed starts from before an upgrade need it.
+        // Upgrade the state format if an older release left schedules or failed starts.
         if let formatUpgrade = view.state.versionRaise(for: .extendedSchedules),
             view.state.count(of: .scheduled) > 0
                 || view.state.jobs(in: .interrupted).contains(where: {
@@ -49,7 +49,7 @@ struct ScheduleController: LeaderController {
         return (ScheduleStatus(due: first, zone: rules), sentence)
     }
 
-    /// Warns if this node lacks the time zone of a visible schedule, which then uses possibly outdated rules.
+    /// Warns if this node lacks the time zone of a schedule that the caller sees; its saved rules may be old.
     static func warnings(_ state: ClusterState, on node: NodeID) -> [String] {
         let viewer = state.visibility(for: .present)
         let names = Set(state.jobs(in: .scheduled).filter(viewer.includes).compactMap(\.specification.schedule?.zone))

@@ -7,7 +7,7 @@ import ImageStore
 import Logging
 import Transport
 
-/// Performs the I/O of a migration's destination for its core, the state machine `MigrationDestinationOperation`.
+/// Performs the I/O for the state machine `MigrationDestinationOperation`, which is called the core here.
 ///
 /// The core emits effects such as fetch, restore and connect. The shell runs them in order, and returns each result as
 /// an event.
@@ -26,7 +26,7 @@ actor MigrationDestinationShell {
     private let plan: ContainerPlan
     private let number: UInt64
     private let source: NodeID
-    /// In a rollback, the container of this node whose dump is restored.
+    /// In a rollback, the local container whose dump is restored.
     private let ownDump: ContainerKey?
     private let proposals: Proposals
     private let host: any MigrationHost

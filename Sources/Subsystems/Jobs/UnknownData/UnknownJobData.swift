@@ -19,7 +19,7 @@ package struct UnknownCheckpoints: UnknownDataStore {
 
     private func records() async throws -> [JobID: [CheckpointRecord]] {
         guard let all = try await keeper.unknownCheckpoints() else {
-            throw RPCFailure(.unavailable, "their disk is absent, or the node is still catching up")
+            throw RPCFailure(.unavailable, "the checkpoint disk is absent, or the node is still catching up")
         }
         return Dictionary(grouping: all, by: \.job)
     }
