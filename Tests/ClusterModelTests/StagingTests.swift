@@ -39,7 +39,7 @@ struct StagingTests {
         let cases: [(String, Sketch, String)] = [
             ("stageOut", ["from": "/a"], "write `from` and `to`"),
             ("stageOut", ["from": "/a/*", "to": "/b"], "wildcards needs it"),
-            ("stageOut", ["from": "/a/*", "to": "/b", "prefix": "/c"], "a beginning of /a/*"),
+            ("stageOut", ["from": "/a/*", "to": "/b", "prefix": "/c"], "a prefix of /a/*"),
             ("stageOut", ["from": "/a", "to": "s3://b/a"], "storage needs `login`"),
             ("array", 3, "combined with `array`"), ("output", "/srv", "combined with `output`"),
             ("stdout", "log", "must be absolute"),

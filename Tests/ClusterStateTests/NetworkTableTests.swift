@@ -70,7 +70,7 @@ struct NetworkTableTests {
             (Self.set("south", subnet: "10.9.0.0/30"), "/8 to /26"),
             (Self.set("east", lan: "10.9.0.0/24"), "no site east"),
             (Self.set("north", gateway: "10.0.0.2"), "node n2"), (Self.set("north", lan: "10.9.0.0/24"), "in no LAN"),
-            (Self.set(other), "network disable"), (try Self.report(3, "north"), "not of site north"),
+            (Self.set(other), "network disable"), (try Self.report(3, "north"), "does not belong to site north"),
         ])
         bench.apply(Self.set(nil))
         expectRefusals([(Self.set(other), "the address of node n1"), (try Self.report(1, "north"), "network enable")])

@@ -234,7 +234,7 @@ struct EC2ProviderTests {
     @Test(arguments: [
         ("imgae", "a", "unknown option 'imgae'; did you mean 'image'?"), ("type", "", "'type' is missing"),
         ("spot", "yes", "true or false"), ("spotPrice", "1", "needs spot: true"),
-        ("package", String(repeating: "a", count: 17_000), "takes 16384"),
+        ("package", String(repeating: "a", count: 17_000), "most 16384"),
     ])
     mutating func wrongOptionsAreRefused(name: String, value: String, words: String) async throws {
         launch.options[name] = value
