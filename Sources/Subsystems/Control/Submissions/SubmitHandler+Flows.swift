@@ -23,11 +23,7 @@ extension SubmitHandler {
         // A retried request is not checked again: its runs may be over, and its names may now mean other jobs.
         var record = try await replica.job(submittedBy: call.user, withKey: key)
         if let record {
-            var job = work.jobs[0].withoutValues()
-            job.scheduling = record.specification.scheduling
-            job.allowedSites = record.specification.allowedSites
-            job.array?.atOnce = record.specification.array?.atOnce
-            guard work.workflow == record.specification.name || job == record.specification.withoutValues() else {
+            guard work.workflow == record.specification.name || work.jobs[0].isRetry(of: record.specification) else {
                 throw RPCFailure(
                     .conflict,
                     "the idempotency key was used for '\(record.specification.name)' with another specification; use a new key"

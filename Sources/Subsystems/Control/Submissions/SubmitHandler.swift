@@ -182,11 +182,7 @@ struct SubmitHandler: Sendable {
     ) async throws -> WireJobSubmitReply? {
         guard !key.isEmpty, let record = try await replica.job(submittedBy: user, withKey: key), record.state.isFinal
         else { return nil }
-        var requestedJob = specification.withoutValues()
-        // Ignore these fields, because `job update` or changed defaults may have altered them.
-        requestedJob.scheduling = record.specification.scheduling
-        requestedJob.allowedSites = record.specification.allowedSites
-        guard record.specification.withoutValues() == requestedJob else {
+        guard specification.isRetry(of: record.specification) else {
             throw Refusal(
                 .conflict,
                 "The idempotency key '\(key)' was used for job '\(record.specification.name)' with another "

@@ -1,0 +1,22 @@
+import ClusterState
+import JobModel
+
+extension JobSpecification {
+    /// Whether this request asks for the same job as a stored one with its idempotency key.
+    ///
+    /// Fields that admission fills in, or that `job update` changes, are ignored. Encrypted values are compared by
+    /// `JobSecrets`.
+    func isRetry(of stored: JobSpecification) -> Bool {
+        var job = withoutValues()
+        job.scheduling = stored.scheduling
+        job.allowedSites = stored.allowedSites
+        job.array?.atOnce = stored.array?.atOnce
+        job.resources.memory = resources.memory ?? stored.resources.memory
+        job.container.isIsolated = stored.container.isIsolated
+        if job.hasOnlyLoopback, stored.network == Network() { job.network = stored.network }
+        for (index, mount) in zip(volumes.indices, stored.volumes) {
+            job.volumes[index].nodes = mount.nodes
+        }
+        return job == stored.withoutValues()
+    }
+}
