@@ -313,7 +313,7 @@ def administration(cluster: Cluster) -> None:
 
 
 def loss_of_the_agent(cluster: Cluster) -> None:
-    """A server that was given only the leader's address goes on when the leader is killed."""
+    """A server that was given only the leader's address goes on when the leader is killed, and accepts retries."""
     eventually("three voters", lambda: len(cluster.ask("status").get("voters", [])) == 3)
     leader = cluster.leader()
     with private_server(cluster, "ada", "--agent", leader.address) as links:
@@ -324,8 +324,11 @@ def loss_of_the_agent(cluster: Cluster) -> None:
             next(stream)
             leader.kill()
             expect(list(stream)[-1][0] == "problem", "the stream ended without a problem")
-        document = job(cluster, "after")
-        eventually("a submission", lambda: api.ask("POST", "jobs", document, status=201, Idempotency_Key="after"))
+        tasks = job(cluster, "after", array=2)
+        first = eventually("a submission", lambda: api.ask("POST", "jobs", tasks, status=201, Idempotency_Key="after"))
+        again = api.ask("POST", "jobs", tasks, status=201, Idempotency_Key="after")
+        expect(again["id"] == first["id"], "the retry made a second array")
+        api.ask("POST", "jobs", tasks | {"array": 3}, status=409, Idempotency_Key="after")
 
 
 CHECKS = [manual, private, shared, bad_input, life_of_a_job, copies, function_calls, administration, loss_of_the_agent]
