@@ -68,7 +68,32 @@ struct ProxyTests {
         }
         let expected = ["shutdown sessions server s-a/moved", "shutdown sessions server s-a/gone"]
         #expect(configuration.commands(from: present).filter { $0.hasPrefix("shutdown") } == expected)
-        #expect(configuration.shutdowns(in: present) == expected)
+        #expect(configuration.staleServers(in: present).map(\.name) == ["moved", "gone"])
+    }
+
+    @Test func `A connection from before a reload is closed when its server moves`() async throws {
+        let group = MultiThreadedEventLoopGroup.singleton
+        let backend = try await ServerBootstrap(group: group).bind(host: "127.0.0.1", port: 0).get()
+        let port = try #require(backend.localAddress?.port)
+        let folder = "/tmp/godwit-moved-\(getpid())"
+        let proxy = ProxyProcess(ProxySettings(folder: folder, address: address, httpPort: 8782, httpsPort: 0)) { _ in }
+        do {
+            var configuration = ProxyConfiguration()
+            configuration.pools = [.init(serviceID: "a", tcpPort: 8783, servers: [server("x", port: port)])]
+            try await ClusterBench.until { [configuration] in await proxy.apply(configuration).isFullyApplied }
+            let client = try await ClientBootstrap(group: group).connect(host: address, port: 8783).get()
+            defer { client.close(promise: nil) }
+            try await ClusterBench.until { await proxy.sample()?["a"]?.servers["x"]?.inFlight == 1 }
+
+            configuration.pools.append(.init(serviceID: "b", servers: []))
+            try await ClusterBench.until { [configuration] in await proxy.apply(configuration).isFullyApplied }
+            #expect(client.isActive)
+            configuration.pools[0].servers = [server("x", port: 8784)]
+            try await ClusterBench.until { [configuration] in await proxy.apply(configuration).isFullyApplied }
+            try await ClusterBench.until { !client.isActive }
+        } catch { Issue.record(error) }
+        await proxy.stop()
+        try await backend.close()
     }
 
     @Test func `Requests in an old worker count, but only the current one enables a server`() throws {

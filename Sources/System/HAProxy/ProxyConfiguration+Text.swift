@@ -169,12 +169,12 @@ extension ProxyConfiguration {
         return additions + removals
     }
 
-    /// The commands that close an old worker's connections to servers that were removed or have changed address.
-    func shutdowns(in currentServers: [ServerStatistics]) -> [String] {
+    /// The servers of an old worker that still have connections, but were removed or have changed address.
+    func staleServers(in currentServers: [ServerStatistics]) -> [ServerStatistics] {
         currentServers.filter { row in
             guard row.inFlight > 0, let pool = pools.first(where: { $0.name == row.backend }) else { return false }
             return !pool.servers.contains { $0.name == row.name && $0.endpoint == row.endpoint }
-        }.map { "shutdown sessions server \($0.backend)/\($0.name)" }
+        }
     }
 
     /// Holds a request while its backend has no server: at most 512 per backend, for at most 60 s.

@@ -80,7 +80,7 @@ package actor ProxyProcess {
             let isDone = try await tryOnThread { [sockets, configuration] in
                 let commands = configuration.commands(from: try sockets.servers())
                 try sockets.run(commands)
-                try sockets.runInOldWorkers(configuration.shutdowns)
+                try sockets.closeOldWorkerSessions(to: configuration.staleServers)
                 return try commands.isEmpty || configuration.commands(from: sockets.servers()).isEmpty
             }
             outcome.isFullyApplied = outcome.isFullyApplied && isDone

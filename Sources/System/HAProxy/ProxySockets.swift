@@ -63,10 +63,18 @@ struct ProxySockets: Sendable {
         }
     }
 
-    /// Sends each old worker the commands that `commands` computes from that worker's servers.
-    func runInOldWorkers(_ commands: ([ServerStatistics]) -> [String]) throws {
+    /// Closes each old worker's connections to the servers that `select` returns.
+    ///
+    /// An old worker answers `shutdown sessions server` with "Proxy is disabled", so each session is closed by its ID.
+    func closeOldWorkerSessions(to select: ([ServerStatistics]) -> [ServerStatistics]) throws {
         for (worker, rows) in try allServers().dropFirst() {
-            for command in commands(rows) { _ = try sendCommand("@!\(worker) \(command)", at: "master") }
+            let serverFields = select(rows).map { " be=\($0.backend) srv=\($0.name) " }
+            guard !serverFields.isEmpty else { continue }
+            let sessions = try sendCommand("@!\(worker) show sess", at: "master").split(separator: "\n")
+            for session in sessions where serverFields.contains(where: { session.contains($0) }) {
+                let id = session.prefix { $0 != ":" }
+                _ = try sendCommand("@!\(worker) shutdown session \(id)", at: "master")
+            }
         }
     }
 
