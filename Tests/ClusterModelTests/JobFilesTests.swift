@@ -47,6 +47,7 @@ struct JobFilesTests {
             ("files", ["from": "a", "to": "/data/a"], "/data"),
             ("files", [["from": "a", "to": "/a"], ["text": "b", "to": "/a"]], "/a is the destination of two"),
             ("files", ["from": "ftp://example.org/a", "to": "/a"], "https://HOST/PATH"),
+            ("files", ["from": "https://example.org:99999/a", "to": "/a"], "port is 99999"),
             ("files", ["from": "https://ada:hunter2@example.org/a", "to": "/a"], "a user only in `login`"),
             ("files", ["from": "s3://bucket/folder/", "to": "/a", "login": "s3", "unpack": true], "no effect"),
             ("files", ["from": "s3://bucket/a", "to": "/a"], "storage needs `login`"),

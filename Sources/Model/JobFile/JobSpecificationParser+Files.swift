@@ -126,13 +126,18 @@ extension JobSpecificationParser {
         guard text.contains("://") else { return nodePath(node, path).map { .upload(path: $0) } }
         if let place = S3Location(text: text), !place.key.isEmpty, !text.hasSuffix("/") { return .storage(place) }
         if let url = URLParts(http: text), !url.segments[0].contains("@"), text.utf8.count <= 4096 {
+            if let port = url.authority.split(separator: ":").dropFirst().last.flatMap({ Int($0) }), port > 65535 {
+                reader.report(node.place, path, "the URL's port is \(port); write a port from 1 to 65535")
+                return nil
+            }
             return .url(text)
         }
         // The message does not quote the URL, which may hold a password.
         reader.report(
             node.place,
             path,
-            "write s3://BUCKET/KEY of one object, or https://HOST/PATH without spaces and with a user only in `login`"
+            "this URL is not supported: write s3://BUCKET/KEY or https://HOST/PATH, with a lower-case scheme, "
+                + "no spaces and a user only in `login`; `files` also takes s3://BUCKET/PREFIX/ and file:///PATH"
         )
         return nil
     }
