@@ -183,7 +183,7 @@ struct OutputHandler: Sendable {
         return RPCFailure(
             .unavailable,
             "the output of '\(name)' on \(unreachable.node) cannot be read now, because \(unreachable.node) does not answer (\(unreachable.why.message)); "
-                + "try again when it is back"
+                + "the output can be read when the node is back"
         )
     }
 }
