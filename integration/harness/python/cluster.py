@@ -29,9 +29,10 @@ def read_words(path: str) -> list[str]:
 
 
 def is_running(process: int) -> bool:
-    """A zombie has no command line."""
+    """A killed process keeps its sockets and locks until it is a zombie with no other thread left."""
     try:
-        return bool(Path(f"/proc/{process}/cmdline").read_bytes())
+        status = Path(f"/proc/{process}/status").read_text()
+        return "State:\tZ" not in status or "Threads:\t1\n" not in status
     except OSError:
         return False
 

@@ -31,9 +31,14 @@ def status(cluster: Cluster) -> str:
 
 
 def unknown(cluster: Cluster) -> list[str]:
-    reply = cluster.ask("cluster", "unknown", "list", user=ADMINISTRATOR)
-    expect("warnings" not in reply, str(reply))
-    return [item["id"] for item in reply.get("items", [])]
+    """Asks again while a node warns that it is still catching up."""
+
+    def complete_reply() -> dict[str, Any]:
+        reply = cluster.ask("cluster", "unknown", "list", user=ADMINISTRATOR)
+        expect("warnings" not in reply, str(reply))
+        return {"items": []} | reply
+
+    return [item["id"] for item in eventually("an answer of every node", complete_reply, 120)["items"]]
 
 
 def add_storage(cluster: Cluster, name: str, *options: str) -> Path:
@@ -67,7 +72,7 @@ def restore_backup(cluster: Cluster, file: Path) -> None:
     subprocess.run([cluster.programs / "godwitd", "restore", file, "--config", config, "--yes"], check=True)
     for node in cluster.nodes.values():
         node.start()
-    eventually("an answer of every node", lambda: unknown(cluster) or True, 120)
+    unknown(cluster)
 
 
 def restore(cluster: Cluster) -> None:
