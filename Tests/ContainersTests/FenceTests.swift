@@ -152,6 +152,32 @@ struct FenceTests {
         }
     }
 
+    @Test func `A lease that expires between runc create and start is not the fault of the job`() async throws {
+        try await TestNode.confined { node in
+            let script = """
+                #!/bin/sh
+                case "$*" in
+                *' start '*) : >\(node.folder)/created; while [ -e \(node.folder)/created ]; do sleep 0.1; done;;
+                esac
+                exec runc "$@"
+
+                """
+            try FileSystem.writeAtomically(script, to: "\(node.folder)/runc", mode: 0o755)
+            let runtime = try await newRuntime(node, runc: "\(node.folder)/runc")
+            let request = fenced(node.confinedRequest(["count"]))
+            try lend(long, node)
+            let start = Task { try await runtime.start(request) }
+            while !FileSystem.exists("\(node.folder)/created") {
+                try await Task.sleep(for: .milliseconds(5))  // polls: the file that the script writes
+            }
+            try lend(.zero, node)
+            try await awaitFreeze(of: request.id, runtime)
+            try FileSystem.removeAll("\(node.folder)/created")
+            let error = await #expect(throws: ContainerError.self) { try await start.value }
+            #expect(error?.code == .fenced)
+        }
+    }
+
     @Test func `A container that the lease has frozen is removed without running again`() async throws {
         try await TestNode.run { node in
             let file = "\(node.folder)/state/containers/a-1/layer/upper/data/file"

@@ -231,7 +231,7 @@ extension TestNode {
     fileprivate var allowed: String { folder + "/allowed" }
 
     /// A node with a folder that is allowed, one in it that is root's alone, and one beside it.
-    fileprivate static func confined(_ body: (TestNode) async throws -> Void) async throws {
+    static func confined(_ body: (TestNode) async throws -> Void) async throws {
         try await run { node in
             try FileSystem.createReadableFolder(node.allowed)
             try await node.shell("mkdir -p ../other closed/open && chmod 700 closed && chmod 755 ..")
@@ -247,7 +247,7 @@ extension TestNode {
         )
     }
 
-    fileprivate func confinedRequest(
+    func confinedRequest(
         _ arguments: [String],
         _ change: (inout StartRequest) -> Void = { _ in }
     ) -> StartRequest {

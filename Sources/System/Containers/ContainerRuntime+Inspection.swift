@@ -24,8 +24,9 @@ extension ContainerRuntime {
             timeout: configuration.startTimeout
         )
         guard result.isSuccess else {
+            // runc refuses a container that the shim has frozen because the lease expired; the job is not at fault.
             throw ContainerError(
-                .runtimeFailed,
+                FileSystem.exists(leaseMark(of: created.id)) ? .fenced : .runtimeFailed,
                 "The container could not be started: \(lastErrorLine(of: result.errorMessage))",
                 remedy: "Start the job again."
             )
