@@ -94,7 +94,7 @@ struct TESTests {
         (#""inputs": [{"content": "hunter2"}]"#, "inputs[0].path: this field is required"),
         (#""inputs": [{"path": "/a", "url": "gs://hunter2"}]"#, "inputs[0].url: write"),
         (#""inputs": [{"path": "/a", "url": "file://host/a"}]"#, "inputs[0].url: write"),
-        (#""inputs": [{"path": "/a", "url": "https://ada:hunter2@example.org/"}]"#, "inputs[0]: write"),
+        (#""inputs": [{"path": "/a", "url": "https://ada:hunter2@example.org/"}]"#, "inputs[0]: this URL"),
         (#""outputs": [{"path": "/a/*", "url": "/b"}]"#, "outputs[0].path_prefix: "),
         (#""resources": {"cpu_cores": "hunter2"}"#, "resources.cpu_cores: "),
         (#""resources": {"cpu_cores": -1}"#, "resources.cpu_cores: "),

@@ -118,7 +118,9 @@ struct RPCBenchmark: Benchmark {
         try await withClient(node, user, group) { client in
             let load = Load(client, payload)
             try await client.eventLoop.submit { for _ in 0..<inFlight { load.value.call() } }.get()
-            let callsPerSecond = try await rate(time) { try await client.eventLoop.submit { load.value.answerCount }.get() }
+            let callsPerSecond = try await rate(time) {
+                try await client.eventLoop.submit { load.value.answerCount }.get()
+            }
             try await client.eventLoop.submit { load.value.isStopped = true }.get()
             return callsPerSecond
         }

@@ -59,7 +59,8 @@ struct MethodPermissions {
     /// Words that the refusal must contain.
     private func remedy(_ caller: Caller, _ callers: [String]) -> String {
         if caller.group == "owned nodes" { return "an owned node may ask only" }
-        return ["nodes": "node certificate", "newcomers": "machines that are joining"][callers[0]] ?? "godwit ca issue --role"
+        return ["nodes": "node certificate", "newcomers": "machines that are joining"][callers[0]]
+            ?? "godwit ca issue --role"
     }
 
     private func failure(
