@@ -50,7 +50,7 @@ struct SubmitIsNotRoot: Scenario {
         )
         try await endpoint.administer("access enforce")
         try await endpoint.administer("access voters n2")
-        try await endpoint.wait(for: "status", saying: "learns n2: as trusted as the CA")
+        try await endpoint.wait(for: "status", saying: "1 learner n2: as trusted as the CA")
     }
 
     /// As the account 0, since CRIU needs CAP_SYS_RESOURCE for any other.

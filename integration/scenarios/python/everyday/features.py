@@ -13,7 +13,7 @@ def privacy(cluster: Cluster) -> None:
     enrol(cluster, "bo")
     job = Job(cluster, "ada", MARKER)
     job.await_state("running")
-    expect_hidden(cluster, job.id)
+    expect_hidden(cluster, job.id, MARKER)
 
 
 CHECKS = (reachable, containers, warm, rolling, owners, privacy)
