@@ -35,7 +35,8 @@ struct MigrationSimulationTests {
             failedPostCopies = failedPostCopies + report.failedPostCopies
         }
         print(
-            "\(Self.seeds) seeds: \(moved) moved, \(kept) kept running, \(restarts) restarted, \(faults) faults; \(completedPostCopies) got their memory later, "
+            "\(Self.seeds) seeds: \(moved) moved, \(kept) kept running, \(restarts) restarted, \(faults) faults; "
+                + "\(completedPostCopies) got their memory later, "
                 + "\(failedPostCopies) did not"
         )
         // A simulation in which nothing happens proves nothing.
