@@ -40,7 +40,7 @@ package struct GPURequest: Sendable, Hashable {
 
     /// The devices that have capacity for the request, best first.
     ///
-    /// Devices in use come first and then the least free memory (best fit), which keeps whole and large devices free.
+    /// Prefers devices in use, then those with the least free memory, so that whole and large devices stay free.
     package func candidates(among devices: [GPUDevice], load: (GPUDevice) -> GPULoad) -> [GPUDevice] {
         var found: [(device: GPUDevice, rank: (Int, ByteCount, Int))] = []
         for device in devices where device.fault == nil {
@@ -53,7 +53,7 @@ package struct GPURequest: Sendable, Hashable {
     }
 }
 
-/// The load that other jobs put on a device, relative to the account of the job being placed.
+/// The load that other jobs put on a device, including whether any of them belongs to another account.
 package struct GPULoad: Sendable {
     /// How many jobs use the device.
     package private(set) var jobs = 0

@@ -2,7 +2,7 @@ package import ControlMessages
 import TLS
 
 extension Method<WireFunctionApplyRequest, WireFunctionApplyReply> {
-    /// Creates a function or replaces its file.
+    /// Creates a function or updates its definition.
     package static let functionApply = Self(
         .functionApply,
         place: .leader,
@@ -92,7 +92,7 @@ extension Method<WireFunctionCallShowRequest, WireFunctionCallReply> {
 }
 
 extension Method<WireFunctionNotifyRequest, WireFunctionNotifyReply> {
-    /// Has the leader list the source of a function's trigger now.
+    /// Asks the leader to scan the source of a function's trigger now.
     package static let functionNotify = Self(
         .functionNotify,
         place: .leader,

@@ -27,7 +27,7 @@ extension ClusterState {
         }
     }
 
-    /// The input for a node's interfaces and routes; nil while the node has no address in the network.
+    /// The configuration of a node's interfaces and routes; nil while the node has no address in the network.
     package func networkPlan(of node: NodeID) -> NetworkPlan? {
         var plan = NetworkPlan(
             of: node,

@@ -15,7 +15,7 @@ package struct JobDatasets: Sendable, Codable, Equatable {
     package var outputs: [DatasetVersionID] = []
     /// The digests of the images that its containers had.
     package var imageDigests: [String] = []
-    /// When a node first began the job, which is the time of its entry in the audit log.
+    /// When the job first started; the audit log uses this time.
     package var firstUse: Timestamp?
     /// Whether the job's provenance record has been passed to the agents for storage.
     package var isRecorded = false
@@ -28,7 +28,7 @@ package struct JobDatasets: Sendable, Codable, Equatable {
 }
 
 extension JobRecord {
-    /// The versions that its containers see, each with its folder; empty before it is pinned.
+    /// The mounted versions and their mount points; empty until they are pinned.
     package var datasetMounts: [(version: DatasetVersionID, target: String)] {
         zip(datasets?.inputs ?? [], specification.datasets ?? []).map { ($0, $1.target) }
     }
@@ -87,7 +87,7 @@ extension JobTable {
         records[id] = record
     }
 
-    /// Fails a job without a grace period, which deletes its checkpoints.
+    /// Fails a job at once and deletes its checkpoints.
     ///
     /// A service waits for usable data instead.
     package mutating func deny(
@@ -115,7 +115,7 @@ extension JobChange {
     fileprivate mutating func stop(for denial: JobDatasets.Denial) {
         record.datasets = record.datasets ?? JobDatasets(inputs: [])
         record.datasets?.denial = denial
-        // Drain a service instance first, so that the cancellation below stops it instead of only draining it.
+        // Cancelling stops a service instance only if it is already draining.
         _ = drainInstance()
         // A gang member refuses the cancellation, and is stopped with its gang instead.
         guard (try? requestCancel(grace: .zero, by: record.submitter)) != nil, record.state == .stopping else { return }

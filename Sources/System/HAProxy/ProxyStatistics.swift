@@ -72,7 +72,7 @@ struct CounterHistory {
         var server: String
     }
 
-    /// The counters at the previous sample; nil until the first sample of a proxy that an earlier agent started.
+    /// The counters at the previous sample; nil after adopting a running proxy, until its first sample.
     private var last: [Key: ServerStatistics]?
 
     /// Notes that a new proxy has started, whose counters begin at zero.

@@ -3,13 +3,13 @@ struct MountScan: Sendable {
     var entries: [MountPath: FileEntry] = [:]
     /// Folders that could not be listed.
     var unreadable: Set<MountPath> = []
-    /// The modification times of the folders that have no listing; nil if not all of them were examined.
+    /// The modification times of the folders whose contents were not recorded; nil if not all of them were examined.
     var unlistedFolders: [MountPath: Int64]? = [:]
     /// Files that appear to have only been appended to: the bytes before their former end are unchanged.
     var extended: Set<FileID> = []
     /// Files that a process of this machine has open for writing.
     var busy: Set<FileID> = []
-    /// SQLite databases and their journals, which are made for several writers.
+    /// SQLite databases and their journals, which support concurrent writers.
     var databases: Set<FileID> = []
     /// The files that other jobs have written; nil unless the journals of all of them could be read.
     var writtenByOtherJobs: Set<FileID>?
@@ -30,7 +30,7 @@ struct RollbackPlan: Equatable, Sendable {
         case recreated(FileHistory.Copy)
     }
 
-    /// The new entries to remove, except folders; files are moved to a backup.
+    /// The files and links created since the checkpoint, which are removed; files are moved to a backup.
     var removals: Set<MountPath> = []
     var newFolders: Set<MountPath> = []
     var missingFolders: Set<MountPath> = []

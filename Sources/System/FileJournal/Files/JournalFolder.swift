@@ -14,7 +14,7 @@ package struct JournalFolder: Sendable, Codable {
 
     var ids: [SegmentID] { Set(((try? FileSystem.list(path)) ?? []).compactMap(SegmentID.of)).sorted() }
 
-    /// The segment with which the job last started from the beginning, and the name of that attempt.
+    /// The first segment of the job's latest fresh start, and the name of that attempt.
     var origin: (id: SegmentID, attempt: String)? {
         guard let id = ids.first, let attempt = read(id, limit: 512).attempt else { return nil }
         return (id, attempt)
