@@ -17,6 +17,8 @@ package struct CgroupSample: Sendable, Equatable, Codable {
     package var memory: ByteCount
     /// The peak memory usage; nil on v2 before Linux 5.19.
     package var memoryPeak: ByteCount?
+    /// The part of `memory` that is file cache which no process has mapped; nil if it was not read.
+    package var memoryCache: ByteCount?
     /// The number of OOM kills.
     package var memoryKills: UInt64
     /// Whether the kills happened because the machine ran out of memory, and not the cgroup.
@@ -51,6 +53,9 @@ package struct CgroupSample: Sendable, Equatable, Codable {
         self.processes = processes
         self.cpuPressure = cpuPressure
     }
+
+    /// The memory that the processes need, which leaves out the cache that the kernel can drop.
+    package var residentMemory: ByteCount { .bytes(max(0, memory.rawValue - (memoryCache?.rawValue ?? 0))) }
 
     /// The CPU use since an earlier sample, or nil if no time passed or the counters were reset.
     package func usage(since earlier: CgroupSample) -> VCPUCount? {

@@ -65,6 +65,14 @@ package struct JobRecord: Sendable, Codable, Equatable {
     package internal(set) var ledger = CPULedger()
     /// CPU time that was used but whose work was lost when the job fell back to a checkpoint or to its beginning.
     package internal(set) var lost: Duration = .zero
+    /// The progress that the job has reported; nil before its first report, and after that work was lost.
+    ///
+    /// Stored since state format 11.
+    @BoxedOptional package internal(set) var reportedProgress: ReportedProgress?
+    /// The peaks over all of the job's containers; an array or a gang has those of its largest task or member.
+    ///
+    /// Stored since state format 11.
+    @BoxedOptional package internal(set) var peakUsage: PeakUsage?
     /// The vCPUs that the job is guaranteed under contention.
     package internal(set) var allocation: VCPUCount = .zero
     /// The allocation that `job resize` has set, which overrides the policy until it is released.

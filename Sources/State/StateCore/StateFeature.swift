@@ -124,6 +124,8 @@ package enum StateFeature: Sendable {
     case publicAddresses
     /// An upload is copied to other voters before its job is submitted.
     case earlyUploadReplicas
+    /// Nodes report the progress and the peak usage of jobs.
+    case jobMeasurements
 
     /// The state version that introduced the feature.
     package var version: Int {
@@ -141,6 +143,7 @@ package enum StateFeature: Sendable {
             .shutdownExits, .gpuDevices, .idleGPUNotices, .siteOutages, .compressedEntries, .sharedEntries,
             .keptOutputTransfer:
             10
+        case .jobMeasurements: 11
         case .accessLocks, .credentialOrigins, .limitedReadKeys, .reservedGranteeNames, .grantsAfterRemoval,
             .requestAudit, .exclusiveVolumes, .volumeDepartureCheck, .checkpointAdoption, .restoreAttemptLimit,
             .fileRollback, .lockMigration, .wakeToStop, .detailedServiceEvents, .publicAddresses, .earlyUploadReplicas:

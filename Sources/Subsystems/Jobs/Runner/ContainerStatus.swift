@@ -19,6 +19,8 @@ struct ContainerStatus {
     /// The vCPU seconds that were available to the container since its start, for the speed-up model.
     var availableSeconds = 0.0
     var watchedSeconds = 0.0
+    /// The job's progress, once this container has reported any.
+    var progress: ReportedProgress?
     var isFrozen = false
     /// Whether a user has paused the container.
     var isPaused = false

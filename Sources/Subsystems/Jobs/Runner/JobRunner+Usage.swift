@@ -80,6 +80,12 @@ extension JobRunner {
         return record.ledger.endedContainersTime + max(reading, record.ledger.current)
     }
 
+    /// The job's reported progress, including a report that is not in the log yet.
+    func progress(_ record: JobRecord) -> ReportedProgress? {
+        guard container?.key.incarnation == record.incarnation else { return record.reportedProgress }
+        return container?.progress ?? record.reportedProgress
+    }
+
     /// Adds a sample to the job's history.
     func recordSample(at moment: Timestamp) {
         guard let current = runtimeStatus else { return }
