@@ -46,7 +46,7 @@ extension JobSpecification.Resources {
 
 extension JobSpecification {
     /// The run time in `objective.runTime`, which admission uses to check the deadline of a gang or GPU job.
-    package var declaredRunTime: Duration? { gang?.runTime ?? resources.gpuOptions.runTime }
+    package var declaredRunTime: Duration? { gang?.runTime ?? resources.gpuOptions.runTime ?? estimatedGangRunTime }
 
     /// Whether the job waits until all its vCPUs are free and then keeps them.
     ///

@@ -31,6 +31,10 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     ///
     /// A job without them is best-effort, and gets the CPU that deadline jobs leave unused.
     package var objective: Objective?
+    /// The cluster's estimate of the job's work, if it has a bare deadline; not a key of the job file.
+    ///
+    /// Stored since state format 11.
+    @BoxedOptional package var estimate: WorkEstimate?
     package var policy: Policy
     /// How far the job may get ahead of its planned progress before it counts as overprogress; 0.2 is 20 %.
     package var maxOverprogress: Double
@@ -91,7 +95,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
         case givenSpread = "spread"
         case givenScheduling = "terms"
         case array, schedule, after, ifNever, notify, service, function, gang
-        case datasets, allowedSites
+        case datasets, allowedSites, estimate
         case givenArguments = "arguments"
         case givenContainer = "container"
         case givenFiles = "files"
@@ -192,6 +196,10 @@ extension JobSpecification {
         /// `expected` is the user's estimate for one iteration on one vCPU. `startOverhead` bounds the extra time that
         /// each start takes.
         case iterations(count: Int, expected: Duration, startOverhead: Duration, deadline: Duration)
+        /// Complete within `frame` of the submission; the cluster estimates the work.
+        ///
+        /// Stored since state format 11.
+        case deadline(frame: Duration)
     }
 
     /// The algorithm that sets the job's CPU allocation.

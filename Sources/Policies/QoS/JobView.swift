@@ -7,6 +7,8 @@ package struct JobView: Sendable, Codable, Equatable {
     package var id: JobID
     /// nil means best effort.
     package var objective: JobSpecification.Objective?
+    /// The estimate from which the objective has its CPU time; nil if the user declared the work.
+    package var estimate: WorkEstimate?
     package var policy: JobSpecification.Policy
     /// Fraction that a job may be ahead of its plan before that counts as overprogress.
     package var maxOverprogress: Double
@@ -74,7 +76,8 @@ package struct JobView: Sendable, Codable, Equatable {
 
     /// A job as its specification describes it, submitted now and not yet started.
     package init(id: JobID, specification: JobSpecification, submitted: Timestamp) {
-        self.init(id: id, objective: specification.objective, submitted: submitted)
+        self.init(id: id, objective: specification.plannedObjective, submitted: submitted)
+        if specification.hasBareDeadline { estimate = specification.estimate }
         policy = specification.policy
         maxOverprogress = specification.maxOverprogress
         weight = specification.weight
@@ -109,11 +112,5 @@ extension JobView {
     }
 
     /// When the objective must be reached; nil for best effort.
-    package var deadline: Timestamp? {
-        switch objective {
-        case .cpuTime(_, let frame): submitted + frame
-        case .iterations(_, _, _, let deadline): submitted + deadline
-        case nil: nil
-        }
-    }
+    package var deadline: Timestamp? { objective.map { submitted + $0.frame } }
 }

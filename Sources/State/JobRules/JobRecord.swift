@@ -205,13 +205,7 @@ extension JobRecord {
     /// When the job must be done; nil without an objective.
     package var deadline: Timestamp? { specification.objective != nil && role.isRunnable ? objectiveDeadline : nil }
 
-    var objectiveDeadline: Timestamp? {
-        switch specification.objective {
-        case .cpuTime(_, let frame): submitted + frame
-        case .iterations(_, _, _, let deadline): submitted + deadline
-        case nil: nil
-        }
-    }
+    var objectiveDeadline: Timestamp? { specification.objective.map { submitted + $0.frame } }
 
     /// Whether the job met its deadline.
     ///

@@ -124,6 +124,8 @@ package enum StateFeature: Sendable {
     case publicAddresses
     /// An upload is copied to other voters before its job is submitted.
     case earlyUploadReplicas
+    /// Completed runs are remembered, and the work of jobs with a bare deadline is estimated from them.
+    case workEstimates
     /// Nodes report the progress and the peak usage of jobs.
     case jobMeasurements
 
@@ -148,6 +150,7 @@ package enum StateFeature: Sendable {
             .requestAudit, .exclusiveVolumes, .volumeDepartureCheck, .checkpointAdoption, .restoreAttemptLimit,
             .fileRollback, .lockMigration, .wakeToStop, .detailedServiceEvents, .publicAddresses, .earlyUploadReplicas:
             11
+        case .workEstimates: 11
         }
     }
 

@@ -1,0 +1,113 @@
+/// What a job has used, in a completed run or so far.
+package struct RunSample: Sendable, Codable, Equatable {
+    package var cpuTime: Duration
+    package var runTime: Duration
+    /// The vCPUs that the job could keep busy, whatever it was given; nil if that was not measured.
+    package var parallelism: VCPUCount?
+
+    package init(cpuTime: Duration = .zero, runTime: Duration = .zero, parallelism: VCPUCount? = nil) {
+        self.cpuTime = cpuTime
+        self.runTime = runTime
+        self.parallelism = parallelism
+    }
+}
+
+/// Estimates a job's work from the best evidence: its progress, its siblings, its earlier runs, or its file.
+package struct WorkEstimator: Sendable {
+    /// A reported fraction of the work, with what the job had used when it reported it.
+    package struct Mark: Sendable, Equatable {
+        package var fraction: Double
+        package var used: RunSample
+
+        package init(fraction: Double = 0, used: RunSample = RunSample()) {
+            self.fraction = fraction
+            self.used = used
+        }
+    }
+
+    /// The latest report of progress.
+    package var progress: Mark?
+    /// The report from which the speed is measured, so that the time for starting up is not extrapolated.
+    package var firstProgress = Mark()
+    /// The completed tasks of the job's array, or calls of its function.
+    package var siblings: [RunSample] = []
+    package var earlierRuns: [RunSample] = []
+    /// The CPU time in the job file.
+    package var declared: Duration?
+    /// What the job has used so far, which no estimate is below.
+    package var used = RunSample()
+
+    package init() {}
+
+    /// The relative standard deviation that is assumed of runs; it has the weight of one run.
+    private static let assumedDeviation = 0.15
+    /// The number of siblings that outweigh earlier runs; the first to complete are the shortest.
+    private static let sufficientSiblings = 5
+
+    /// The estimate; nil without any evidence.
+    package var estimate: WorkEstimate? {
+        let prefersSiblings = earlierRuns.isEmpty || siblings.count >= Self.sufficientSiblings
+        let measured = prefersSiblings ? fromRuns(siblings, .siblings) : fromRuns(earlierRuns, .history)
+        // The first steps of a program say little, so they count only if nothing else was measured.
+        guard var result = fromProgress(after: measured == nil ? 0.02 : 0.1) else { return measured ?? fromFile }
+        result.parallelism = measured?.parallelism
+        return result
+    }
+
+    private var fromFile: WorkEstimate? {
+        declared.map { WorkEstimate(source: .file, cpuTime: .init(low: $0, expected: $0, high: $0)) }
+    }
+
+    private func fromProgress(after minimum: Double) -> WorkEstimate? {
+        guard let progress, progress.fraction <= 1 else { return nil }
+        let observed = progress.fraction - firstProgress.fraction
+        guard observed >= minimum, progress.used.runTime > firstProgress.used.runTime else { return nil }
+        // The less of the job was observed, the more the rest may differ from it.
+        let factor = 1 + 0.1 / observed.squareRoot()
+        func range(_ time: (RunSample) -> Duration) -> WorkEstimate.Range {
+            let done = time(progress.used).inSeconds
+            let left = max(0, done - time(firstProgress.used).inSeconds) / observed * (1 - progress.fraction)
+            return Self.range(done + left / factor, done + left, done + left * factor, used: time(used))
+        }
+        return WorkEstimate(source: .progress, cpuTime: range(\.cpuTime), runTime: range(\.runTime))
+    }
+
+    private func fromRuns(_ runs: [RunSample], _ source: WorkEstimate.Source) -> WorkEstimate? {
+        guard !runs.isEmpty else { return nil }
+        return WorkEstimate(
+            source: source,
+            runs: runs.count,
+            cpuTime: Self.range(of: runs.map(\.cpuTime), used: used.cpuTime),
+            runTime: Self.range(of: runs.map(\.runTime), used: used.runTime),
+            parallelism: runs.compactMap(\.parallelism).max()
+        )
+    }
+
+    /// The mean of measured times, and a prediction interval of two standard deviations.
+    private static func range(of times: [Duration], used: Duration) -> WorkEstimate.Range {
+        // Runs that were shorter than this one already is say nothing about its end.
+        let longer = times.filter { $0 >= used }
+        let seconds = (longer.isEmpty ? [times.max() ?? used] : longer).map { max(0.001, $0.inSeconds) }
+        let count = Double(seconds.count)
+        let mean = seconds.reduce(0, +) / count
+        var squares = assumedDeviation * assumedDeviation
+        for value in seconds { squares += (value / mean - 1) * (value / mean - 1) }
+        let factor = 1 + 2 * (squares / count * (1 + 1 / count)).squareRoot()
+        return range(mean / factor, mean, mean * factor, used: used)
+    }
+
+    /// A range of seconds, raised for a job that has outlasted it: the longer the overrun, the more is expected.
+    private static func range(_ low: Double, _ expected: Double, _ high: Double, used: Duration) -> WorkEstimate.Range {
+        let spent = used.inSeconds
+        let overrun = max(0, spent - expected)
+        // These are the bounds of `objective.cpuTime`.
+        func time(_ seconds: Double) -> Duration {
+            .milliseconds(Int64((min(max(0.001, seconds), 4096 * 365 * 86400) * 1000).rounded()))
+        }
+        return WorkEstimate.Range(
+            low: time(max(low, spent)),
+            expected: time(max(expected, spent + overrun / 2)),
+            high: time(max(high, spent + overrun))
+        )
+    }
+}
