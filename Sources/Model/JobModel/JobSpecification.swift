@@ -177,6 +177,10 @@ extension JobSpecification {
         ///
         /// The kernel kills a container that exceeds the limit.
         package var memory: ByteCount?
+        /// The most to which the memory limit is raised when the job needs more; nil means that it is never raised.
+        ///
+        /// Stored since state format 11.
+        package var maxMemory: ByteCount?
         /// GPU devices, whole or shared.
         package var gpus: Int = 0
         /// The required model and memory of each GPU; nil means any.
@@ -185,6 +189,9 @@ extension JobSpecification {
         /// The maximum number of processes and threads.
         package var processLimit: Int = 4096
         package init() {}
+
+        /// The memory at which the kernel kills a job that currently has this limit.
+        package func hardMemoryLimit(for limit: ByteCount?) -> ByteCount? { limit.map { max($0, maxMemory ?? $0) } }
     }
 
     /// An amount of work with its deadline.

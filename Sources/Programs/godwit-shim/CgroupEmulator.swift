@@ -68,6 +68,7 @@ final class CgroupEmulator: Sendable {
         var budget: Int64 = 0
         var lastSampleTime: Int64 = microseconds
         var lastDemand: Int64 = 0
+        let memoryGuard = MemoryGuard()
         var isStopped = false
         while true {
             let isLast = isEnding.load(ordering: .acquiring)
@@ -77,7 +78,7 @@ final class CgroupEmulator: Sendable {
             let total = max(used, perfCPUTime - firstCount, table.cpuTime + ProcessTable.reapedTime - firstTime)
             self[GODWIT_CPU_TIME] = total * 1000
             if isLast { return }
-            enforceMemoryLimit(table)
+            enforceMemoryLimit(table, reservation: memoryGuard?.reservation)
             let freeze = self[GODWIT_FREEZE]
             let limit = cpuLimit
             let now = microseconds
@@ -99,6 +100,9 @@ final class CgroupEmulator: Sendable {
                     if table.stop() { self[GODWIT_FROZEN] = freeze } else { pause = 2000 }
                 }
                 isStopped = true
+            } else if memoryGuard?.mustHold(using: self[GODWIT_MEMORY]) == true {
+                _ = table.stop()
+                isStopped = true
             } else if budget < 0 {
                 _ = table.stop()
                 isStopped = true
@@ -112,10 +116,10 @@ final class CgroupEmulator: Sendable {
         }
     }
 
-    private func enforceMemoryLimit(_ table: ProcessTable) {
+    private func enforceMemoryLimit(_ table: ProcessTable, reservation: Int64?) {
         var memory = table.memory
         let limit = self[GODWIT_MEMORY_LIMIT]
-        if limit > 0, memory > limit {
+        if limit > 0, memory > min(limit, reservation ?? limit) {
             // RSS counts pages that are shared after a fork repeatedly, so confirm with PSS.
             memory = table.proportionalMemory
             if memory > limit {

@@ -124,11 +124,7 @@ private struct Freezer {
     func freeze() -> Bool {
         emulator?.freeze()
         guard let file else { return emulator != nil }
-        let descriptor = unsafe godwit_open(file, O_WRONLY | O_CLOEXEC, 0)
-        guard descriptor >= 0 else { return false }
-        defer { close(descriptor) }
-        let isUnified = file.utf8.reversed().starts(with: "cgroup.freeze".utf8.reversed())
-        return writeAll(Array((isUnified ? "1" : "FROZEN").utf8), to: descriptor)
+        return CgroupFreezer(file: file).set(true)
     }
 
     /// Creates the marker file.

@@ -14,9 +14,11 @@ struct ShimSpecification {
     var streamBytes: Int?
     /// The cgroup file that counts `oom_kill`, if there is one.
     var memoryEvents: String?
+    /// The cgroup's `memory.stat`, if the container has a ``MemoryGuard``.
+    var memoryStatistics: String?
     /// The node's lease file; nil if the container is not fenced.
     var lease: String?
-    /// The cgroup file that freezes the container when the lease expires (`cgroup.freeze` or `freezer.state`).
+    /// The cgroup file that freezes the container (`cgroup.freeze` or `freezer.state`).
     var freezer: String?
     /// The marker file to create when the container is frozen because the lease expired.
     var leaseMark: String?
@@ -42,6 +44,7 @@ struct ShimSpecification {
             case "log-file-count": logFileCount = max(1, Int(value) ?? logFileCount)
             case "stream-bytes": streamBytes = Int(value)
             case "memory-events": memoryEvents = value
+            case "memory-statistics": memoryStatistics = value
             case "lease": lease = value
             case "freezer": freezer = value
             case "lease-mark": leaseMark = value

@@ -41,6 +41,7 @@ extension ContainerRuntime {
         if let events = cgroup.flatMap(memoryEvents) { lines.append("memory-events \(events)") }
         if let list = cgroup?.processList { lines.append("processes \(list)") }
         if isFenced { lines += leaseLines(of: id, cgroup) }
+        lines += memoryGuardLines(of: id, cgroup)
         if id.isReused { lines.append("tasks yes") }
         lines += fetch?.lines ?? []
         guard !lines.contains(where: { $0.utf8.contains(UInt8(ascii: "\n")) }) else {

@@ -40,12 +40,11 @@ extension ContainerRuntime {
     /// Freezes a container for a user, or thaws it.
     package func setPaused(_ isPaused: Bool, of id: ContainerID) async throws {
         let mark = try folder(of: id).pauseMarker
-        let group = try group(of: id)
         guard isPaused else {
             try FileSystem.removeAll(mark)
             return try unfreeze(id)
         }
-        try await group.freeze()
+        try await freeze(id)
         // A failed write is tolerable: at worst a restarted agent lets the container run briefly.
         bestEffort("write the pause marker", of: id) { try FileSystem.writePlain([], to: mark) }
     }

@@ -135,6 +135,7 @@ package final class ContainerRuntime: Sendable {
                 memberHosts: request.member?.hosts ?? ""
             )
             try await prepareStreams(request.earlierOutput, in: folder)
+            if let amount = request.memoryReservation { try MemoryReservation(in: folder).create(amount) }
             let record = ContainerFolder.Record(
                 image: request.image,
                 cgroupPath: group.path,
@@ -281,6 +282,7 @@ package final class ContainerRuntime: Sendable {
     /// Kills all processes of the container at once, frozen or not; `exit(of:)` tells when they are gone.
     package func kill(_ id: ContainerID) async throws {
         let folder = try existingFolder(of: id)
+        await endMemoryGuard(of: id)
         do { try group(of: id).killAll() } catch let error as SystemError {
             if !error.isAbsent { throw ContainerError(error, while: "killing \(id)") }
         }

@@ -82,6 +82,11 @@ package struct ProcessTree: ProcessGroup {
         try write(GODWIT_MEMORY_LIMIT, limit?.rawValue ?? 0)
     }
 
+    package func memoryLimit() throws -> ByteCount? {
+        let limit = try read(GODWIT_MEMORY_LIMIT)
+        return limit > 0 ? .bytes(limit) : nil
+    }
+
     /// The container's CPU weight, and the vCPUs that it would use without contention.
     package func claim() throws -> (weight: Double, demand: Double) {
         let demand = try read(GODWIT_FREEZE) == 0 ? Double(try read(GODWIT_DEMAND)) / 1000 : 0

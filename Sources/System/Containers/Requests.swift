@@ -12,7 +12,9 @@ package enum OOMPriority: Sendable, Equatable, CaseIterable {
     case withDeadline, withoutDeadline, withoutLimit
 
     package init(_ specification: JobSpecification, memoryLimit: ByteCount?) {
-        self = memoryLimit == nil ? .withoutLimit : specification.objective == nil ? .withoutDeadline : .withDeadline
+        // A job whose limit can grow may use more than is reserved for it.
+        let isUnbounded = memoryLimit == nil || specification.resources.maxMemory != nil
+        self = isUnbounded ? .withoutLimit : specification.objective == nil ? .withoutDeadline : .withDeadline
     }
 
     /// The value for `oom_score_adj` (proc(5)), in thousandths of the machine's memory.
@@ -67,6 +69,8 @@ package struct StartRequest: Sendable {
     package var earlierOutput: EarlierOutput?
     /// The memory limit; nil means unlimited.
     package var memoryLimit: ByteCount?
+    /// The first amount of its ``MemoryReservation``, if it has one.
+    package var memoryReservation: ByteCount?
     /// The limit on processes and threads (pids controller); 4,096 by default.
     package var processLimit: Int
     /// A hard ceiling (cgroup quota); nil means none.
@@ -165,6 +169,8 @@ package struct RestoreRequest: Sendable {
     ///
     /// A limit below the container's current use is skipped instead of failing the job.
     package var memoryLimit: ByteCount?
+    /// The first amount of its ``MemoryReservation``, if it has one.
+    package var memoryReservation: ByteCount?
     /// The CPU quota, which is also applied after the restore.
     package var cpuLimit: VCPUCount?
     /// The vCPUs that the container is guaranteed under contention (cgroup weight).

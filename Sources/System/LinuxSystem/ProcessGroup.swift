@@ -22,6 +22,8 @@ package protocol ProcessGroup: Sendable {
     func cpuQuota() throws -> VCPUCount?
     /// Sets or removes the memory limit; fails with EBUSY if more is in use.
     func setMemoryLimit(_ limit: ByteCount?) throws
+    /// The current memory limit, if any.
+    func memoryLimit() throws -> ByteCount?
 
     /// Requests a freeze, without waiting.
     func beginFreeze() throws(SystemError)

@@ -61,6 +61,7 @@ extension ContainerRuntime {
                 memberHosts: request.member?.hosts ?? ""
             )
             try await prepareStreams(request.earlierOutput, in: folder)
+            if let amount = request.memoryReservation { try MemoryReservation(in: folder).create(amount) }
             try startTracker(request.tracking, in: folder)
             // Buffer incoming frames, which would be answered with a reset until the sockets are restored.
             if !specification.makesNetwork {

@@ -1,0 +1,91 @@
+internal import CLinux
+internal import CPOSIX
+
+/// Holds a container still while it uses more memory than is reserved for it, so that the agent can reserve more.
+///
+/// The kernel's own means do not serve: without its OOM killer, cgroup v1 fails system calls, and `memory.high` of v2
+/// only slows a program down. `MemoryReservation` in the module Containers describes the shared file.
+final class MemoryGuard: Sendable {
+    /// The nanoseconds after which a hold ends, unless the agent renews it.
+    private static let holdLimit: Int64 = 30_000_000_000
+    /// The fastest allocation that the sampling interval allows for, in bytes per microsecond.
+    private static let assumedRate: Int64 = 16_000
+    /// The lines of `memory.stat` that the kernel cannot reclaim; the first two include shared memory.
+    private static let countedKeys: [[UInt8]] = [
+        "active_anon", "inactive_anon", "unevictable", "sock", "pagetables", "slab_unreclaimable",
+    ].map { (key: String) in Array(key.utf8) }
+
+    private let file: Int32
+
+    /// Fails if the container's memory limit cannot grow.
+    init?() {
+        let file = unsafe godwit_open("memory", O_RDWR | O_CLOEXEC, 0)
+        guard file >= 0 else { return nil }
+        self.file = file
+    }
+
+    private subscript(slot: godwit_control_slot) -> Int64 {
+        get { godwit_control_read(file, slot) }
+        set { _ = godwit_control_write(file, slot, newValue) }
+    }
+
+    /// The reserved bytes.
+    var reservation: Int64 { self[GODWIT_MEMORY_LIMIT] }
+
+    /// Tells the agent of a use above the reservation, and returns whether the container has to stand still.
+    func mustHold(using used: Int64) -> Bool {
+        let reservation = reservation
+        guard used > reservation, !isCRIUAttached else { return false }
+        let now = nanoseconds(CLOCK_MONOTONIC)
+        let reported = self[GODWIT_MEMORY]
+        if reported <= reservation { self[GODWIT_FREEZE] = now }
+        if used > reported { self[GODWIT_MEMORY] = used }
+        return now - self[GODWIT_FREEZE] < Self.holdLimit
+    }
+
+    /// CRIU runs code in the container's processes, and its memory may be charged to them.
+    private var isCRIUAttached: Bool { Self.exists("frozen") || Self.exists("restoring") }
+
+    private static func exists(_ path: String) -> Bool { unsafe access(path, F_OK) == 0 }
+
+    // MARK: With a cgroup
+
+    /// Starts a thread that samples the cgroup, more often as its use nears the reservation.
+    func start(_ specification: ShimSpecification) {
+        guard let statistics = specification.memoryStatistics, let freezer = specification.freezer else { return }
+        let leaseMark = specification.leaseMark
+        startThread { [self] in
+            while true {
+                let used = Self.unreclaimableBytes(in: statistics)
+                if used > reservation || self[GODWIT_FROZEN] != 0 {
+                    update(CgroupFreezer(file: freezer), used: used, leaseMark: leaseMark)
+                }
+                usleep(UInt32(min(250_000, max(10_000, (reservation - used) / Self.assumedRate))))
+            }
+        }
+    }
+
+    /// Freezes or thaws the cgroup, but never ends a freeze that the agent or the lease needs.
+    private func update(_ freezer: CgroupFreezer, used: Int64, leaseMark: String?) {
+        guard flock(file, LOCK_EX) == 0 else { return }
+        defer { flock(file, LOCK_UN) }
+        // Read before the markers: when CRIU has thawed the cgroup, the marker of its dump exists.
+        let wasFrozen = freezer.isSet
+        if mustHold(using: used) {
+            if !wasFrozen, freezer.set(true) { self[GODWIT_FROZEN] = 1 }
+        } else if self[GODWIT_FROZEN] != 0, !isCRIUAttached, leaseMark.map({ Self.exists($0) }) != true {
+            if freezer.set(false) { self[GODWIT_FROZEN] = 0 }
+        }
+    }
+
+    private static func unreclaimableBytes(in path: String) -> Int64 {
+        var total: Int64 = 0
+        for line in (readFile(path, limit: 16 << 10) ?? []).split(separator: UInt8(ascii: "\n")) {
+            guard let blank = line.lastIndex(of: UInt8(ascii: " ")),
+                countedKeys.contains(where: { $0.elementsEqual(line[..<blank]) })
+            else { continue }
+            total += Int64(String(decoding: line[(blank + 1)...], as: UTF8.self)) ?? 0
+        }
+        return total
+    }
+}
