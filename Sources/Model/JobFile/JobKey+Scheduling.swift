@@ -16,6 +16,10 @@ extension JobKey {
         JobKey("resources.memory", "memory, at least `1MiB`", default: "no limit")
             .help("the memory limit; a container that exceeds it is killed (OOM)")
             .optionalField(\.resources.memory, .memory),
+        JobKey("resources.maxMemory", "memory", default: "none").since(11)
+            .help("instead of killing the job, raises its limit up to this; `memory` defaults to `256MiB`")
+            .optionalField(\.resources.maxMemory, .memory),
+        .check("checkMaxMemory") { $0.checkMaxMemory($1) },
         JobKey(
             "resources.sharedMemory",
             "memory, at least `1MiB`",

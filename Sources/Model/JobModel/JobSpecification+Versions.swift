@@ -44,6 +44,7 @@ extension JobSpecification {
     /// Replicas of all releases must compute the same value. `JobKeyTests` checks it against the key declarations.
     private var versionOfFields: Int {
         if volumes.contains(where: { $0.isShared != nil || $0.isExclusive != nil }) { return 11 }
+        if resources.maxMemory != nil { return 11 }
         if checkpoint.onConflict != nil { return 11 }
         if hasBareDeadline { return 11 }
         if service?.readiness?.headers != nil || service?.liveness?.headers != nil { return 11 }

@@ -109,6 +109,7 @@ package struct ClusterState: Sendable, Equatable {
         case .user(let command): try accept(command)
         case .dataset(let command): try accept(command)
         case .volume(let command): try accept(command)
+        case .memory(let command): try accept(command)
         }
     }
 

@@ -36,6 +36,8 @@ package indirect enum Command: Sendable, Equatable {
     case gang(GangCommand)
     case dataset(DatasetCommand)
     case volume(VolumeCommand)
+    /// Growth of memory limits.
+    case memory(MemoryCommand)
 
     /// The subsystem's own command.
     package var content: any SubsystemCommand {
@@ -64,6 +66,7 @@ package indirect enum Command: Sendable, Equatable {
         case .gang(let command): command
         case .dataset(let command): command
         case .volume(let command): command
+        case .memory(let command): command
         }
     }
 
@@ -78,7 +81,7 @@ package indirect enum Command: Sendable, Equatable {
             reading(Self.migration),
             reading(Self.node), reading(Self.trust), reading(Self.access), reading(Self.sealing),
             reading(Self.secret), reading(Self.invitation), reading(Self.service), reading(Self.function),
-            reading(Self.gang), reading(Self.dataset), reading(Self.volume),
+            reading(Self.gang), reading(Self.dataset), reading(Self.volume), reading(Self.memory),
         ].joined()
     )
 

@@ -29,6 +29,11 @@ package struct ExitDiagnosis: Sendable, Equatable {
             sentence = "It ended with exit code \(code); its own messages say why, \(logs)."
         case .exited(let code):
             sentence = "\(program) ended with exit code \(code)\(Self.meaning(ofExitCode: code, logs))."
+        case .signalled(let number, true) where specification.resources.maxMemory != nil:
+            let limit = specification.resources.hardMemoryLimit(for: memoryLimit) ?? .zero
+            sentence =
+                "The kernel killed it with \(Self.name(ofSignal: number)) (OOM) because it needed more than \(limit). "
+                + "Raise `resources.maxMemory`, or make the program use less."
         case .signalled(let number, true):
             let limit = memoryLimit.map { "its memory limit of \($0)" } ?? "the memory of the node that is not reserved"
             let remedy =

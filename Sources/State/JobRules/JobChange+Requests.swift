@@ -186,6 +186,7 @@ extension JobChange {
             record.limits.memory = memory
             parts.append("its memory limit is \(memory)")
         }
+        if resize.memory != nil, let limit = record.memoryLimit { record.memoryShortage?.limit = limit }
         if resize.memory != nil { note("memoryBytes", record.memoryLimit.map { Double($0.rawValue) }) }
         guard !parts.isEmpty else {
             throw Refusal(.invalid, "Say what to change: the vCPUs, the CPU limit or the memory.")

@@ -264,6 +264,7 @@ extension JobChange {
         checkObjective()
         cancelSleepOfLostWorkspace()
         if record.instance?.retirement != nil { return finish(.instanceStopped) }
+        if endedForMemory(exit) { return }
         switch record.request {
         case .cancel(_, _, let user):
             finish(.cancelled(by: user))

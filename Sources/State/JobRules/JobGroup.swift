@@ -18,6 +18,8 @@ package enum JobGroup: Sendable, Comparable {
     case interrupted
     /// Live jobs that are held because an agent crashed on them.
     case quarantined
+    /// Jobs whose containers wait for more memory.
+    case shortOfMemory
     /// Live jobs that run or last ran on a node, are assigned to it, or migrate to or from it.
     case on(NodeID)
     /// Live and ended jobs with checkpoint files; a gang's files belong to its members.
@@ -127,6 +129,7 @@ extension JobRecord {
         if awaitsFirstPlacement, !isGated, specification.objective != nil { groups.append(.waitingDeadline) }
         if role == .array, hasAdmittedDeadline { groups.append(.admittedArrays) }
         if isQuarantined { groups.append(.quarantined) }
+        if memoryShortage != nil { groups.append(.shortOfMemory) }
         if latestStart != nil { groups.append(.expiring) }
         if needsFiles { groups.append(.needingFiles) }
         if specification.usesDatasets { groups.append(.usingDatasets) }

@@ -77,8 +77,12 @@ package struct JobRecord: Sendable, Codable, Equatable {
     package internal(set) var allocation: VCPUCount = .zero
     /// The allocation that `job resize` has set, which overrides the policy until it is released.
     package internal(set) var pinnedAllocation: VCPUCount?
-    /// Set by `job resize`: overrides the specification's limits.
+    /// Set by `job resize` and by memory growth: overrides the specification's limits.
     package internal(set) var limits = LimitOverride()
+    /// Set while the job's container waits for more memory.
+    ///
+    /// Stored since state format 11.
+    @BoxedOptional package internal(set) var memoryShortage: MemoryShortage?
 
     /// The number of iterations that an iterative job has completed.
     package internal(set) var completedIterations = 0

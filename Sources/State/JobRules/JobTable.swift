@@ -176,6 +176,7 @@ extension JobTable {
     mutating func account(for change: inout JobChange, after old: JobRecord?, into acceptance: inout Acceptance) {
         change.stopIfGPUFailed()
         change.reconcileInstance()
+        change.reconcileMemoryShortage()
         change.count(in: &usage)
         if change.has(.jobNumbers) { assignNumber(to: &change.record, after: old) }
         if let used = change.takeUsage(after: old) { acceptance.usage.append(used) }

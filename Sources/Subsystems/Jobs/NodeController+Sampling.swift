@@ -24,6 +24,9 @@ extension NodeController {
         let records = relevantJobs(state)
         recheckMounts(among: records, state)
         shareMemory(among: records)
+        for record in records where record.specification.resources.maxMemory != nil {
+            runners[record.id]?.reportMemoryShortage(record)
+        }
         var changes: [AllocationChange] = []
         if isDue(lastControlPass, every: settings.controlPeriod) {
             lastControlPass = steady()

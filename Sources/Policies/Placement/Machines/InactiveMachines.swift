@@ -20,6 +20,9 @@ struct InactiveMachines: Sendable {
         }
     }
 
+    /// The machines as nodes without jobs.
+    var views: [NodeView] { machines.map(\.view) }
+
     /// The classes that a job waits for, or nil if none suits it or an existing node will have capacity later.
     func reason(for job: PlacementCandidate, beside existingNodes: [NodeView]) -> WaitReason? {
         let classes = classes(for: job)

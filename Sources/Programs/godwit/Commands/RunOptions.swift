@@ -49,6 +49,12 @@ struct RunOptions: ParsableArguments {
     )
     var memory: ByteCount?
 
+    @Option(
+        help: ArgumentHelp("Raise the memory limit up to this, as needed.", valueName: "amount"),
+        transform: parseDockerMemory
+    )
+    var maxMemory: ByteCount?
+
     @Option(help: ArgumentHelp("The maximum number of vCPUs.", valueName: "vcpus"), transform: parseVCPUs)
     var cpus: Double?
 
@@ -149,6 +155,7 @@ struct RunOptions: ParsableArguments {
         if gpus != nil || gpuMemory != nil {
             job.resources.gpus = Job.GPUs(count: gpus ?? 1, share: gpuMemory?.rawValue, checkpoint: gpuCheckpoint)
         }
+        job.resources.maxMemory = maxMemory?.rawValue
         job.resources.sharedMemory = shmSize?.rawValue
         job.hostname = hostname
         job.attended = isInteractive ? true : nil
@@ -255,6 +262,7 @@ private struct Job: Encodable {
         var cpuLimit: Double?
         var memory: Int64?
         var gpus: GPUs?
+        var maxMemory: Int64?
         var sharedMemory: Int64?
     }
 

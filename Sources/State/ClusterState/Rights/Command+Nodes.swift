@@ -38,6 +38,7 @@ extension Command {
         case .flow(.warnOfOutput(let job, _, _, _)), .flow(.mirror(let job, _, _, _)): .job(job)
         case .service(.reportHealth(let job, _, _, _)): .job(job)
         case .gang(.memberReady(let job, _, _, _)): .job(job)
+        case .memory(.reportMemoryShortage(let job, _, _, _)): .job(job)
         case .migration(let command): command.claim
         case .dataset(.addDatasetOutput(_, let job, _, _)), .dataset(.reportImage(let job, _)): .job(job)
         case .dataset(.holdDataset(_, let node, _)): .itself(node)

@@ -60,7 +60,7 @@ extension Command {
         case .volume: claim == nil ? .onCluster : nil
         case .secret(.resealSecret), .invitation(.redeemInvitation): nil
         case .trust, .access, .secret, .invitation: .onCluster
-        case .job, .checkpoint, .copy, .migration, .node, .sealing, .attributed, .gang: nil
+        case .job, .checkpoint, .copy, .migration, .node, .sealing, .attributed, .gang, .memory: nil
         }
     }
 }

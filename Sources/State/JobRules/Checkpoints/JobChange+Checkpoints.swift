@@ -74,6 +74,10 @@ extension JobChange {
         record.incarnationStarted = nil
         record.resumption = nil
         record.quickLosses = 0
+        if requeues, record.memoryShortage?.nextLimit != nil {
+            let why = "It was stopped with checkpoint \(entry.generation), to wait for more memory."
+            return requeueToRestore(from: entry, because: why)
+        }
         if requeues {
             let cause =
                 preemptedBy.map {

@@ -216,6 +216,10 @@ extension JobEvent {
         restart("\(why) It starts from the beginning.", lost)
     }
 
+    static func restartsWithMoreMemory(because why: String, _ lost: LostWork) -> Self {
+        restart("\(why) It restarts with more memory.", lost)
+    }
+
     static func restartsElsewhere(because why: String, _ lost: LostWork) -> Self {
         restart("\(why) It restarts on another node.", lost)
     }

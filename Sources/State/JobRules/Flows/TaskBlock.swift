@@ -67,7 +67,7 @@ extension JobRecord {
     package var fitsBlock: Bool {
         role == .task && flow?.block == nil && specification.hasContainer && specification.objective == nil
             && specification.network == nil && specification.checkpoint.recovery != .fail && !isOnHold
-            && specification.notAfter == nil
+            && specification.notAfter == nil && specification.resources.maxMemory == nil
     }
 
     var blockGroups: [JobGroup] {

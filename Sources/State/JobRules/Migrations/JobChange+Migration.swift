@@ -273,6 +273,7 @@ extension JobRecord {
     /// The machine-readable form of the message of a running or mirrored job; nil for other jobs.
     package var stateReason: Reason? {
         if let mirror, state.mayHaveContainer { return mirror.asReason }
+        if state == .running, memoryShortage != nil { return Reason(.insufficientMemory, node: node) }
         return state == .running ? Reason(totalIterations > 1 ? .iterating : .running) : nil
     }
 }

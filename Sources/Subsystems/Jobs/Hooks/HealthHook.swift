@@ -121,6 +121,6 @@ extension HookContext {
         }
         return !container.isFrozen && !container.isPaused && container.leaseExpired == nil && record.state == .running
             && record.node == node && record.incarnation == key.incarnation && record.instance?.retirement == nil
-            && record.instance?.isNotAlive == false
+            && record.instance?.isNotAlive == false && record.memoryShortage == nil
     }
 }

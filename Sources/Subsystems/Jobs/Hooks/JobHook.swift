@@ -74,6 +74,7 @@ extension NodeController {
             OutputHook(host: host),
             CallHook(host: host as? any CallHost),
             MemoryKillHook(),
+            MemoryShortageHook(host: host as? any MemoryGrowthHost),
             LateEndHook(describeExternalLoad: { [weak self] job in self?.qos.outsideText(job) ?? "" }),
             DatabaseHook(host: host),
             HealthHook(host: host as? any InstanceHost),

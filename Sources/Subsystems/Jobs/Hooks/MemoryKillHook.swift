@@ -28,7 +28,7 @@ extension HookContext {
         let shortage = OOMKills(
             killed: sample.memoryKills - reported,
             node: sample.isMachineOutOfMemory ? node : nil,
-            memoryLimit: record.memoryLimit
+            memoryLimit: record.specification.resources.hardMemoryLimit(for: record.memoryLimit)
         )
         return JobEvent.processesKilled(shortage).decision(for: record.id, at: now())
     }

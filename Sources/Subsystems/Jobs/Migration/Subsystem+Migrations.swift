@@ -24,7 +24,7 @@ extension Subsystem {
                     PagesReply.wire(try await endpoint.pages(PagesRequest(request), to: call.request.callingNode()))
                 },
             ],
-            controllers: [DrainController(), RescueController()]
+            controllers: [DrainController(), RescueController(), MemoryController()]
         )
     }
 }

@@ -16,6 +16,8 @@ struct ContainerStatus {
     var memoryShare: ByteCount?
     /// Whether `memoryShare` is being written.
     var isWritingMemoryShare = false
+    /// Whether a memory shortage is being reported.
+    var isReportingMemory = false
     /// The vCPU seconds that were available to the container since its start, for the speed-up model.
     var availableSeconds = 0.0
     var watchedSeconds = 0.0

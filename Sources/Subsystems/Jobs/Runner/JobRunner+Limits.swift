@@ -77,7 +77,7 @@ extension JobRunner {
                 claim?.memory = .zero
             } catch { problem = problem.map { "\($0); \(error)" } ?? "\(error)" }
         }
-        if let limit = record.memoryLimit, limit != status.memoryLimit {
+        if let limit = record.memoryLimit(of: status.key.incarnation), limit != status.memoryLimit {
             do {
                 try host.setMemoryLimit(limit, of: status.key)
                 container?.memoryLimit = limit

@@ -65,10 +65,9 @@ extension SystemContainerHost: CheckpointHost {
 
     /// Freezes the container at a moment when no thread waits in vfork(2), because CRIU cannot stop such a thread.
     private func freezeOutsideVfork(_ key: ContainerKey) async throws {
-        let group = try runtime.group(of: id(key))
         let deadline = ContinuousClock.now + .seconds(5)
         repeat {
-            try await group.freeze()
+            try await runtime.freeze(id(key))
             guard (try? runtime.ownProcesses(of: id(key)))?.contains(where: Self.waitsInVfork) == true else { return }
             try runtime.unfreeze(id(key))
             try await Task.sleep(for: .milliseconds(5))

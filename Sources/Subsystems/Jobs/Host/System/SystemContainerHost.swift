@@ -215,7 +215,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         )
         request.cpuAllocation = plan.allocation
         request.cpuLimit = plan.cpuLimit
-        request.memoryLimit = plan.memoryLimit ?? plan.memoryShare
+        request.memoryLimit = plan.hardMemoryLimit ?? plan.memoryShare
+        request.memoryReservation = plan.memoryReservation
         request.killOrder = OOMPriority(plan.specification, memoryLimit: plan.memoryLimit)
         request.network = try network(of: plan)
         request.isolation = plan.isolation
@@ -287,7 +288,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         )
         request.cpuAllocation = plan.allocation
         request.cpuLimit = plan.cpuLimit
-        request.memoryLimit = plan.memoryLimit
+        request.memoryLimit = plan.hardMemoryLimit
+        request.memoryReservation = plan.memoryReservation
         request.killOrder = OOMPriority(plan.specification, memoryLimit: plan.memoryLimit)
         request.stopSignal = plan.specification.container.stopSignal
         request.network = try network(of: plan)
@@ -476,9 +478,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     package func setMemoryLimit(_ limit: ByteCount?, of key: ContainerKey) throws {
         pool.withLock { $0.retire(containerOf: key) }
-        do { try open.withLock { $0[key] }?.group.setMemoryLimit(limit) } catch let error as SystemError
-            where !error.isAbsent
-        {
+        guard open.withLock({ $0[key] != nil }) else { return }
+        do { try runtime.setMemoryLimit(limit, of: id(key)) } catch let error as SystemError where !error.isAbsent {
             let inUse = limit.map { "more than \($0) is in use and cannot be given back" }
             throw MemoryLimitRefused(description: error.code == EBUSY ? inUse ?? "\(error)" : "\(error)")
         }

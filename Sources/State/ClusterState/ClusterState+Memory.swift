@@ -1,0 +1,29 @@
+package import JobModel
+
+// Keeps growing memory limits within nodes and quotas.
+extension ClusterState {
+    /// The highest memory limit that a running job can have on a node, beside the other jobs there.
+    package func memoryAvailable(to job: JobRecord, on name: NodeID) -> ByteCount {
+        jobs(in: .on(name)).reduce(node(name)?.memory ?? .zero) { free, other in
+            other.id != job.id && other.occupiedNodes.contains(name) ? free - (other.memoryLimit ?? .zero) : free
+        }
+    }
+
+    /// The highest memory limit that a running job can have beside the other jobs of its account.
+    package func memoryQuotaAvailable(to job: JobRecord) -> ByteCount {
+        guard let quota = shares.effectiveSettings(of: job.shareAccount).quota.memory else { return .bytes(.max) }
+        let others = usage.held(by: job.shareAccount).memory - job.demand.memory
+        return quota - .bytes(Int64(min(max(0, others), 0x1p62)))
+    }
+
+    mutating func accept(_ command: MemoryCommand) throws(Refusal) -> Acceptance {
+        // Another job may have been placed since the leader planned this.
+        if case .growMemory(let growth) = command, growth.method == .live, let record = job(growth.job),
+            let target = growth.destination ?? record.node,
+            growth.limit > min(memoryAvailable(to: record, on: target), memoryQuotaAvailable(to: record))
+        {
+            throw Refusal(.exhausted, "Job \(record.id) cannot have \(growth.limit) of memory on node \(target) now.")
+        }
+        return try jobTable.apply(command, in: context)
+    }
+}

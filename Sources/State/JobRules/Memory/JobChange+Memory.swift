@@ -1,0 +1,126 @@
+import JobModel
+import StateCore
+
+// The transitions of a job that outgrows its memory limit.
+extension JobChange {
+    mutating func reportMemoryShortage(_ incarnation: Incarnation, used: ByteCount) throws(Refusal) {
+        try require(incarnation)
+        guard let maximum = record.specification.resources.maxMemory, let limit = record.memoryLimit,
+            let node = record.node, record.state.mayHaveContainer, record.state != .migrating,
+            min(used, maximum) > record.memoryShortage?.used ?? limit
+        else { throw Refusal(.stale, "Job \(record.id) has that much memory, or has asked for it.") }
+        if record.memoryShortage == nil {
+            record.memoryShortage = .init(node: node, incarnation: incarnation, since: time, used: used, limit: limit)
+        }
+        record.memoryShortage?.used = min(used, maximum)
+    }
+
+    mutating func growMemory(_ growth: MemoryGrowth) throws(Refusal) {
+        try require(growth.incarnation)
+        guard let shortage = record.memoryShortage, shortage.nextLimit == nil, record.migration == nil else {
+            throw Refusal(.stale, "Job \(record.id) does not wait for a decision about its memory.")
+        }
+        let maximum = record.specification.resources.maxMemory ?? .zero
+        guard growth.method == .deny || growth.limit >= shortage.used && growth.limit <= maximum else {
+            throw Refusal(.stale, "Job \(record.id) needs between \(shortage.used) and \(maximum) of memory.")
+        }
+        let why = "It needs more than its \(shortage.limit) of memory. \(growth.reason)"
+        switch growth.method {
+        case .live:
+            record.limits.memory = growth.limit
+            guard let destination = growth.destination else {
+                record.memoryShortage?.limit = growth.limit
+                return emit(.memoryRaised(after: shortage, to: growth.limit))
+            }
+            try beginMigration(MigrationOrder(job: record.id, to: destination, by: nil, reason: why, time: time))
+        case .checkpoint:
+            guard record.canEvictWithCheckpoint(at: time) else {
+                throw refuse("it cannot stop with a checkpoint now", "Wait.")
+            }
+            record.memoryShortage?.nextLimit = growth.limit
+            record.request = .checkpoint(stops: true, requested: time, moves: true)
+            emit(.stopsForMemory(growth.limit, because: why))
+        case .restart, .deny:
+            guard record.state == .running, record.request == nil else {
+                throw refuse("another request is being carried out", "Wait.")
+            }
+            record.memoryShortage?.nextLimit = growth.method == .deny ? shortage.limit : growth.limit
+            record.memoryShortage?.killReason = why
+            record.request = .move(grace: .zero, requested: time, by: record.submitter)
+            enter(.stopping, "Is being killed for lack of memory (OOM).")
+        }
+    }
+
+    /// Handles the end of a container that the leader had killed for lack of memory; false for any other end.
+    ///
+    /// A restart with more memory uses no retry. `maxMemory` bounds the number of such restarts.
+    mutating func endedForMemory(_ exit: ContainerExit) -> Bool {
+        guard let shortage = record.memoryShortage, let reason = shortage.killReason, case .move = record.request else {
+            return false
+        }
+        record.request = nil
+        // The program may have completed just before.
+        guard !exit.isSuccess || record.role.runsUntilStopped else { return false }
+        let kill = ContainerExit.signalled(number: SignalName.kill, isOutOfMemory: true)
+        let why = "It was killed (OOM). \(reason)"
+        let began = record.incarnationStarted
+        let ran = began.map { time - $0 }
+        let recovery = record.specification.checkpoint.recovery
+        record.lastExit = kill
+        trigger = kill.reason(on: record.node)
+        if shortage.nextLimit == shortage.limit, record.role.runsUntilStopped {
+            restartInstance(after: kill, ran: ran, cause: why)
+        } else if shortage.nextLimit == shortage.limit || recovery == .fail && !record.role.runsUntilStopped {
+            retry(kill, ran: ran, because: why)
+        } else if recovery == .restore, let entry = newestRestorable(before: nil) {
+            requeueToRestore(from: entry, because: why, ranSince: began)
+        } else {
+            restartFromBeginning { .restartsWithMoreMemory(because: why, $0) }
+        }
+        return true
+    }
+
+    /// Makes the job's memory limit follow its container, and ends a shortage that is over.
+    ///
+    /// This runs after every transition, since a migration or a checkpoint can end in many ways.
+    mutating func reconcileMemoryShortage() {
+        guard record.state != .migrating, var shortage = record.memoryShortage else { return }
+        record.memoryShortage = nil
+        if record.state.isFinal {
+            record.limits.memory = shortage.limit
+        } else if !record.state.mayHaveContainer {
+            let limit = max(shortage.limit, shortage.nextLimit ?? shortage.used)
+            record.limits.memory = limit
+            if limit > shortage.limit { emit(.memoryRaised(after: shortage, to: limit)) }
+        } else if record.node != shortage.node {
+            if let limit = record.memoryLimit, limit > shortage.limit {
+                emit(.memoryRaised(after: shortage, to: limit))
+            }
+        } else {
+            if record.migration == nil { record.limits.memory = shortage.limit }
+            if record.request == nil { shortage.nextLimit = nil }
+            let isOpen = shortage.used > shortage.limit || shortage.nextLimit != nil
+            if isOpen, record.incarnation == shortage.incarnation { record.memoryShortage = shortage }
+        }
+        guard record.state == .running, !record.shouldBeFrozen else { return }
+        record.message =
+            record.memoryShortage == nil
+            ? record.runningMessage : "Is frozen until it gets more than its \(shortage.limit) of memory."
+    }
+}
+
+extension JobEvent {
+    fileprivate static func memoryRaised(after shortage: MemoryShortage, to limit: ByteCount) -> Self {
+        Self(
+            .resized,
+            code: "memoryRaised",
+            "Its memory limit was raised from \(shortage.limit) to \(limit), because it used \(shortage.used).",
+            ["memoryBytes": Double(limit.rawValue), "usedBytes": Double(shortage.used.rawValue)]
+        )
+    }
+
+    fileprivate static func stopsForMemory(_ limit: ByteCount, because why: String) -> Self {
+        let reason = Reason(.insufficientMemory, numbers: ["neededBytes": Double(limit.rawValue)])
+        return Self(.queued, reason: reason, "\(why) It stops with a checkpoint, and resumes when \(limit) are free.")
+    }
+}

@@ -1,0 +1,32 @@
+import JobModel
+import ClusterState
+import Logging
+
+// Asking the leader for more memory.
+extension JobRunner {
+    /// Reports that the container is held for lack of memory, and keeps it so while the leader looks for more.
+    ///
+    /// Without a leader the hold is not renewed, so the container soon runs on.
+    func reportMemoryShortage(_ record: JobRecord) {
+        guard let status = container, status.exit == nil, status.key.incarnation == record.incarnation,
+            let host = host as? any MemoryGrowthHost, let used = host.excessiveMemoryUse(of: status.key),
+            let limit = record.memoryLimit(of: status.key.incarnation)
+        else { return }
+        // An operation, such as storing a checkpoint, may have kept a new limit from being written.
+        guard limit == status.memoryLimit else { return applyLimits(record) }
+        if record.memoryShortage != nil, fence.mayRun {
+            do { try host.renewMemoryHold(of: status.key) } catch {
+                logger.warning("memory.hold.failed", metadata: ["container": "\(status.key)", "error": "\(error)"])
+            }
+        }
+        guard used > record.memoryShortage?.used ?? limit, !status.isReportingMemory else { return }
+        container?.isReportingMemory = true
+        let command = Command.memory(
+            .reportMemoryShortage(job: job, incarnation: record.incarnation, used: used, time: now())
+        )
+        Task(name: "job.shortage") {
+            await report([command])
+            if container?.key == status.key { container?.isReportingMemory = false }
+        }
+    }
+}
