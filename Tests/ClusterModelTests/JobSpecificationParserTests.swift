@@ -466,11 +466,5 @@ struct JobObjectiveTests {
 }
 
 extension JobSpecification {
-    fileprivate var deadlineSpan: Duration? {
-        switch objective {
-        case .cpuTime(_, let frame): frame
-        case .iterations(_, _, _, let deadline): deadline
-        case nil: nil
-        }
-    }
+    fileprivate var deadlineSpan: Duration? { objective?.frame }
 }

@@ -77,7 +77,7 @@ struct DayCommandsTests {
             ("run -d -it alpine", 2, "", "job exec"),
             ("run --privileged alpine", 2, "", "unknown option '--privileged'"),
             ("run -v my/data:/data alpine", 2, "", "write /path:/target"),
-            ("run --deadline 1h alpine", 2, "", "--cpu-time"),
+            ("run --cpu-time 1h alpine", 2, "", "--deadline"),
             ("run hello.yaml", 2, "", "'godwit job submit hello.yaml'"),
         ]
         for row in rows { await check(row, agent()) }

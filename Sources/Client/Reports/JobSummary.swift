@@ -117,12 +117,12 @@ extension Presentation {
     }
 
     /// The verdict in one or two words.
-    package func admissionWord(_ verdict: WireAdmission.Verdict) -> String {
-        switch verdict {
+    package func admissionWord(_ admission: WireAdmission) -> String {
+        switch admission.verdict {
         case .feasible: "on time"
         case .feasibleAfterScaling: "on time after scaling out"
         case .infeasible: "not possible"
-        case .bestEffort: "no deadline"
+        case .bestEffort: admission.deadlineUnixSeconds > 0 ? "not guaranteed" : "no deadline"
         case .unspecified, .UNRECOGNIZED: "unknown"
         }
     }

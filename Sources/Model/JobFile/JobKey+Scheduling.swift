@@ -87,7 +87,7 @@ extension JobKey {
             .help("for a job with `nodes` or GPUs: how long it runs, since CPU time does not show its progress"),
         JobKey("objective.deadline", "duration from the submission, or a point in time: `2027-12-19 18:00`")
             .help(
-                "when the CPU time or the iterations must be complete, at most 10 years ahead; a time without a "
+                "when the job must be done (alone: its work is estimated), at most 10 years ahead; a time without a "
                     + "zone is in the user's time zone"
             ),
         JobKey("objective.latency", "duration, `1ms` to `10m`").since(10)

@@ -95,6 +95,7 @@ extension JobSpecification.Objective {
         switch self {
         case .cpuTime(let amount, let frame):
             .mapping([("cpuTime", .duration(amount)), ("deadline", .duration(frame))])
+        case .deadline(let frame): .mapping([("deadline", .duration(frame))])
         case .iterations(let count, let expected, let overhead, let deadline):
             .mapping([
                 ("iterations", .plain("\(count)")),

@@ -2,6 +2,9 @@ import JobModel
 
 // The key `objective`: a job's work and its deadline.
 extension JobSpecificationParser {
+    /// The keys of `objective` that declare work; without them the cluster estimates it.
+    private static let workKeys = ["cpuTime", "runTime", "iterations", "iterationTime", "startOverhead"]
+
     mutating func objective(in root: DocumentMapping) {
         guard let node = root["objective"], let mapping = reader.mapping(node, path: "objective") else { return }
         let isGPUJob = job.resources.gpus > 0 && job.service == nil
@@ -13,6 +16,11 @@ extension JobSpecificationParser {
             return
         }
         refuse(mapping, keys: Self.targetKeys, "belongs to a service; a job has cpuTime and deadline")
+        if let node = mapping["deadline"], Self.workKeys.allSatisfy({ mapping[$0] == nil }) {
+            let frame = deadline(node)
+            job.objective = frame.map { .deadline(frame: $0) }
+            return
+        }
         guard !hasRunTime else { return runTimeObjective(mapping) }
         job.objective = objective(node, mapping)
     }
@@ -40,7 +48,7 @@ extension JobSpecificationParser {
                 node.place,
                 "objective",
                 "write \(job.resources.gpus > 0 ? "runTime" : "cpuTime") and deadline, or iterations, iterationTime and deadline; "
-                    + "leave objective out for best effort"
+                    + "a deadline alone is enough too"
             )
         }
         return nil
@@ -50,8 +58,6 @@ extension JobSpecificationParser {
     static func companion(of path: String, _ value: String) -> String? {
         let length = try? Duration(text: value)
         switch path {
-        case "objective.deadline":
-            return length.map { $0 < .seconds(20) } ?? false ? "cpuTime: 1s" : "cpuTime: 10s"
         case "objective.cpuTime": return "deadline: \(exampleDeadline(for: length ?? .seconds(60), on: 1))"
         case "objective.iterations":
             let all = Duration.seconds(Int64(value) ?? 10)

@@ -39,6 +39,15 @@ package struct WorkEstimator: Sendable {
 
     package init() {}
 
+    /// Takes a job's reports of progress; its speed is known from the second one on.
+    package mutating func use(_ reported: ReportedProgress) {
+        func mark(_ point: ReportedProgress.Point) -> Mark {
+            Mark(fraction: point.fraction, used: RunSample(cpuTime: point.cpuTime, runTime: point.runTime))
+        }
+        progress = mark(reported.latest)
+        firstProgress = mark(reported.first)
+    }
+
     /// The relative standard deviation that is assumed of runs; it has the weight of one run.
     private static let assumedDeviation = 0.15
     /// The number of siblings that outweigh earlier runs; the first to complete are the shortest.

@@ -63,21 +63,8 @@ package struct PlacementCandidate: Sendable {
 
     /// Describes a submitted job.
     package init(_ record: JobRecord, now: Timestamp) {
-        var view = JobView(id: record.id, specification: record.specification, submitted: record.submitted)
-        view.cpuLimit = record.cpuLimit
-        view.pinnedAllocation = record.fixedAllocation
-        view.started = record.firstStarted
-        view.consumed = record.progress(at: now)
-        view.completedIterations = record.completedIterations
-        view.iterations = record.measuredIterations.map {
-            MeasuredIteration(duration: $0.duration, vcpus: $0.vcpus, consumed: $0.consumed)
-        }
-        if record.specification.kind == .iterative, let started = record.incarnationStarted {
-            view.iterationStarted = started
-            view.iterationConsumed = max(.zero, record.ledger.total - record.iterationBase)
-        }
         self.init(
-            view,
+            JobView(record, now: now),
             record.specification,
             memory: record.memoryLimit,
             checkpoint: record.resumption.flatMap { record.checkpoint($0.generation) }.map {

@@ -133,7 +133,7 @@ package struct RescuePlan: Sendable {
             if let option { apply(option, &steps, &context.hosts) }
         }
         let waiting = (state.activeJobs + state.jobs(in: .waitingDeadline).prefix(1000)).filter { record in
-            record.state == .queued && record.assignment == nil && record.deadline.map { $0 > now } == true
+            record.state == .queued && record.assignment == nil && record.plannedDeadline.map { $0 > now } == true
                 && record.notBefore.map { $0 <= now } ?? true && state.absentHolders(for: record).isEmpty
         }.sorted { ($0.deadline ?? now, $0.id) < ($1.deadline ?? now, $1.id) }
         for record in waiting.prefix(Self.waitingLimit) {

@@ -119,7 +119,7 @@ package enum ReservationPlan {
             $0.nodes.contains(node.node) && ($0.start..<$0.end).contains(moment)
         }
         func rank(_ job: JobRecord) -> (Int, JobSortKey) {
-            (job.deadline == nil ? -state.shares.priority(of: job.specification) : .min, job.sortKey)
+            (job.plannedDeadline == nil ? -state.shares.priority(of: job.specification) : .min, job.sortKey)
         }
         let jobs = state.activeJobs(on: node.node).filter { job in
             // The end gets a second of tolerance, because a job's clock starts shortly after its placement.
@@ -127,7 +127,7 @@ package enum ReservationPlan {
             let end = job.isPaused ? nil : left.map { now + $0 - .seconds(1) }
             let endsInTime =
                 end.map { $0 <= reservation.start } == true
-                || job.deadline.map { $0 > now && $0 <= reservation.start } == true
+                || job.plannedDeadline.map { $0 > now && $0 <= reservation.start } == true
             return (job.state.mayHaveContainer ? job.node : job.assignedNode) == node.node && !endsInTime
                 && !concurrentReservations.contains { $0.name == job.specification.scheduling.reservation }
         }.sorted { rank($0) < rank($1) }

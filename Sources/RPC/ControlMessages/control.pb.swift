@@ -2529,12 +2529,74 @@ package nonisolated struct WireJobPlanReply: Sendable {
 
   package var sizeWarning: String = String()
 
+  /// for each job of the file that the user has completed before
+  package var work: [WireWorkEstimate] = []
+
+  /// size_warning, and the values in the file that those runs contradict
+  package var warnings: [String] = []
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 
   fileprivate var _admission: WireAdmission? = nil
   fileprivate var _estimate: WireEstimate? = nil
+}
+
+/// What one run, task or call is expected to need.
+package nonisolated struct WireWorkEstimate: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var job: String = String()
+
+  /// `history` in a plan
+  package var source: String = String()
+
+  /// the completed runs that it rests on
+  package var runs: UInt32 = 0
+
+  package var cpuSeconds: WireEstimatedRange {
+    get {_cpuSeconds ?? WireEstimatedRange()}
+    set {_cpuSeconds = newValue}
+  }
+  /// Returns true if `cpuSeconds` has been explicitly set.
+  package var hasCpuSeconds: Bool {self._cpuSeconds != nil}
+  /// Clears the value of `cpuSeconds`. Subsequent reads from it will return its default value.
+  package mutating func clearCpuSeconds() {self._cpuSeconds = nil}
+
+  package var runSeconds: WireEstimatedRange {
+    get {_runSeconds ?? WireEstimatedRange()}
+    set {_runSeconds = newValue}
+  }
+  /// Returns true if `runSeconds` has been explicitly set.
+  package var hasRunSeconds: Bool {self._runSeconds != nil}
+  /// Clears the value of `runSeconds`. Subsequent reads from it will return its default value.
+  package mutating func clearRunSeconds() {self._runSeconds = nil}
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _cpuSeconds: WireEstimatedRange? = nil
+  fileprivate var _runSeconds: WireEstimatedRange? = nil
+}
+
+package nonisolated struct WireEstimatedRange: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var low: Double = 0
+
+  package var expected: Double = 0
+
+  package var high: Double = 0
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
 }
 
 /// When a waiting job, or the next task of an array, will start if nothing else is submitted; at most 10 s old.
@@ -2589,7 +2651,7 @@ package nonisolated struct WireAdmission: Sendable {
     case feasibleAfterScaling // = 2
     case infeasible // = 3
 
-    /// no deadline was asked for
+    /// there is no deadline, or it is not guaranteed
     case bestEffort // = 4
     case UNRECOGNIZED(Int)
 
@@ -8701,7 +8763,7 @@ nonisolated extension WireJobPlanRequest: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension WireJobPlanReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobPlanReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}admission\0\u{1}node\0\u{2}\u{11}estimate\0\u{4}\u{a}size_warning\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}admission\0\u{1}node\0\u{2}\u{11}estimate\0\u{4}\u{a}size_warning\0\u{2}j\u{2}work\0\u{1}warnings\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -8714,6 +8776,8 @@ nonisolated extension WireJobPlanReply: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 3: try { try decoder.decodeSingularStringField(value: &self.node) }()
       case 20: try { try decoder.decodeSingularMessageField(value: &self._estimate) }()
       case 30: try { try decoder.decodeSingularStringField(value: &self.sizeWarning) }()
+      case 200: try { try decoder.decodeRepeatedMessageField(value: &self.work) }()
+      case 201: try { try decoder.decodeRepeatedStringField(value: &self.warnings) }()
       default: break
       }
     }
@@ -8739,6 +8803,12 @@ nonisolated extension WireJobPlanReply: SwiftProtobuf.Message, SwiftProtobuf._Me
     if !self.sizeWarning.isEmpty {
       try visitor.visitSingularStringField(value: self.sizeWarning, fieldNumber: 30)
     }
+    if !self.work.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.work, fieldNumber: 200)
+    }
+    if !self.warnings.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.warnings, fieldNumber: 201)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -8748,6 +8818,102 @@ nonisolated extension WireJobPlanReply: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs.node != rhs.node {return false}
     if lhs._estimate != rhs._estimate {return false}
     if lhs.sizeWarning != rhs.sizeWarning {return false}
+    if lhs.work != rhs.work {return false}
+    if lhs.warnings != rhs.warnings {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireWorkEstimate: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".WorkEstimate"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}source\0\u{1}runs\0\u{3}cpu_seconds\0\u{3}run_seconds\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.job) }()
+      case 2: try { try decoder.decodeSingularStringField(value: &self.source) }()
+      case 3: try { try decoder.decodeSingularUInt32Field(value: &self.runs) }()
+      case 4: try { try decoder.decodeSingularMessageField(value: &self._cpuSeconds) }()
+      case 5: try { try decoder.decodeSingularMessageField(value: &self._runSeconds) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    if !self.job.isEmpty {
+      try visitor.visitSingularStringField(value: self.job, fieldNumber: 1)
+    }
+    if !self.source.isEmpty {
+      try visitor.visitSingularStringField(value: self.source, fieldNumber: 2)
+    }
+    if self.runs != 0 {
+      try visitor.visitSingularUInt32Field(value: self.runs, fieldNumber: 3)
+    }
+    try { if let v = self._cpuSeconds {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 4)
+    } }()
+    try { if let v = self._runSeconds {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 5)
+    } }()
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireWorkEstimate, rhs: WireWorkEstimate) -> Bool {
+    if lhs.job != rhs.job {return false}
+    if lhs.source != rhs.source {return false}
+    if lhs.runs != rhs.runs {return false}
+    if lhs._cpuSeconds != rhs._cpuSeconds {return false}
+    if lhs._runSeconds != rhs._runSeconds {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireEstimatedRange: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".EstimatedRange"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}low\0\u{1}expected\0\u{1}high\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularDoubleField(value: &self.low) }()
+      case 2: try { try decoder.decodeSingularDoubleField(value: &self.expected) }()
+      case 3: try { try decoder.decodeSingularDoubleField(value: &self.high) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.low.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.low, fieldNumber: 1)
+    }
+    if self.expected.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.expected, fieldNumber: 2)
+    }
+    if self.high.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.high, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireEstimatedRange, rhs: WireEstimatedRange) -> Bool {
+    if lhs.low != rhs.low {return false}
+    if lhs.expected != rhs.expected {return false}
+    if lhs.high != rhs.high {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

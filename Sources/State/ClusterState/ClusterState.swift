@@ -68,6 +68,9 @@ package struct ClusterState: Sendable, Equatable {
                 if let code = command.auditCode { auditLog.classify(after: lastEntry, as: code) }
                 if !has(.storedReasons) { auditLog.removeReasons(after: lastEntry) }
             }
+            if !StateFeature.workEstimates.exists(in: before), has(.workEstimates) {
+                jobTable.runHistory = jobTable.historyOfEndedJobs()
+            }
             if case .attributed = command { return .accepted(acceptance) }
             endTokenIfRevoked(into: &acceptance)
             reviewAccess(after: command, from: before, into: &acceptance)
@@ -158,6 +161,8 @@ extension ClusterState: Codable {
         // Stored since state format 10.
         case users, lastJobNumber, datasets, volumes
         case runNumbers, handledObjects, invitations
+        // Stored since state format 11.
+        case runHistory
         // Present only after a recovery; the other nodes then reject an agent that is too old to know it.
         case recovery
         // Present only after a job has been archived.
@@ -197,6 +202,7 @@ extension ClusterState: Codable {
         jobTable.lastNumber = try container.decodeIfPresent(Int.self, forKey: .lastJobNumber) ?? 0
         jobTable.usage = try container.decodeIfPresent(UsageLedger.self, forKey: .usage) ?? UsageLedger()
         jobTable.runNumbers = try container.decodeIfPresent(RunNumbers.self, forKey: .runNumbers) ?? RunNumbers()
+        jobTable.runHistory = try container.decodeIfPresent(RunHistory.self, forKey: .runHistory) ?? RunHistory()
         let handled = try container.decodeIfPresent([String: HandledObjects].self, forKey: .handledObjects)
         for (function, objects) in handled ?? [:] { jobTable.handled[JobID(rawValue: function)] = objects }
         machines = try container.decodeIfPresent(MachineTable.self, forKey: .machines) ?? MachineTable()
@@ -231,6 +237,7 @@ extension ClusterState: Codable {
         if shares != ShareTable() { try container.encode(shares, forKey: .shares) }
         if usage != UsageLedger() { try container.encode(usage, forKey: .usage) }
         if jobTable.runNumbers != RunNumbers() { try container.encode(jobTable.runNumbers, forKey: .runNumbers) }
+        if jobTable.runHistory.count > 0 { try container.encode(jobTable.runHistory, forKey: .runHistory) }
         let handled = Dictionary(uniqueKeysWithValues: jobTable.handled.map { ($0.rawValue, $1) })
         if !handled.isEmpty { try container.encode(handled, forKey: .handledObjects) }
         if machines != MachineTable() { try container.encode(machines, forKey: .machines) }

@@ -53,6 +53,10 @@ package enum JobCommand: SubsystemCommand {
     ///
     /// Its container on that node is gone. Needs state format 11.
     case quarantine(job: JobID, node: NodeID, time: Timestamp)
+    /// Sets the estimate of a job with a bare deadline, and possibly its admission.
+    ///
+    /// Needs state format 11.
+    indirect case estimate(EstimateUpdate)
     /// Readings of CPU time counters.
     case ledger(readings: [LedgerReading], time: Timestamp)
     case allocate(changes: [AllocationChange], time: Timestamp)
@@ -68,7 +72,7 @@ package enum JobCommand: SubsystemCommand {
     /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case configure, submit, requestResize, requestCancel, waiting, assign, unassign, begin, started, adopted
-        case exited, ledger, allocate, note, prune, archive, reportGPUs, startDeclined, quarantine
+        case exited, ledger, allocate, note, prune, archive, reportGPUs, startDeclined, quarantine, estimate
     }
 
     package var requiredVersion: Int {
@@ -82,7 +86,7 @@ package enum JobCommand: SubsystemCommand {
         case .begin(_, _, _, .some): 5
         case .configure(let limits) where limits.liveJobs > 100_000: 9
         case .archive: 9
-        case .startDeclined, .quarantine: 11
+        case .estimate, .startDeclined, .quarantine: 11
         case .assign(_, _, _, _, .some), .reportGPUs: 10
         case .configure, .requestResize, .requestCancel, .waiting, .assign, .unassign, .begin, .started,
             .adopted, .exited, .ledger, .allocate, .note, .prune:
@@ -104,6 +108,7 @@ package enum JobCommand: SubsystemCommand {
             time
         case .submit(let submission): submission.time
         case .requestResize(let resize): resize.time
+        case .estimate(let update): update.time
         case .configure, .note, .archive: nil
         }
     }
@@ -148,6 +153,7 @@ extension JobTable {
         case .quarantine(let job, let node, let time): try quarantine(job, by: node, at: time, in: cluster)
         case .ledger(let readings, let time): record(readings, at: time, in: cluster)
         case .allocate(let changes, let time): try allocate(changes, at: time, in: cluster)
+        case .estimate(let update): try setEstimate(update, in: cluster)
         case .note(let decisions): note(decisions, in: cluster)
         case .prune(let time): prune(at: time, in: cluster)
         case .archive: archiveSurplus()

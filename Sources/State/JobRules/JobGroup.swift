@@ -12,6 +12,8 @@ package enum JobGroup: Sendable, Comparable {
     case waiting
     /// Waiting jobs that have an objective and are not gated.
     case waitingDeadline
+    /// Live records whose work the leader estimates; tasks and calls have the estimate of their parent.
+    case bareDeadlines
     /// Live arrays whose deadlines were admitted.
     case admittedArrays
     /// Active jobs that are back in the queue without a node.
@@ -126,7 +128,8 @@ extension JobRecord {
         groups += [.live, awaitsFirstPlacement ? .waiting : .active]
         groups += flowGroups
         groups += volumeGroups
-        if awaitsFirstPlacement, !isGated, specification.objective != nil { groups.append(.waitingDeadline) }
+        if awaitsFirstPlacement, !isGated, specification.plannedObjective != nil { groups.append(.waitingDeadline) }
+        if specification.hasBareDeadline, !sharesParentsEstimate { groups.append(.bareDeadlines) }
         if role == .array, hasAdmittedDeadline { groups.append(.admittedArrays) }
         if isQuarantined { groups.append(.quarantined) }
         if memoryShortage != nil { groups.append(.shortOfMemory) }

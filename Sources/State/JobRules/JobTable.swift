@@ -47,6 +47,8 @@ package struct JobTable: Sendable, Equatable {
     package var usage = UsageLedger()
     /// The run numbers that output destinations have had.
     package var runNumbers = RunNumbers()
+    /// What the users' completed runs have used.
+    package var runHistory = RunHistory()
     /// The objects that each function's trigger has made calls for.
     package var handled: [JobID: HandledObjects] = [:]
     /// The greatest number that a job or task has had.
@@ -166,6 +168,9 @@ extension JobTable {
         let id = change.record.id
         let old = records[id]
         account(for: &change, after: old, into: &acceptance)
+        if change.record.state == .completed, old?.state != .completed, change.has(.workEstimates) {
+            runHistory.add(change.record)
+        }
         if old != change.record {
             acceptance.changed.append(id)
             records[id] = change.record

@@ -40,10 +40,11 @@ extension JobRecord {
 
     /// Whether a submission has this job's specification; the leader compares the encrypted values itself.
     func isRepeated(by submission: Submission) -> Bool {
-        // Scheduling options and sites are not compared, because admission and later updates change them.
+        // Scheduling options, sites and the estimate are not compared, because admission and updates change them.
         var specification = specification
         specification.scheduling = submission.specification.scheduling
         specification.allowedSites = submission.specification.allowedSites
+        specification.estimate = submission.specification.estimate
         let parts = hasSealedParts || submission.sealedEnvironment?.hasParts == true
         return sealedEnvironment == nil && submission.sealedEnvironment == nil
             ? specification == submission.specification

@@ -6,7 +6,10 @@ extension Subsystem {
     package static func jobs(controller: NodeController) -> Subsystem {
         Subsystem(
             "jobs",
-            controllers: [PlacementController(controller: controller), ReservationController(), GangStartController()],
+            controllers: [
+                PlacementController(controller: controller), ReservationController(), GangStartController(),
+                EstimateController(submissions: controller.submissions),
+            ],
             services: [ControllerService(controller: controller), controller.estimator]
         )
     }

@@ -76,7 +76,7 @@ struct GangPreemption {
     private static func mayPreempt(_ gang: JobRecord, to job: PlacementCandidate, in state: ClusterState) -> Bool {
         if gang.request?.isEviction == true { return true }
         let gangSpecification = gang.specification
-        return gang.deadline == nil && gangSpecification.weight <= job.specification.weight
+        return gang.plannedDeadline == nil && gangSpecification.weight <= job.specification.weight
             && gangSpecification.scheduling.reservation == nil
             && (gang.canEvictWithCheckpoint(at: job.now)
                 || gang.state == .checkpointing && gangSpecification.checkpoint.recovery == .restore)

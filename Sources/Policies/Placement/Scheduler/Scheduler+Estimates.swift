@@ -103,7 +103,7 @@ extension Scheduler {
 
     /// Schedules a job on a copy of the scheduler, and simulates its wait unless more than `limit` jobs are ahead.
     package mutating func dryRun(of specification: JobSpecification, by user: UserID, limit: Int) -> DryRun {
-        let admission = specification.objective.map { _ in AdmissionSummary(verdict: .feasible, reason: "") }
+        let admission = specification.plannedObjective.map { _ in AdmissionSummary(verdict: .feasible, reason: "") }
         let id = JobID(rawValue: "candidate")
         let record = JobRecord(
             Submission(id: id, specification: specification, submitter: user, time: now, admission: admission)
@@ -147,7 +147,7 @@ extension Scheduler {
         dryRun.competitors = others.filter { $1 == dryRun.start?.node ?? dryRun.laterNode }.compactMap {
             state.job($0.0)
         }
-        .filter { $0.deadline != nil }
+        .filter { $0.plannedDeadline != nil }
         return dryRun
     }
 }

@@ -95,7 +95,7 @@ extension Scheduler {
     /// Whether `RescuePlan` would preempt a job for a deadline of this weight; it never preempts to free quota.
     private func isPreemptible(_ record: JobRecord, for weight: Double) -> Bool {
         let job = record.specification
-        return record.deadline == nil && record.fixedAllocation == nil && job.weight <= weight
+        return record.plannedDeadline == nil && record.fixedAllocation == nil && job.weight <= weight
             && job.checkpoint.recovery == .restore && !job.resources.hasUnsavableGPUs
             && job.scheduling.reservation == nil
             && ResourceVector(state.shares.effectiveSettings(of: record.shareAccount).quota) == .unlimited

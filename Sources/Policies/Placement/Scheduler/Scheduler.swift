@@ -257,7 +257,9 @@ package struct Scheduler: Sendable {
         }
         if let gang = record.specification.gang { return gangEntry(entry, for: record, gang) }
         if record.specification.hasFixedCPUs { return withDeclaredRunTime(entry, for: record) }
-        guard let deadline = record.deadline ?? record.deadlineOfTasks else { return entry }
+        guard let deadline = record.deadline ?? record.deadlineOfTasks, !record.specification.awaitsEstimate else {
+            return entry
+        }
         entry.deadline = deadline.seconds
         guard !record.isPaused, let demand = PlacementCandidate(record, now: now).work else { return entry }
         let usableVCPUs = min(demand.limit, record.fixedAllocation?.rawValue ?? .infinity, nodeCache.largestVCPUs)
@@ -332,7 +334,7 @@ extension JobRecord {
         guard !role.hasCPUGuarantee else { return specification.requiredCPUs != nil }
         return role.isTask || specification.array != nil || specification.function != nil
             || specification.hasFixedCPUs || specification.isExclusive
-            || specification.objective == nil
+            || specification.plannedObjective == nil
                 && (specification.scheduling != SchedulingOptions() || specification.requiredCPUs != nil)
     }
 }

@@ -45,7 +45,15 @@ package struct SubmissionForecast: Sendable {
         if let reason = dryRun.reason {
             // A job with a deadline cannot count on a new machine yet: the code below checks whether one would be in
             // time.
-            wait(because: reason, isTransient: dryRun.laterNode != nil || job.objective == nil && reason.expectsMachine)
+            let awaitsMachine = job.plannedObjective == nil && reason.expectsMachine
+            wait(because: reason, isTransient: dryRun.laterNode != nil || awaitsMachine)
+        }
+        if job.awaitsEstimate {
+            let isKnown = state.runHistory.estimator(for: job, of: user).estimate != nil
+            let message = isKnown ? WorkEstimate.fairShareMessage : WorkEstimate.pendingMessage
+            admission.reason = obstacle.map { "\($0.message) \(message)" } ?? message
+            admission.deadline = job.objective.map { now + $0.frame }
+            return
         }
         guard job.objective != nil else {
             if job.type.requiresAllCPUs, obstacle == nil {

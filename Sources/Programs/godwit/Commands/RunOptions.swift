@@ -99,7 +99,7 @@ struct RunOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "The deadline: 1h, '2027-12-19 18:00'. Requires --cpu-time or --run-time.",
+            "The deadline: 1h, '2027-12-19 18:00'. Alone, the work is estimated.",
             valueName: "when"
         )
     )
@@ -121,9 +121,7 @@ struct RunOptions: ParsableArguments {
         if runTime != nil, deadline == nil || cpuTime != nil {
             throw ValidationError("Give --run-time with --deadline, and without --cpu-time")
         }
-        if runTime == nil, (deadline == nil) != (cpuTime == nil) {
-            throw ValidationError("A deadline needs an estimate of the work; give both --deadline and --cpu-time")
-        }
+        if cpuTime != nil, deadline == nil { throw ValidationError("Give --cpu-time with --deadline") }
     }
 
     /// Generates a job document from the options, which the agent validates like any job file.
@@ -178,6 +176,7 @@ struct RunOptions: ParsableArguments {
             limits[key] = String(text.dropFirst(key.count + 1))
         }
         job.ulimits = limits.isEmpty ? nil : limits
+        if let deadline { job.objective = ["deadline": deadline] }
         if let deadline, let cpuTime { job.objective = ["deadline": deadline, "cpuTime": cpuTime] }
         if let deadline, let runTime { job.objective = ["deadline": deadline, "runTime": runTime] }
         let encoder = JSONEncoder()

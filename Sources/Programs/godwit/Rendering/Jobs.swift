@@ -130,7 +130,7 @@ extension Presentation {
             progress.add("condition", job.conditionText, job.conditionTone)
         }
         if reply.hasAdmission {
-            progress.add("admission", admissionWord(reply.admission.verdict) + ": " + message(reply.admission.reason))
+            progress.add("admission", admissionWord(reply.admission) + ": " + message(reply.admission.reason))
         }
         lines += [""] + progress.lines(self)
         let resources = job.hasCounts ? [] : resourceFields(reply).lines(self)
@@ -262,6 +262,7 @@ extension Presentation {
         let place = reply.node.isEmpty ? "was submitted" : "starts on \(printable(reply.node))"
         let admission = reply.admission
         guard admission.deadlineUnixSeconds > 0 else { return "\(name) \(place); it has no deadline and uses idle CPU" }
+        if admission.verdict == .bestEffort { return "\(name) \(place). \(message(admission.reason))" }
         let deadlineText =
             "its deadline, \(clock(admission.deadlineUnixSeconds)) \(calendar.date(admission.deadlineUnixSeconds).zone)"
         let slack = admission.deadlineUnixSeconds - admission.predictedEndUnixSeconds
@@ -311,7 +312,7 @@ extension Presentation {
         let isWaiting =
             admission.verdict == .feasible && admission.deadlineUnixSeconds > 0
             && admission.predictedEndUnixSeconds == 0
-        let verdictText = isWaiting ? "cannot start yet" : admissionWord(admission.verdict)
+        let verdictText = isWaiting ? "cannot start yet" : admissionWord(admission)
         return [paint(printable(name), .strong) + dot + paint(verdictText, isWaiting ? .warning : tone)]
             + fields.lines(self)
     }

@@ -113,6 +113,7 @@ extension ClusterState {
             _ = try accept(VolumeCommand.removeVolume(id: volume.id, by: actor, time: time))
         }
         try removePermissions(of: user, by: actor, at: time)
+        jobTable.runHistory.remove(user)
         users[user]?.markRemoved()
         note("User \(user) is removed.", by: actor, at: time)
     }

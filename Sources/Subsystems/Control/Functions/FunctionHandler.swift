@@ -56,8 +56,10 @@ struct FunctionHandler: Sendable {
         let existing = state.function(named: parsedFile.name, of: call.user)
         var reply = WireFunctionApplyReply()
         reply.warnings = await warnings(about: specification, of: call.user, state)
+        var unchanged = specification
+        unchanged.estimate = existing?.specification.estimate
         if let existing, existing.request == nil, existing.account == account,
-            try await jobs.secrets.unsealed(existing) == specification
+            try await jobs.secrets.unsealed(existing) == unchanged
         {
             reply.function = await wire(existing, for: call, state)
             reply.change = "unchanged"

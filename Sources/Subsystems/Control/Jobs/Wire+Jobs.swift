@@ -66,6 +66,9 @@ extension JobRecord {
         switch specification.objective {
         case .cpuTime(let amount, _): return min(1, consumed.inSeconds / max(amount.inSeconds, 1e-9))
         case .iterations(let count, _, _, _): return Double(completedIterations) / Double(max(count, 1))
+        case .deadline:
+            // Only the job's end shows that all is done.
+            return specification.estimate.map { min(0.99, consumed / $0.cpuTime.expected) } ?? -1
         case nil: return -1
         }
     }

@@ -2,6 +2,7 @@ package import Certificates
 import ClusterState
 import ControlMessages
 package import JobModel
+import Placement
 package import Replication
 import TLS
 import Transport
@@ -165,6 +166,7 @@ package struct AdmissionChain: Sendable {
                 if let refusal = await replica.state.refusal(ofNetworkOf: job) { throw RPCFailure(.conflict, refusal) }
             }
         }
+        if job.hasBareDeadline { job = await replica.state.estimated(job, of: owner, at: now()) }
         return (job, account)
     }
 

@@ -26,6 +26,7 @@ extension SubmitHandler {
             var job = work.jobs[0].withoutValues()
             job.scheduling = record.specification.scheduling
             job.allowedSites = record.specification.allowedSites
+            job.estimate = record.specification.estimate
             job.array?.atOnce = record.specification.array?.atOnce
             guard work.workflow == record.specification.name || job == record.specification.withoutValues() else {
                 throw RPCFailure(

@@ -65,9 +65,11 @@ struct SubmitHandler: Sendable {
         let moment = now()
         let forecast = await forecaster.forecast(for: specification, by: user, at: moment)
         var admission = forecast.admission
+        let basis = specification.estimate.map { " " + $0.sentence(about: specification) } ?? ""
+        admission.reason += basis
         // A retried request must not be refused because of the job that its first attempt created.
         let isRetry = await replica.state.job(submittedBy: user, withKey: request.idempotencyKey) != nil
-        if admission.verdict == .infeasible, specification.objective == nil {
+        if admission.verdict == .infeasible, specification.plannedObjective == nil {
             // A job without a deadline may wait for a node that joins later.
             admission.verdict = .bestEffort
         }
@@ -77,7 +79,7 @@ struct SubmitHandler: Sendable {
             let checksPaths = request.refuseMissing && account == nil
             let pathProblem =
                 isInfeasible || !checksPaths ? nil : await missingPathMessage(specification, on: forecast.node)
-            if let reason = isInfeasible ? forecast.refusal : pathProblem {
+            if let reason = isInfeasible ? forecast.refusal + basis : pathProblem {
                 let cause = forecast.isLate ? Reason(.deadlineTooEarly) : forecast.obstacle?.reason
                 let missing = Reason(.missingPath, node: forecast.node)
                 throw RPCFailure.infeasible(specification.name, cause: isInfeasible ? cause : missing, reason)
@@ -138,7 +140,13 @@ struct SubmitHandler: Sendable {
 
     func plan(_ request: WireJobPlanRequest, _ call: RPCCall) async throws -> WireJobPlanReply {
         let work = try DocumentReader().work(request.document)
-        guard let job = work.single else { return try await plan(work, call) }
+        var reply: WireJobPlanReply
+        if let job = work.single { reply = try await plan(job, call) } else { reply = try await plan(work, call) }
+        reply.addEstimates(for: work.jobs, of: call.user, from: await replica.state.runHistory)
+        return reply
+    }
+
+    private func plan(_ job: JobSpecification, _ call: RPCCall) async throws -> WireJobPlanReply {
         let maySubmit = (try? call.require(.submit)) != nil
         let (specification, account) = try await checks.admit(job, maySubmit ? .submission : .preview, call)
         let moment = now()
@@ -186,6 +194,7 @@ struct SubmitHandler: Sendable {
         // Ignore these fields, because `job update` or changed defaults may have altered them.
         requestedJob.scheduling = record.specification.scheduling
         requestedJob.allowedSites = record.specification.allowedSites
+        requestedJob.estimate = record.specification.estimate
         guard record.specification.withoutValues() == requestedJob else {
             throw Refusal(
                 .conflict,

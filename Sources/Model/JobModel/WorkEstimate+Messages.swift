@@ -1,0 +1,49 @@
+// What users are told about an estimate.
+extension WorkEstimate {
+    /// The message for a bare deadline of which nothing is known.
+    package static let pendingMessage =
+        "Nothing is guaranteed yet: it runs like a job without a deadline until a completed run or its `progress` "
+        + "gives an estimate."
+
+    /// The message for a bare deadline whose admission would overtake other accounts.
+    package static let fairShareMessage =
+        "Nothing is guaranteed yet: it keeps its place in the queue while accounts that have used less of their "
+        + "share wait."
+
+    /// A sentence with the estimate, its range and its source.
+    package func sentence(about job: JobSpecification) -> String {
+        let unit = job.array != nil ? " per task" : job.function != nil ? " per call" : ""
+        if job.hasFixedCPUs, let runTime { return "Estimated run time\(unit): \(runTime.text), from \(sourceText)." }
+        return "Estimated CPU time\(unit): \(cpuTime.text), from \(sourceText)."
+    }
+
+    /// Warnings about the values in a job's file that this estimate contradicts.
+    package func warnings(about job: JobSpecification) -> [String] {
+        var warnings: [String] = []
+        func warn(_ key: String, _ value: Duration, _ range: Range, _ advice: String) {
+            warnings.append("\(key) of '\(job.name)' is \(value.text), but \(sourceText) took \(range.text); \(advice)")
+        }
+        func compare(_ key: String, _ declared: Duration, with range: Range) {
+            // Users are told to round up, so only a large surplus is worth a warning.
+            guard declared < max(range.low, range.expected * 0.9) || declared > range.high * 2 + .seconds(1) else {
+                return
+            }
+            warn(key, declared, range, "correct it, or leave it out to use the estimate")
+        }
+        if case .cpuTime(let amount, _) = job.objective {
+            if let declared = job.declaredRunTime {
+                if let runTime { compare("objective.runTime", declared, with: runTime) }
+            } else {
+                compare("objective.cpuTime", amount, with: cpuTime)
+            }
+        }
+        guard let runTime else { return warnings }
+        if let limit = job.scheduling.timeLimit, limit < runTime.expected {
+            warn("timeLimit", limit, runTime, "raise it, or the job may be killed before its end")
+        }
+        if let frame = job.objective?.frame, frame < runTime.expected {
+            warn("objective.deadline", frame, runTime, "the job will be late unless more CPU makes it faster")
+        }
+        return warnings
+    }
+}

@@ -1,0 +1,106 @@
+import JobModel
+import ClusterState
+import QoS
+
+/// Admission control for a job that gets an estimate after its submission, by the rules for a submission.
+struct EstimateAdmission: Sendable {
+    private var scheduler = Scheduler()
+
+    /// Whether a job runs on one set of nodes, or waits only for its first turn.
+    static func canCheck(_ job: JobRecord, at now: Timestamp) -> Bool {
+        guard !job.isOnHold, job.request == nil, job.migration == nil else { return false }
+        return job.state.mayHaveContainer || job.awaitsFirstPlacement && !job.isGated && job.notBefore ?? now <= now
+    }
+
+    /// The verdict on a job's deadline if it had the new estimate.
+    mutating func verdict(on update: EstimateUpdate, in state: ClusterState, suspects: Set<NodeID>) -> AdmissionSummary
+    {
+        let now = update.time
+        var admitting = update
+        admitting.admission = AdmissionSummary(verdict: .feasible, reason: "", deadline: state.job(update.job)?.deadline)
+        let command = Command.job(.estimate(admitting))
+        var after = state
+        _ = after.apply(command)
+        guard let job = after.job(update.job), let deadline = job.deadline else {
+            return AdmissionSummary(verdict: .infeasible, reason: "It has no deadline.")
+        }
+        var summary: AdmissionSummary
+        if job.awaitsFirstPlacement {
+            summary = verdict(onWaiting: job, within: deadline - now, in: state, suspects: suspects, now: now)
+        } else {
+            summary = Self.verdict(onRunning: job, due: deadline, in: state, now: now)
+            if summary.verdict.isAdmitted {
+                scheduler.sync(to: state, suspects: suspects, now: now)
+                if scheduler.admittedJob(brokenBy: [command]) != nil {
+                    let reason = "Another admitted deadline needs the capacity that it would take."
+                    summary = AdmissionSummary(verdict: .infeasible, reason: reason)
+                }
+            }
+        }
+        summary.deadline = deadline
+        return summary
+    }
+
+    private static func verdict(
+        onRunning job: JobRecord,
+        due deadline: Timestamp,
+        in state: ClusterState,
+        now: Timestamp
+    ) -> AdmissionSummary {
+        // A gang already has all of its vCPUs.
+        if let timeLeft = job.declaredRunTimeLeft(at: now) {
+            let end = now + timeLeft
+            let reason = "It is expected to end by \(end.secondsText)."
+            return AdmissionSummary(verdict: end <= deadline ? .feasible : .infeasible, reason: reason, predictedEnd: end)
+        }
+        var view = JobView(job, now: now)
+        if let pinned = job.pinnedAllocation { view.cpuLimit = min(pinned, view.cpuLimit ?? pinned) }
+        return verdict(on: view, node: job.node, beside: [], in: state, now: now)
+    }
+
+    /// Judges a waiting job as if it were cancelled and submitted again.
+    private mutating func verdict(
+        onWaiting job: JobRecord,
+        within timeLeft: Duration,
+        in state: ClusterState,
+        suspects: Set<NodeID>,
+        now: Timestamp
+    ) -> AdmissionSummary {
+        var without = state
+        _ = without.apply(.job(.requestCancel(job: job.id, grace: nil, by: job.submitter, time: now)))
+        var specification = job.specification
+        specification.objective = .deadline(frame: timeLeft)
+        specification.after = nil
+        specification.extraKeys[JobSpecification.StartKey.hold.rawValue] = nil
+        scheduler.sync(to: without, suspects: suspects, now: now)
+        let trial = scheduler.dryRun(of: specification, by: job.submitter, limit: Scheduler.submissionLimit)
+        let view = JobView(id: job.id, specification: specification, submitted: now)
+        let node = trial.start?.node ?? trial.laterNode
+        let onNode = Self.verdict(on: view, node: node, beside: trial.competitors, in: without, now: now)
+        var forecast = SubmissionForecast(onNode, trial)
+        forecast.complete(for: specification, by: job.submitter, in: without, suspects: suspects, now: now)
+        return forecast.admission
+    }
+
+    /// One node's verdict; other deadlines that are not admitted do not count, or they would keep each other out.
+    private static func verdict(
+        on candidate: JobView,
+        node: NodeID?,
+        beside competitors: [JobRecord],
+        in state: ClusterState,
+        now: Timestamp
+    ) -> AdmissionSummary {
+        guard let record = node.flatMap(state.node) else {
+            return AdmissionSummary(verdict: .infeasible, reason: "No node can run it.", deadline: candidate.deadline)
+        }
+        let placed = state.activeJobs(on: record.node).filter { $0.occupiedNodes.contains(record.node) }
+        let others = (placed + competitors).filter { $0.id != candidate.id }.map { job -> JobView in
+            var view = JobView(job, now: now)
+            view.guarantee = state.guarantee(of: job)
+            view.isRunning = job.state.mayHaveContainer
+            if job.admission?.verdict.isAdmitted == false { view.objective = nil }
+            return view
+        }
+        return AdmissionSummary(QoSController().admit(candidate, among: others, capacity: record.vcpus, now: now))
+    }
+}

@@ -1,0 +1,64 @@
+package import JobModel
+package import ClusterState
+
+/// Keeps a bare deadline from overtaking accounts that have used less of their share.
+///
+/// An admitted deadline goes to the head of the queue. A job that has no node yet therefore gets no estimate, and so no
+/// admission, while such an account waits.
+struct FairShareGate {
+    /// The number of waiting jobs that are examined at each end of the queue.
+    private static let scanLimit = 1000
+
+    private let state: ClusterState
+    private let now: Timestamp
+    private var capacity = Amounts.zero
+    private var lowestWaitingShare = Double.infinity
+
+    init(_ state: ClusterState, now: Timestamp) {
+        self.state = state
+        self.now = now
+        for node in state.nodes where node.state.isLive && node.owner == nil {
+            capacity.vcpus += node.vcpus.rawValue
+            capacity.memory += Double(node.memory.rawValue)
+            capacity.gpus += Double(node.deviceCount)
+        }
+        var waiting: Set<AccountID> = []
+        for newestFirst in [false, true] {
+            var count = 0
+            state.visit(.waiting, newestFirst: newestFirst) { job in
+                if !waiting.contains(job.shareAccount), !job.hasAdmittedDeadline, job.notBefore ?? now <= now,
+                    RescuePlan.lacksOnlyCapacity(job, state, now: now)
+                {
+                    waiting.insert(job.shareAccount)
+                }
+                count += 1
+                return count < Self.scanLimit
+            }
+        }
+        let shares = waiting.map { share(of: $0) }
+        lowestWaitingShare = shares.min() ?? .infinity
+    }
+
+    func isOpen(to account: AccountID) -> Bool { share(of: account) <= lowestWaitingShare }
+
+    /// The account's recent use of its dominant resource, relative to its weight.
+    private func share(of account: AccountID) -> Double {
+        let used = state.usage.used(by: account, at: now)
+        let parts = [(used.vcpus, capacity.vcpus), (used.memory, capacity.memory), (used.gpus, capacity.gpus)]
+        let dominant = parts.filter { $0.1 > 0 }.map { $0.0 / $0.1 }.max() ?? 0
+        return dominant / state.shares.effectiveSettings(of: account).weight
+    }
+}
+
+extension ClusterState {
+    /// A job as it is submitted: a bare deadline gets an estimate from the user's runs, if fair share allows that.
+    package func estimated(_ job: JobSpecification, of user: UserID, at now: Timestamp) -> JobSpecification {
+        var result = job
+        result.estimate = nil
+        guard job.hasBareDeadline, let estimate = runHistory.estimator(for: job, of: user).estimate,
+            FairShareGate(self, now: now).isOpen(to: job.scheduling.account ?? AccountID(rawValue: user.rawValue))
+        else { return result }
+        result.estimate = estimate
+        return result
+    }
+}

@@ -1,0 +1,22 @@
+import JobModel
+import ClusterState
+import QoS
+
+extension JobView {
+    /// A job as far as its record describes it, without the measurements of its node.
+    init(_ record: JobRecord, now: Timestamp) {
+        self.init(id: record.id, specification: record.specification, submitted: record.submitted)
+        cpuLimit = record.cpuLimit
+        pinnedAllocation = record.fixedAllocation
+        started = record.firstStarted
+        consumed = record.progress(at: now)
+        completedIterations = record.completedIterations
+        iterations = record.measuredIterations.map {
+            MeasuredIteration(duration: $0.duration, vcpus: $0.vcpus, consumed: $0.consumed)
+        }
+        if record.specification.kind == .iterative, let started = record.incarnationStarted {
+            iterationStarted = started
+            iterationConsumed = max(.zero, record.ledger.total - record.iterationBase)
+        }
+    }
+}

@@ -1,0 +1,82 @@
+package import JobModel
+import StateCore
+
+/// The leader's new estimate for a job with a bare deadline.
+package struct EstimateUpdate: Sendable, Codable, Equatable {
+    package var job: JobID
+    /// Nil schedules the job like one without a deadline again.
+    package var estimate: WorkEstimate?
+    /// The verdict on the deadline with this estimate; nil keeps the present one.
+    package var admission: AdmissionSummary?
+    /// The entry for the job's history; nil for a minor change.
+    package var sentence: String?
+    package var time: Timestamp
+
+    package init(job: JobID, estimate: WorkEstimate?, time: Timestamp) {
+        self.job = job
+        self.estimate = estimate
+        self.time = time
+    }
+}
+
+extension JobRecord {
+    /// The deadline that scheduling considers; nil for a bare deadline without an estimate, which gives no advantage.
+    package var plannedDeadline: Timestamp? { specification.awaitsEstimate ? nil : deadline }
+
+    /// Whether it is one of many similar children, for which its array or function has one estimate.
+    package var sharesParentsEstimate: Bool { role.isTask || role.returnsResult }
+}
+
+extension JobTable {
+    /// The history that the newest records of ended jobs give, for a cluster that has not kept one so far.
+    package func historyOfEndedJobs() -> RunHistory {
+        var newest: [JobID] = []
+        visit(.ended, beyond: nil, newestFirst: true) { job in
+            newest.append(job.id)
+            return newest.count < 1000
+        }
+        var history = RunHistory()
+        for id in newest.reversed() {
+            if let job = records[id] { history.add(job) }
+        }
+        return history
+    }
+
+    /// Stores an estimate, for an array or a function also in its tasks or calls.
+    mutating func setEstimate(_ update: EstimateUpdate, in cluster: JobContext) throws(Refusal) -> Acceptance {
+        guard let job = records[update.job], !job.state.isFinal, job.specification.hasBareDeadline,
+            update.admission == nil || update.admission?.deadline == job.deadline && !job.isOnHold,
+            update.estimate != nil || !job.hasAdmittedDeadline && update.admission?.verdict.isAdmitted != true
+        else {
+            throw Refusal(.stale, "Job \(update.job) has changed since its work was estimated.")
+        }
+        var change = JobChange(job, at: update.time, in: cluster)
+        change.record.specification.estimate = update.estimate
+        if let admission = update.admission {
+            change.record.admission = admission
+        } else if job.tasks != nil, !job.hasAdmittedDeadline {
+            // The scheduler decides on the array again.
+            change.record.admission?.verdict = .bestEffort
+            change.record.admission?.deadline = nil
+        }
+        if let sentence = update.sentence {
+            let kind: Decision.Kind = update.admission?.verdict == .infeasible ? .warned : .admitted
+            change.emit(.reported(kind, sentence, reason: Reason(.workEstimated)))
+        }
+        var acceptance = Acceptance()
+        store(change, into: &acceptance)
+        for id in job.role.queuesChildren ? children(of: job.id) : [] {
+            guard let child = records[id], child.specification.hasBareDeadline else { continue }
+            var childChange = JobChange(child, at: update.time, in: cluster)
+            childChange.record.specification.estimate = update.estimate
+            store(childChange, into: &acceptance)
+        }
+        acceptance.changed.sort()
+        return acceptance
+    }
+}
+
+extension Reason.Code {
+    /// The work of a job with a bare deadline was estimated, or its deadline was checked with the estimate.
+    static let workEstimated = Self(rawValue: "workEstimated")
+}

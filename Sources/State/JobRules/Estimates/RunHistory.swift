@@ -1,0 +1,115 @@
+package import JobModel
+
+/// What each user's latest completed runs have used; it outlives the jobs' records.
+///
+/// A job is known only by a hash, so the history holds no names or commands. Stored since state format 11.
+package struct RunHistory: Sendable, Codable, Equatable {
+    /// The runs that are kept of one job.
+    package static let runLimit = 10
+    /// The runs that are kept of an array's tasks or a function's calls, whose inputs differ.
+    package static let siblingLimit = 64
+    /// The jobs that are kept for one user.
+    package static let jobLimit = 100
+    /// The runs that are kept in the whole cluster.
+    package static let totalLimit = 30_000
+
+    private struct Entry: Sendable, Codable, Equatable {
+        var key: String
+        /// Oldest first.
+        var runs: [RunSample] = []
+        /// The array or function of the newest run.
+        var parent: JobID?
+        /// How many of the newest runs belong to `parent`.
+        var siblingCount = 0
+    }
+
+    /// The jobs of each user, with the most recently completed one last.
+    private var users: [String: [Entry]] = [:]
+    /// The number of runs of all users.
+    package private(set) var count = 0
+
+    package init() {}
+
+    /// Adds a completed run; `parent` is the array of a task, or the function of a call.
+    package mutating func add(_ run: RunSample, of job: JobSpecification, by user: UserID, parent: JobID? = nil) {
+        let key = Self.key(of: job)
+        var entries = users.removeValue(forKey: user.rawValue) ?? []
+        var entry = Entry(key: key)
+        if let index = entries.lastIndex(where: { $0.key == key }) { entry = entries.remove(at: index) }
+        entry.runs.append(run)
+        let surplus = max(0, entry.runs.count - (parent == nil ? Self.runLimit : Self.siblingLimit))
+        entry.runs.removeFirst(surplus)
+        entry.siblingCount = entry.parent == parent ? min(entry.siblingCount + 1, entry.runs.count) : 1
+        entry.parent = parent
+        entries.append(entry)
+        count += 1 - surplus
+        users[user.rawValue] = entries
+        if entries.count > Self.jobLimit { removeOldestJob(of: user.rawValue) }
+        // The user with the most jobs gives way, so that one user cannot displace the history of the others.
+        while count > Self.totalLimit,
+            let largest = users.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) })?.key
+        {
+            removeOldestJob(of: largest)
+        }
+    }
+
+    private mutating func removeOldestJob(of user: String) {
+        guard let entries = users.removeValue(forKey: user), let oldest = entries.first else { return }
+        count -= oldest.runs.count
+        if entries.count > 1 { users[user] = Array(entries.dropFirst()) }
+    }
+
+    /// Forgets all runs of a user.
+    package mutating func remove(_ user: UserID) {
+        for entry in users.removeValue(forKey: user.rawValue) ?? [] { count -= entry.runs.count }
+    }
+
+    /// An estimator that knows a job's file, and the user's completed runs of it.
+    package func estimator(for job: JobSpecification, of user: UserID, parent: JobID? = nil) -> WorkEstimator {
+        var estimator = WorkEstimator()
+        if case .cpuTime(let amount, _) = job.objective { estimator.declared = amount }
+        let key = Self.key(of: job)
+        guard job.kind == .batch, let entry = users[user.rawValue]?.last(where: { $0.key == key }) else {
+            return estimator
+        }
+        let siblingCount = parent != nil && entry.parent == parent ? entry.siblingCount : 0
+        estimator.siblings = Array(entry.runs.suffix(siblingCount))
+        estimator.earlierRuns = Array(entry.runs.dropLast(siblingCount))
+        return estimator
+    }
+
+    /// Identifies the runs of the same job; replicas of all releases must compute the same value.
+    ///
+    /// The environment and inline files are left out, because they are encrypted and a hash could reveal them.
+    private static func key(of job: JobSpecification) -> String {
+        let image: String =
+            switch job.image {
+            case .ociFolder(let path, let tag), .ociArchive(let path, let tag): "\(path):\(tag ?? "")"
+            case .rootFolder(let name), .rootArchive(let name), .registry(let name): name
+            }
+        let parts = [baseName(of: job), image, job.workingDirectory ?? "", "\(job.memberCount)"]
+        return hexDigits(stableHash((parts + job.command + job.arguments).joined(separator: "\0")), count: 16)
+    }
+
+    /// The name without what makes it unique: an index, a final number as in `fit-2`, or the suffix from `sbatch`.
+    private static func baseName(of job: JobSpecification) -> String {
+        if let label = job.labels.first(where: { $0.key == "slurm.name" }) { return label.value }
+        let name = job.name.prefix { $0 != "[" }
+        guard let dash = name.lastIndex(of: "-"), UInt64(name[dash...].dropFirst()) != nil else { return String(name) }
+        return String(name[..<dash])
+    }
+}
+
+extension RunHistory {
+    /// Adds a job if it has completed a measured run; one that failed or was cancelled did only a part of its work.
+    mutating func add(_ job: JobRecord) {
+        let role = job.role
+        guard job.state == .completed, let ended = job.ended, role.isRunnable, role.countsAsJob, !role.runsUntilStopped,
+            job.specification.kind == .batch, job.specification.hasContainer, job.ledger.total > .zero
+        else { return }
+        // Contention lowers the measured peak, so it is rounded up to whole threads.
+        let threads = job.peakUsage?.vcpus.map { VCPUCount(max(1, ($0.rawValue - 0.2).rounded(.up))) }
+        let run = RunSample(cpuTime: job.ledger.total, runTime: job.runTime(at: ended), parallelism: threads)
+        add(run, of: job.specification, by: job.submitter, parent: job.sharesParentsEstimate ? job.parent : nil)
+    }
+}

@@ -1,0 +1,43 @@
+import ClusterState
+import ControlMessages
+import JobModel
+import SwiftProtobuf
+
+extension WireJobPlanReply {
+    /// The most jobs of a workflow whose estimates the admission message names.
+    private static let describedLimit = 5
+
+    /// Adds what the user's completed runs say about the planned jobs.
+    mutating func addEstimates(for jobs: [JobSpecification], of user: UserID, from history: RunHistory) {
+        if !sizeWarning.isEmpty { warnings.append(sizeWarning) }
+        for job in jobs {
+            guard let found = history.estimator(for: job, of: user).estimate, found.source != .file else { continue }
+            work.append(found.wire(job: job.name))
+            warnings += found.warnings(about: job)
+            guard work.count <= Self.describedLimit else { continue }
+            admission.reason += " " + (jobs.count > 1 ? "'\(job.name)': " : "") + found.sentence(about: job)
+        }
+    }
+}
+
+extension WorkEstimate {
+    fileprivate func wire(job: String) -> WireWorkEstimate {
+        var wire = WireWorkEstimate()
+        wire.job = job
+        wire.source = source.rawValue
+        wire.runs = UInt32(clamping: runs)
+        wire.cpuSeconds = cpuTime.wire
+        if let runTime { wire.runSeconds = runTime.wire }
+        return wire
+    }
+}
+
+extension WorkEstimate.Range {
+    fileprivate var wire: WireEstimatedRange {
+        .with {
+            $0.low = low.inSeconds
+            $0.expected = expected.inSeconds
+            $0.high = high.inSeconds
+        }
+    }
+}
