@@ -3234,11 +3234,51 @@ package nonisolated struct WireJobShowReply: @unchecked Sendable {
   /// Clears the value of `migration`. Subsequent reads from it will return its default value.
   package mutating func clearMigration() {_uniqueStorage()._migration = nil}
 
+  /// absent before its end, and if that was not measured
+  package var used: WireJobEfficiency {
+    get {_storage._used ?? WireJobEfficiency()}
+    set {_uniqueStorage()._used = newValue}
+  }
+  /// Returns true if `used` has been explicitly set.
+  package var hasUsed: Bool {_storage._used != nil}
+  /// Clears the value of `used`. Subsequent reads from it will return its default value.
+  package mutating func clearUsed() {_uniqueStorage()._used = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 
   fileprivate var _storage = _StorageClass.defaultInstance
+}
+
+/// What an ended job has used; for an array or a job on several nodes, its largest task or member. 0 means unknown.
+package nonisolated struct WireJobEfficiency: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// without the file cache
+  package var peakMemoryBytes: UInt64 = 0
+
+  package var peakVcpus: Double = 0
+
+  package var meanVcpus: Double = 0
+
+  package var requestedVcpus: Double = 0
+
+  /// only a completed job has suggestions
+  package var suggestedMemoryBytes: UInt64 = 0
+
+  package var suggestedVcpus: UInt32 = 0
+
+  package var suggestedCpuSeconds: Double = 0
+
+  /// the three as a job file writes them
+  package var suggestion: String = String()
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
 }
 
 /// iteration seconds = fixed + divisible / vcpus, learned from the job's own iterations.
@@ -9677,7 +9717,7 @@ nonisolated extension WireJobShowRequest: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobShowReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{3}specification_json\0\u{1}checkpoints\0\u{3}recent_decisions\0\u{1}exit\0\u{1}speed\0\u{3}throttled_seconds\0\u{3}cpu_pressure\0\u{1}admission\0\u{3}memory_limit_bytes\0\u{3}memory_peak_bytes\0\u{3}age_seconds\0\u{1}migration\0\u{4}9failed_tasks\0\u{4}\u{a}exit_reason\0\u{2}\u{15}members\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{3}specification_json\0\u{1}checkpoints\0\u{3}recent_decisions\0\u{1}exit\0\u{1}speed\0\u{3}throttled_seconds\0\u{3}cpu_pressure\0\u{1}admission\0\u{3}memory_limit_bytes\0\u{3}memory_peak_bytes\0\u{3}age_seconds\0\u{1}migration\0\u{4}9failed_tasks\0\u{4}\u{a}exit_reason\0\u{2}\u{15}members\0\u{2}m\u{1}used\0")
 
   fileprivate class _StorageClass {
     var _members: [WireJobSummary] = []
@@ -9696,6 +9736,7 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
     var _memoryPeakBytes: UInt64 = 0
     var _ageSeconds: Double = 0
     var _migration: WireJobMigration? = nil
+    var _used: WireJobEfficiency? = nil
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -9722,6 +9763,7 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
       _memoryPeakBytes = source._memoryPeakBytes
       _ageSeconds = source._ageSeconds
       _migration = source._migration
+      _used = source._used
     }
   }
 
@@ -9756,6 +9798,7 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
         case 70: try { try decoder.decodeRepeatedMessageField(value: &_storage._failedTasks) }()
         case 80: try { try decoder.decodeSingularMessageField(value: &_storage._exitReason) }()
         case 101: try { try decoder.decodeRepeatedMessageField(value: &_storage._members) }()
+        case 210: try { try decoder.decodeSingularMessageField(value: &_storage._used) }()
         default: break
         }
       }
@@ -9816,6 +9859,9 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
       if !_storage._members.isEmpty {
         try visitor.visitRepeatedMessageField(value: _storage._members, fieldNumber: 101)
       }
+      try { if let v = _storage._used {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 210)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -9841,10 +9887,76 @@ nonisolated extension WireJobShowReply: SwiftProtobuf.Message, SwiftProtobuf._Me
         if _storage._memoryPeakBytes != rhs_storage._memoryPeakBytes {return false}
         if _storage._ageSeconds != rhs_storage._ageSeconds {return false}
         if _storage._migration != rhs_storage._migration {return false}
+        if _storage._used != rhs_storage._used {return false}
         return true
       }
       if !storagesAreEqual {return false}
     }
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireJobEfficiency: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".JobEfficiency"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}peak_memory_bytes\0\u{3}peak_vcpus\0\u{3}mean_vcpus\0\u{3}requested_vcpus\0\u{3}suggested_memory_bytes\0\u{3}suggested_vcpus\0\u{3}suggested_cpu_seconds\0\u{1}suggestion\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.peakMemoryBytes) }()
+      case 2: try { try decoder.decodeSingularDoubleField(value: &self.peakVcpus) }()
+      case 3: try { try decoder.decodeSingularDoubleField(value: &self.meanVcpus) }()
+      case 4: try { try decoder.decodeSingularDoubleField(value: &self.requestedVcpus) }()
+      case 5: try { try decoder.decodeSingularUInt64Field(value: &self.suggestedMemoryBytes) }()
+      case 6: try { try decoder.decodeSingularUInt32Field(value: &self.suggestedVcpus) }()
+      case 7: try { try decoder.decodeSingularDoubleField(value: &self.suggestedCpuSeconds) }()
+      case 8: try { try decoder.decodeSingularStringField(value: &self.suggestion) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.peakMemoryBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.peakMemoryBytes, fieldNumber: 1)
+    }
+    if self.peakVcpus.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.peakVcpus, fieldNumber: 2)
+    }
+    if self.meanVcpus.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.meanVcpus, fieldNumber: 3)
+    }
+    if self.requestedVcpus.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.requestedVcpus, fieldNumber: 4)
+    }
+    if self.suggestedMemoryBytes != 0 {
+      try visitor.visitSingularUInt64Field(value: self.suggestedMemoryBytes, fieldNumber: 5)
+    }
+    if self.suggestedVcpus != 0 {
+      try visitor.visitSingularUInt32Field(value: self.suggestedVcpus, fieldNumber: 6)
+    }
+    if self.suggestedCpuSeconds.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.suggestedCpuSeconds, fieldNumber: 7)
+    }
+    if !self.suggestion.isEmpty {
+      try visitor.visitSingularStringField(value: self.suggestion, fieldNumber: 8)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireJobEfficiency, rhs: WireJobEfficiency) -> Bool {
+    if lhs.peakMemoryBytes != rhs.peakMemoryBytes {return false}
+    if lhs.peakVcpus != rhs.peakVcpus {return false}
+    if lhs.meanVcpus != rhs.meanVcpus {return false}
+    if lhs.requestedVcpus != rhs.requestedVcpus {return false}
+    if lhs.suggestedMemoryBytes != rhs.suggestedMemoryBytes {return false}
+    if lhs.suggestedVcpus != rhs.suggestedVcpus {return false}
+    if lhs.suggestedCpuSeconds != rhs.suggestedCpuSeconds {return false}
+    if lhs.suggestion != rhs.suggestion {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -180,6 +180,16 @@ package nonisolated struct WireJobRow: @unchecked Sendable {
     set {_uniqueStorage()._restartsWhenLost = newValue}
   }
 
+  /// as in JobShowReply
+  package var used: WireJobEfficiency {
+    get {_storage._used ?? WireJobEfficiency()}
+    set {_uniqueStorage()._used = newValue}
+  }
+  /// Returns true if `used` has been explicitly set.
+  package var hasUsed: Bool {_storage._used != nil}
+  /// Clears the value of `used`. Subsequent reads from it will return its default value.
+  package mutating func clearUsed() {_uniqueStorage()._used = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -290,7 +300,7 @@ nonisolated extension WireJobRowsReply: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireJobRow: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobRow"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{3}array_number\0\u{1}indices\0\u{3}is_group\0\u{3}at_once\0\u{1}labels\0\u{1}vcpus\0\u{3}memory_limit_bytes\0\u{1}gpus\0\u{3}node_count\0\u{1}nodes\0\u{3}working_directory\0\u{1}exit\0\u{1}dependencies\0\u{3}not_before_unix_seconds\0\u{3}not_after_unix_seconds\0\u{3}is_resuming\0\u{3}is_held_by_administrator\0\u{3}restarts_when_lost\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{3}array_number\0\u{1}indices\0\u{3}is_group\0\u{3}at_once\0\u{1}labels\0\u{1}vcpus\0\u{3}memory_limit_bytes\0\u{1}gpus\0\u{3}node_count\0\u{1}nodes\0\u{3}working_directory\0\u{1}exit\0\u{1}dependencies\0\u{3}not_before_unix_seconds\0\u{3}not_after_unix_seconds\0\u{3}is_resuming\0\u{3}is_held_by_administrator\0\u{3}restarts_when_lost\0\u{2}\u{7f}\u{2}used\0")
 
   fileprivate class _StorageClass {
     var _job: WireJobSummary? = nil
@@ -312,6 +322,7 @@ nonisolated extension WireJobRow: SwiftProtobuf.Message, SwiftProtobuf._MessageI
     var _isResuming: Bool = false
     var _isHeldByAdministrator: Bool = false
     var _restartsWhenLost: Bool = false
+    var _used: WireJobEfficiency? = nil
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -341,6 +352,7 @@ nonisolated extension WireJobRow: SwiftProtobuf.Message, SwiftProtobuf._MessageI
       _isResuming = source._isResuming
       _isHeldByAdministrator = source._isHeldByAdministrator
       _restartsWhenLost = source._restartsWhenLost
+      _used = source._used
     }
   }
 
@@ -378,6 +390,7 @@ nonisolated extension WireJobRow: SwiftProtobuf.Message, SwiftProtobuf._MessageI
         case 17: try { try decoder.decodeSingularBoolField(value: &_storage._isResuming) }()
         case 18: try { try decoder.decodeSingularBoolField(value: &_storage._isHeldByAdministrator) }()
         case 19: try { try decoder.decodeSingularBoolField(value: &_storage._restartsWhenLost) }()
+        case 210: try { try decoder.decodeSingularMessageField(value: &_storage._used) }()
         default: break
         }
       }
@@ -447,6 +460,9 @@ nonisolated extension WireJobRow: SwiftProtobuf.Message, SwiftProtobuf._MessageI
       if _storage._restartsWhenLost != false {
         try visitor.visitSingularBoolField(value: _storage._restartsWhenLost, fieldNumber: 19)
       }
+      try { if let v = _storage._used {
+        try visitor.visitSingularMessageField(value: v, fieldNumber: 210)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -475,6 +491,7 @@ nonisolated extension WireJobRow: SwiftProtobuf.Message, SwiftProtobuf._MessageI
         if _storage._isResuming != rhs_storage._isResuming {return false}
         if _storage._isHeldByAdministrator != rhs_storage._isHeldByAdministrator {return false}
         if _storage._restartsWhenLost != rhs_storage._restartsWhenLost {return false}
+        if _storage._used != rhs_storage._used {return false}
         return true
       }
       if !storagesAreEqual {return false}
