@@ -7,6 +7,9 @@ extension ClusterState {
     /// A single node keeps an older state format until it needs a newer one, and has only its job records until then.
     package var runHistory: RunHistory { has(.workEstimates) ? jobTable.runHistory : jobTable.historyOfEndedJobs() }
 
+    /// Whether a job's own deadline is admitted, or the one that it shares with its array or workflow.
+    package func isDeadlineAdmitted(of job: JobRecord) -> Bool { jobTable.isDeadlineAdmitted(of: job) }
+
     /// An estimator with all that is known of a job; for an array, a function or a schedule, of one of its children.
     package func estimator(for job: JobRecord, at now: Timestamp) -> WorkEstimator {
         let parent = job.role.queuesChildren ? job.id : job.sharesParentsEstimate ? job.parent : nil

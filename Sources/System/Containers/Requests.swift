@@ -14,7 +14,7 @@ package enum OOMPriority: Sendable, Equatable, CaseIterable {
     package init(_ specification: JobSpecification, memoryLimit: ByteCount?) {
         // A job whose limit can grow may use more than is reserved for it.
         let isUnbounded = memoryLimit == nil || specification.resources.maxMemory != nil
-        self = isUnbounded ? .withoutLimit : specification.objective == nil ? .withoutDeadline : .withDeadline
+        self = isUnbounded ? .withoutLimit : specification.plannedObjective == nil ? .withoutDeadline : .withDeadline
     }
 
     /// The value for `oom_score_adj` (proc(5)), in thousandths of the machine's memory.

@@ -2,7 +2,7 @@ import JobModel
 import ClusterState
 import QoS
 
-/// Admission control for a job that gets an estimate after its submission, by the rules for a submission.
+/// Admission control for a job that is already submitted, by the rules for a submission.
 struct EstimateAdmission: Sendable {
     private var scheduler = Scheduler()
 
@@ -18,10 +18,20 @@ struct EstimateAdmission: Sendable {
         let now = update.time
         var admitting = update
         admitting.admission = AdmissionSummary(verdict: .feasible, reason: "", deadline: state.job(update.job)?.deadline)
-        let command = Command.job(.estimate(admitting))
+        return verdict(on: update.job, admittedBy: .job(.estimate(admitting)), in: state, suspects: suspects, now: now)
+    }
+
+    /// The verdict on a job's deadline, with declared or estimated work, as a command would admit it.
+    mutating func verdict(
+        on id: JobID,
+        admittedBy command: Command,
+        in state: ClusterState,
+        suspects: Set<NodeID>,
+        now: Timestamp
+    ) -> AdmissionSummary {
         var after = state
         _ = after.apply(command)
-        guard let job = after.job(update.job), let deadline = job.deadline else {
+        guard let job = after.job(id), let deadline = job.deadline else {
             return AdmissionSummary(verdict: .infeasible, reason: "It has no deadline.")
         }
         var summary: AdmissionSummary
@@ -47,7 +57,7 @@ struct EstimateAdmission: Sendable {
         in state: ClusterState,
         now: Timestamp
     ) -> AdmissionSummary {
-        // A gang already has all of its vCPUs.
+        // A job that is planned by its run time already has all of its vCPUs.
         if let timeLeft = job.declaredRunTimeLeft(at: now) {
             let end = now + timeLeft
             let reason = "It is expected to end by \(end.secondsText)."
@@ -69,7 +79,7 @@ struct EstimateAdmission: Sendable {
         var without = state
         _ = without.apply(.job(.requestCancel(job: job.id, grace: nil, by: job.submitter, time: now)))
         var specification = job.specification
-        specification.objective = .deadline(frame: timeLeft)
+        specification.setDeadline(frame: timeLeft)
         specification.after = nil
         specification.extraKeys[JobSpecification.StartKey.hold.rawValue] = nil
         scheduler.sync(to: without, suspects: suspects, now: now)
@@ -98,7 +108,7 @@ struct EstimateAdmission: Sendable {
             var view = JobView(job, now: now)
             view.guarantee = state.guarantee(of: job)
             view.isRunning = job.state.mayHaveContainer
-            if job.admission?.verdict.isAdmitted == false { view.objective = nil }
+            if job.admission != nil, !job.hasAdmittedDeadline { view.objective = nil }
             return view
         }
         return AdmissionSummary(QoSController().admit(candidate, among: others, capacity: record.vcpus, now: now))

@@ -38,10 +38,10 @@ package struct EstimatePlan: Sendable {
             let isNew = stored.map { Self.differs(latest, from: $0, for: job) } ?? true
             var update = EstimateUpdate(job: job.id, estimate: isNew ? latest : stored, time: now)
             var delay = min(.seconds(60), max(.seconds(2), (now - job.submitted) / 50))
-            if job.awaitsFirstPlacement, !job.hasAdmittedDeadline, !gate.isOpen(to: job.shareAccount) {
+            if job.awaitsFirstPlacement, !state.isDeadlineAdmitted(of: job), !gate.isOpen(to: job.shareAccount) {
                 update.estimate = nil
                 delay = Self.retryInterval
-            } else if needsCheck(job, with: update, in: state) {
+            } else if needsCheck(job, with: update) {
                 if EstimateAdmission.canCheck(job, at: now) {
                     let verdict = admission.verdict(on: update, in: planned, suspects: suspects)
                     let isAdmitted = verdict.verdict.isAdmitted
@@ -65,16 +65,13 @@ package struct EstimatePlan: Sendable {
         return commands
     }
 
-    /// Whether an update needs a verdict from this plan; the scheduler admits arrays, workflows and jobs that get ready.
-    private func needsCheck(_ job: JobRecord, with update: EstimateUpdate, in state: ClusterState) -> Bool {
-        guard let deadline = job.deadline, deadline > update.time, let summary = job.admission,
-            summary.deadline != nil || !job.awaitsFirstPlacement
+    /// Whether an update needs a verdict from this plan.
+    ///
+    /// Shared deadlines, and the first verdict on a run or a dependent job, are decided when those become ready.
+    private func needsCheck(_ job: JobRecord, with update: EstimateUpdate) -> Bool {
+        guard let deadline = job.deadline, deadline > update.time, !job.sharesDeadline,
+            job.admission?.deadline != nil || job.flow == nil
         else { return false }
-        if let parent = job.parent.flatMap(state.job), parent.role.hasDistinctChildren,
-            parent.specification.objective != nil
-        {
-            return false
-        }
         guard let stored = job.specification.estimate, let new = update.estimate else { return true }
         guard job.hasAdmittedDeadline else { return new != stored || nextChecks[job.id] == nil }
         let before = Self.plannedTime(stored, for: job)

@@ -22,20 +22,7 @@ struct FairShareGate {
             capacity.memory += Double(node.memory.rawValue)
             capacity.gpus += Double(node.deviceCount)
         }
-        var waiting: Set<AccountID> = []
-        for newestFirst in [false, true] {
-            var count = 0
-            state.visit(.waiting, newestFirst: newestFirst) { job in
-                if !waiting.contains(job.shareAccount), !job.hasAdmittedDeadline, job.notBefore ?? now <= now,
-                    RescuePlan.lacksOnlyCapacity(job, state, now: now)
-                {
-                    waiting.insert(job.shareAccount)
-                }
-                count += 1
-                return count < Self.scanLimit
-            }
-        }
-        let shares = waiting.map { share(of: $0) }
+        let shares = Self.waitingAccounts(in: state, now: now).map { share(of: $0) }
         lowestWaitingShare = shares.min() ?? .infinity
     }
 
@@ -43,10 +30,34 @@ struct FairShareGate {
 
     /// The account's recent use of its dominant resource, relative to its weight.
     private func share(of account: AccountID) -> Double {
-        let used = state.usage.used(by: account, at: now)
-        let parts = [(used.vcpus, capacity.vcpus), (used.memory, capacity.memory), (used.gpus, capacity.gpus)]
-        let dominant = parts.filter { $0.1 > 0 }.map { $0.0 / $0.1 }.max() ?? 0
-        return dominant / state.shares.effectiveSettings(of: account).weight
+        state.usage.used(by: account, at: now).dominantShare(of: capacity)
+            / state.shares.effectiveSettings(of: account).weight
+    }
+
+    /// The accounts that wait for capacity; a job that no node could run must not hold up other accounts' deadlines.
+    private static func waitingAccounts(in state: ClusterState, now: Timestamp) -> [AccountID] {
+        // The oldest and the newest job stand for their account, because each is tried on every node.
+        var candidates: [JobRecord] = []
+        for newestFirst in [false, true] {
+            var seen: Set<AccountID> = []
+            var count = 0
+            state.visit(.waiting, newestFirst: newestFirst) { job in
+                if !seen.contains(job.shareAccount), !job.hasAdmittedDeadline, job.notBefore ?? now <= now,
+                    RescuePlan.lacksOnlyCapacity(job, state, now: now)
+                {
+                    seen.insert(job.shareAccount)
+                    candidates.append(job)
+                }
+                count += 1
+                return count < scanLimit
+            }
+        }
+        guard !candidates.isEmpty else { return [] }
+        let emptyNodes = state.nodes.filter(\.state.isLive).map { NodeView($0) }
+        return candidates.filter { record in
+            let job = PlacementCandidate(record, now: now)
+            return emptyNodes.contains { UnschedulableReason.first(to: job, on: $0) == nil }
+        }.map(\.shareAccount)
     }
 }
 

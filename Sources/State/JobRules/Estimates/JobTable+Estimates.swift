@@ -42,23 +42,27 @@ extension JobTable {
         return history
     }
 
+    /// Whether a verdict is about the job's present deadline, and no guarantee would be left without an estimate.
+    private func isCurrent(_ update: EstimateUpdate, for job: JobRecord) -> Bool {
+        guard let admission = update.admission else { return update.estimate != nil || !isDeadlineAdmitted(of: job) }
+        return update.estimate != nil && admission.deadline == job.deadline && !job.isOnHold && !job.sharesDeadline
+    }
+
+    /// Whether a job's own deadline is admitted, or the one that it shares with its array or workflow.
+    package func isDeadlineAdmitted(of job: JobRecord) -> Bool {
+        job.hasAdmittedDeadline || deadlineOwner(of: job).sharedVerdict?.verdict.isAdmitted == true
+    }
+
     /// Stores an estimate, for an array or a function also in its tasks or calls.
     mutating func setEstimate(_ update: EstimateUpdate, in cluster: JobContext) throws(Refusal) -> Acceptance {
         guard let job = records[update.job], !job.state.isFinal, job.specification.hasBareDeadline,
-            update.admission == nil || update.admission?.deadline == job.deadline && !job.isOnHold,
-            update.estimate != nil || !job.hasAdmittedDeadline && update.admission?.verdict.isAdmitted != true
+            isCurrent(update, for: job)
         else {
             throw Refusal(.stale, "Job \(update.job) has changed since its work was estimated.")
         }
         var change = JobChange(job, at: update.time, in: cluster)
         change.record.specification.estimate = update.estimate
-        if let admission = update.admission {
-            change.record.admission = admission
-        } else if job.tasks != nil, !job.hasAdmittedDeadline {
-            // The scheduler decides on the array again.
-            change.record.admission?.verdict = .bestEffort
-            change.record.admission?.deadline = nil
-        }
+        if let admission = update.admission { change.record.admission = admission }
         if let sentence = update.sentence {
             let kind: Decision.Kind = update.admission?.verdict == .infeasible ? .warned : .admitted
             change.emit(.reported(kind, sentence, reason: Reason(.workEstimated)))
