@@ -68,6 +68,7 @@ struct JobKeyTests {
         ["name": "a", "image": "/i", "hold": true, "notBefore": "2090-01-01T00:00Z", "notAfter": "2091-01-01T00:00Z"],
         ["name": "a", "image": "/i", "checkpoint": ["onConflict": "wait"]],
         ["name": "a", "batchScript": "#!/bin/sh hunter2"],
+        ["name": "a", "image": "/i", "progress": ["pattern": "step ([0-9]+)", "file": "/log", "total": 500]],
         ["name": "a", "image": "/i", "stdin": "/in"], ["name": "a", "image": "/i", "stdin": ["text": "hunter2"]],
         ["name": "a", "image": "/i", "stdin": ["from": "https://example.org/a?hunter2"]],
         [
@@ -212,6 +213,18 @@ struct JobKeyTests {
             ("nodes", 2), ("objective", ["runTime": "1m", "cpuTime": "1s", "deadline": "1h"]),
         ]
         for (key, value) in refused { #expect(parse(plain.with(key, value)) == nil, "\(key)") }
+    }
+
+    @Test func progressExcludesWhatCannotBeRead() {
+        let plain: Sketch = ["name": "a", "image": "/i", "progress": ["pattern": "tqdm"]]
+        #expect(parse(plain)?.reportsProgress == true)
+        let refused: [Sketch] = [
+            .mapping([]), ["total": 5], ["pattern": "no group"], ["pattern": "tqdm", "total": 5], ["file": "/a/../b"],
+            ["file": "/a", "total": 0],
+        ]
+        for value in refused { #expect(parse(plain.with("progress", value)) == nil) }
+        #expect(parse(plain.with("objective", ["iterations": 3, "iterationTime": "10s", "deadline": "1h"])) == nil)
+        #expect(parse(["service": "a", "image": "/i", "progress": ["pattern": "tqdm"]]) == nil)
     }
 
     @Test func anOrderDropsNoKey() {

@@ -32,7 +32,7 @@ extension JobSpecificationParser {
         "onPartition": "it always keeps running",
         "mounts": noContainer, "user": noContainer, "network": noContainer, "hostname": noContainer,
         "attended": noContainer, "capabilities": noContainer, "ulimits": noContainer, "pull": noContainer,
-        "registryLogin": noContainer, "datasets": noContainer, "volumes": noContainer,
+        "registryLogin": noContainer, "datasets": noContainer, "volumes": noContainer, "progress": noContainer,
     ]
 
     private static let noContainer = "it has no container"

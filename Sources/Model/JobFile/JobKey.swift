@@ -26,7 +26,7 @@ package struct JobKey: Sendable {
             case .files: JobKey.files + JobKey.staging + JobKey.datasets + JobKey.volumes
             case .resources: JobKey.resources
             case .network: JobKey.network
-            case .objective: JobKey.objective
+            case .objective: JobKey.objective + JobKey.progress
             case .scheduling: JobKey.scheduling + JobKey.start
             case .place: JobKey.place
             case .gang: JobKey.gang

@@ -13,7 +13,7 @@ extension JobSpecificationParser {
     static let containerKeys = [
         "image", "command", "arguments", "env", "envFile", "mounts", "volumes", "files", "secrets", "resources",
         "network",
-        "workingDirectory", "user", "stdin", "stdout", "stderr", "batch", "checkpoint", "datasets",
+        "workingDirectory", "user", "stdin", "stdout", "stderr", "batch", "checkpoint", "datasets", "progress",
     ]
 
     /// Makes the file a function, with a function's defaults; the keys that follow may change them.

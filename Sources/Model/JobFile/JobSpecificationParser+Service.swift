@@ -11,7 +11,7 @@ extension JobSpecificationParser {
         "retries": "an instance is always restarted", "timeLimit": "an instance runs until it is replaced",
         "output": "read it with `godwit service logs`", "notify": "a service does not end",
         "attended": "use `godwit job exec` on an instance", "policy": "it applies to deadlines",
-        "maxOverprogress": "it applies to deadlines",
+        "maxOverprogress": "it applies to deadlines", "progress": "a service does not end",
     ]
 
     /// Makes the file a service, with a service's defaults; the keys that follow may change them.

@@ -4,11 +4,16 @@ package struct PeakUsage: Sendable, Codable, Equatable {
     package var memory: ByteCount?
     /// The most vCPUs in use between two samples; nil for a container that ended too soon.
     package var vcpus: VCPUCount?
+    /// Set if the job got no more CPU than `vcpus`, so that it might have used more.
+    package var isCPULimited: Bool?
 
     package init(memory: ByteCount? = nil, vcpus: VCPUCount? = nil) {
         self.memory = memory
         self.vcpus = vcpus
     }
+
+    /// The vCPUs that the job can keep busy; nil unless more than that was available to it.
+    package var parallelism: VCPUCount? { isCPULimited == true ? nil : vcpus }
 
     /// Whether the values are in range, which those from another node need not be.
     package var isValid: Bool {
@@ -17,11 +22,9 @@ package struct PeakUsage: Sendable, Codable, Equatable {
 
     /// The larger of each value.
     package func merged(with other: PeakUsage?) -> PeakUsage {
-        PeakUsage(memory: Self.larger(memory, other?.memory), vcpus: Self.larger(vcpus, other?.vcpus))
-    }
-
-    private static func larger<Value: Comparable>(_ left: Value?, _ right: Value?) -> Value? {
-        guard let left, let right else { return left ?? right }
-        return max(left, right)
+        guard let other else { return self }
+        var result = vcpus ?? .zero > other.vcpus ?? .zero ? self : other
+        result.memory = memory ?? .zero > other.memory ?? .zero ? memory : other.memory
+        return result
     }
 }

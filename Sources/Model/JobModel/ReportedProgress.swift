@@ -58,4 +58,13 @@ extension JobSpecification {
     package var progressFile: String? { givenExtraKeys?["progress.file"]?.text }
     /// Whether the job file has the key `progress`.
     package var reportsProgress: Bool { progressPattern != nil || progressFile != nil }
+
+    /// How the job writes its progress; nil without the key `progress`.
+    ///
+    /// Each call compiles the pattern.
+    package var progressFormat: ProgressFormat? {
+        guard reportsProgress else { return nil }
+        let total = givenExtraKeys?["progress.total"].flatMap { Double($0.text) }
+        return try? ProgressFormat(pattern: progressPattern, total: total)
+    }
 }
