@@ -1,5 +1,6 @@
+import Foundation
 import JobModel
-import Reports
+package import Reports
 
 /// Appends the calendar's time zone to a deadline that the agent refused for lacking one.
 ///
@@ -7,7 +8,8 @@ import Reports
 func withTimeZone(
     _ content: [UInt8],
     _ problems: [DocumentProblem],
-    _ calendar: LocalCalendar
+    _ calendar: LocalCalendar,
+    now: Double = Date().timeIntervalSince1970
 ) -> (content: [UInt8], remark: String)? {
     guard let problem = problems.first(where: { $0.path == "objective.deadline" }) else { return nil }
     var lines = String(decoding: content, as: UTF8.self).split(separator: "\n", omittingEmptySubsequences: false)
@@ -20,6 +22,11 @@ func withTimeZone(
     // Take the whole value, since a prefix of it could parse as a different time.
     var text = rest.prefix { character in quote.isEmpty ? !"#,]}".contains(character) : character != quote.first }
     while text.last == " " { text.removeLast() }
+    if let time = TimeOfDay(text: String(text)), time.offset == nil {
+        let zoned = time.text + LocalCalendar.offsetText(calendar.offsetMinutes(atDeadline: time.text, now: now))
+        lines[line] = start + quote + zoned + rest.dropFirst(text.count)
+        return (Array(lines.joined(separator: "\n").utf8), "")
+    }
     guard let dateTime = ParsedDateTime(text: String(text)) else { return nil }
     let (minutes, remark) =
         dateTime.offset.map { (Int($0 / 60), "") }
@@ -28,6 +35,20 @@ func withTimeZone(
     guard moment != text else { return nil }
     lines[line] = start + quote + moment + rest.dropFirst(text.count)
     return (Array(lines.joined(separator: "\n").utf8), remark)
+}
+
+extension LocalCalendar {
+    /// The UTC offset at a deadline that is a date or a time of day; the clocks may change before it.
+    package func offsetMinutes(atDeadline text: String, now: Double) -> Int {
+        let present = offsetSeconds(Int(now))
+        let presentClock = Timestamp(seconds: now + Double(present))
+        guard let clock = TimeOfDay(text: text)?.next(after: presentClock) ?? ParsedDateTime(text: text)?.clock else {
+            return present / 60
+        }
+        switch occurrence(ofLocalTime: clock.seconds) {
+        case .once(let minutes), .never(let minutes, _), .twice(let minutes, _): return minutes
+        }
+    }
 }
 
 /// The UTC offset in minutes for a local time, and a warning if a change of daylight saving time affects it.

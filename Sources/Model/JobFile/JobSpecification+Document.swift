@@ -5,6 +5,10 @@ extension JobSpecification {
     ///
     /// Parsing it gives the same specification again. An absolute deadline is written as a duration.
     package var editableDocument: DocumentNode {
+        dailyDeadline.map { sections.settingDeadline(to: $0.text) } ?? sections
+    }
+
+    private var sections: DocumentNode {
         .mapping(
             JobKey.writeOrder.map { section in
                 if isWarm, JobSpecificationParser.containerKeys.contains(section.name) { return (section.name, nil) }
@@ -22,7 +26,7 @@ extension JobSpecification {
 
     /// The document with the key names of earlier releases, for replies and archives that those releases may read.
     package var document: DocumentNode {
-        guard case .mapping(let pairs) = editableDocument.content else { return editableDocument }
+        guard dailyDeadline == nil, case .mapping(let pairs) = editableDocument.content else { return editableDocument }
         return .mapping(
             pairs.map { key, value -> (String, DocumentNode?) in
                 guard key.text == "objective", !hasFixedCPUs, case .cpuTime(let amount, let frame) = objective else {

@@ -162,9 +162,12 @@ extension JobSpecificationParser {
             "the time of '\(text)' cannot be read; write it like 18:00, and a time zone like +01:00 directly after it"
     }
 
-    /// Reads a deadline, given as a duration or a future time, and returns its distance from the submission.
+    /// Reads a deadline, given as a duration, a time of day or a date, and returns its distance from the submission.
     mutating func deadline(_ node: DocumentNode) -> Duration? {
         let path = "objective.deadline"
+        if case .scalar(let text, _) = node.content, let time = TimeOfDay(text: text) {
+            return deadline(at: time, place: node.place)
+        }
         guard case .scalar(let text, _) = node.content, let written = ParsedDateTime(text: text) else {
             if case .scalar(let text, _) = node.content, text.contains(where: { "-/.:".contains($0) }),
                 (try? Duration(text: text)) == nil

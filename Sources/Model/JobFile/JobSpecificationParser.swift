@@ -14,6 +14,8 @@ package struct JobSpecificationParser {
     let now: Timestamp
     /// The specification built so far.
     var job = defaults
+    /// Whether the document has a `schedule`, which is read after the deadline.
+    var hasSchedule = false
     /// The top-level keys that had a problem.
     private(set) var invalidKeys: Set<String> = []
 
@@ -42,6 +44,7 @@ package struct JobSpecificationParser {
 
     private mutating func read(_ document: DocumentNode) {
         guard let root = reader.mapping(document, path: "") else { return }
+        hasSchedule = root["schedule"] != nil
         beginMirroredJob(root)
         for section in JobKey.readOrder {
             let problemCount = reader.problems.count

@@ -8,6 +8,8 @@ package struct Workflow: Sendable, Equatable {
     package private(set) var jobs: [JobSpecification] = []
     /// The schedule on which the whole workflow runs, or nil to run it once.
     package private(set) var schedule: JobSpecification.Schedule?
+    /// The deadline of the whole workflow, which each of its jobs has too.
+    package private(set) var deadline: Deadline?
 
     /// The maximum number of jobs, which must fit into one log entry.
     package static let jobLimit = 500
@@ -19,7 +21,7 @@ package struct Workflow: Sendable, Equatable {
             return nil
         }
         var reader = DocumentReader(
-            keys: keys + ["schedule"],
+            keys: keys + ["schedule", "objective", "objective.deadline"],
             synonyms: ["name": "workflow", "steps": "jobs", "tasks": "jobs"]
         )
         let root = reader.mapping(document, path: "")
@@ -32,17 +34,36 @@ package struct Workflow: Sendable, Equatable {
         if !(1...Self.jobLimit).contains(nodes.count), reader.problems.isEmpty {
             reader.report(document.place, "jobs", "list 1 to \(Self.jobLimit) jobs; for many similar jobs use an array")
         }
+        var parser = JobSpecificationParser(folder: folder, now: now)
         if let node = root?["schedule"] {
-            var parser = JobSpecificationParser(folder: folder, now: now)
+            parser.hasSchedule = true
             schedule = parser.schedule(node)
-            for problem in parser.reader.problems { reader.report(problem.place, problem.path, problem.message) }
         }
+        if let objective = root?["objective"].flatMap({ reader.mapping($0, path: "objective") }) {
+            if let node = objective["deadline"] {
+                deadline = parser.deadline(ofWorkflow: node)
+            } else {
+                reader.report(objective.place, "objective.deadline", "deadline is missing; add deadline: 6h")
+            }
+        }
+        for problem in parser.reader.problems { reader.report(problem.place, problem.path, problem.message) }
+        // Without the workflow's deadline, each job that declares work would be reported too.
+        if root?["objective"] != nil, deadline == nil { throw DocumentProblems(reader.problems) }
         var positions: [String: Int] = [:]
         for (position, node) in nodes.prefix(Self.jobLimit).enumerated()
         where reader.problems.count < DocumentReader.suggestionLimit {
             let path = "jobs[\(position)]"
+            if deadline != nil, let own = node.value(at: "objective")?.value(at: "deadline") {
+                let message = "the workflow has a deadline already; remove one of the two"
+                reader.report(own.place, "\(path).objective.deadline", message)
+            }
+            if deadline != nil, let own = node.value(at: "schedule") {
+                let message = "a job cannot repeat within its workflow's deadline; move schedule to the top level"
+                reader.report(own.place, "\(path).schedule", message)
+            }
+            let step = deadline.map { node.settingDeadline(to: $0.frame.documentText) } ?? node
             do {
-                let job = try JobSpecificationParser.parse(node, folder: folder, now: now)
+                let job = try JobSpecificationParser.parse(step, folder: folder, now: now)
                 if positions.updateValue(position, forKey: "\(name).\(job.name)") != nil {
                     reader.report(node.place, "\(path).name", "two jobs are called '\(job.name)'; rename one")
                 }

@@ -18,6 +18,8 @@ package struct NodeView: Sendable {
     /// The subset of `demands` whose deadlines were admitted.
     private var admittedDemands: [FluidDemand] = []
     private(set) var pinned = 0.0
+    /// The vCPUs that the instances of services are guaranteed.
+    private var serviceVCPUs = 0.0
     /// Whether any admitted deadline here depends on pinned vCPUs, or on a memory limit.
     private var isGuaranteed = (vcpus: false, memory: false)
     /// The disk space committed to jobs.
@@ -112,6 +114,8 @@ package struct NodeView: Sendable {
             pinned += vcpus.rawValue
         } else if job.isBestEffort {
             bestEffortCount += 1
+        } else {
+            serviceVCPUs += job.rate
         }
         if job.hasAdmittedDeadline, job.work != nil {
             isGuaranteed = (isGuaranteed.vcpus || job.pinned != nil, isGuaranteed.memory || job.memory > .zero)
@@ -141,6 +145,23 @@ package struct NodeView: Sendable {
         for index in all.indices { all[index].limit = min(all[index].limit, totalVCPUs) }
         return FluidSchedule.latest(all, capacity: free).isFeasible
     }
+
+    /// Whether more work fits beside the admitted deadlines, the pinned vCPUs and the services.
+    func admits(_ work: FluidDemand) -> Bool {
+        let taken = pinned + serviceVCPUs
+        return excess(of: admittedDemands + [work], beside: taken) <= excess(of: admittedDemands, beside: taken) + 1e-6
+    }
+
+    /// The view after one of its jobs has had these vCPUs pinned for an admitted deadline.
+    func guaranteeing(_ vcpus: VCPUCount) -> NodeView {
+        var view = self
+        view.pinned += vcpus.rawValue
+        view.isGuaranteed.vcpus = true
+        return view
+    }
+
+    /// Whether the pinned vCPUs leave the services less than they are guaranteed.
+    var pinsVCPUsOfServices: Bool { serviceVCPUs > 0 && pinned + serviceVCPUs > capacity.vcpus + 1e-9 }
 
     /// Whether the admitted deadlines lack more resources than in an earlier view of the same node.
     func breaksGuarantees(since before: NodeView) -> Bool {

@@ -12,6 +12,9 @@ extension ClusterState {
     /// The record that an array task without one would get; nil for any other ID.
     package func implicitTask(_ id: JobID) -> JobRecord? { jobTable.implicitTask(id) }
 
+    /// The array or workflow whose deadline a job shares, or else the job itself.
+    package func deadlineOwner(of job: JobRecord) -> JobRecord { jobTable.deadlineOwner(of: job) }
+
     /// The leader's commands for the schedules that are due.
     ///
     /// `zone` looks up a time zone in the leader's local files.

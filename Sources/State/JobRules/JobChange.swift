@@ -463,7 +463,9 @@ extension JobChange {
     }
 
     private mutating func recordDeadlineOutcome(cpuTime: Duration?) {
-        guard let deadline = record.deadline, record.metDeadline == nil else { return }
+        guard let deadline = record.deadline ?? record.sharedVerdict?.deadline, record.metDeadline == nil else {
+            return
+        }
         let slack = deadline - time
         record.metDeadline = slack >= .zero
         emit(.deadlineOutcome(slack: slack, cpuTime: cpuTime))

@@ -14,8 +14,14 @@ package enum JobGroup: Sendable, Comparable {
     case waitingDeadline
     /// Live records whose work the leader estimates; tasks and calls have the estimate of their parent.
     case bareDeadlines
-    /// Live arrays whose deadlines were admitted.
+    /// Live arrays whose deadlines were admitted with new machines.
     case admittedArrays
+    /// Live arrays and workflows with a ``JobRecord/sharedDeadline``.
+    case sharedDeadlines
+    /// The jobs of ``sharedDeadlines`` that are admitted on the existing nodes.
+    case admittedSharedDeadlines
+    /// Scheduled runs, dependent jobs and restarted jobs that are ready, and whose deadlines have no verdict.
+    case undecidedDeadlines
     /// Active jobs that are back in the queue without a node.
     case interrupted
     /// Live jobs that are held because an agent crashed on them.
@@ -128,6 +134,7 @@ extension JobRecord {
         groups += [.live, awaitsFirstPlacement ? .waiting : .active]
         groups += flowGroups
         groups += volumeGroups
+        groups += deadlineGroups
         if awaitsFirstPlacement, !isGated, specification.plannedObjective != nil { groups.append(.waitingDeadline) }
         if specification.hasBareDeadline, !sharesParentsEstimate { groups.append(.bareDeadlines) }
         if role == .array, hasAdmittedDeadline { groups.append(.admittedArrays) }

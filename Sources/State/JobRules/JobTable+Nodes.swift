@@ -281,6 +281,9 @@ extension JobRecord {
         guard admission?.verdict == .bestEffort, admission?.deadline == nil, awaitsFirstPlacement, role.hasOwnAdmission,
             !specification.hasFixedCPUs
         else { return false }
+        guard !sharesDeadline, sharedVerdict?.verdict.isAdmitted != true, !specification.awaitsEstimate else {
+            return false
+        }
         // Any other array was evaluated at its submission.
         let isEvaluatedLater = parent != nil || flow?.awaited != nil
         return deadline != nil || deadlineOfTasks != nil && isEvaluatedLater && mayQueueChildren && firstStarted == nil

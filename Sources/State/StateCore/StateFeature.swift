@@ -124,6 +124,8 @@ package enum StateFeature: Sendable {
     case publicAddresses
     /// An upload is copied to other voters before its job is submitted.
     case earlyUploadReplicas
+    /// Whole arrays and workflows, scheduled runs and dependent jobs get admitted deadlines on the existing nodes.
+    case sharedDeadlines
     /// Completed runs are remembered, and the work of jobs with a bare deadline is estimated from them.
     case workEstimates
     /// Nodes report the progress and the peak usage of jobs.
@@ -148,7 +150,8 @@ package enum StateFeature: Sendable {
         case .jobMeasurements: 11
         case .accessLocks, .credentialOrigins, .limitedReadKeys, .reservedGranteeNames, .grantsAfterRemoval,
             .requestAudit, .exclusiveVolumes, .volumeDepartureCheck, .checkpointAdoption, .restoreAttemptLimit,
-            .fileRollback, .lockMigration, .wakeToStop, .detailedServiceEvents, .publicAddresses, .earlyUploadReplicas:
+            .fileRollback, .lockMigration, .wakeToStop, .detailedServiceEvents, .publicAddresses, .earlyUploadReplicas,
+            .sharedDeadlines:
             11
         case .workEstimates: 11
         }

@@ -103,6 +103,23 @@ package actor StartEstimator: Service {
         }
     }
 
+    /// Runs admission control for the deadline of a whole array or workflow; nil if the first job has none.
+    package func sharedVerdict(on submissions: [Submission]) async -> AdmissionSummary? {
+        let state = await replica.state
+        guard submissions.first?.specification.objective != nil, state.mayUse(.sharedDeadlines) else { return nil }
+        let admission = SharedAdmission(state: state, suspects: suspects, now: now())
+        return await Self.inBackground { admission.verdict(onSubmitting: submissions) }
+    }
+
+    /// Runs admission control for a changed objective, or throws if the change does not apply to the job.
+    package func verdict(after update: ObjectiveChange) async throws -> AdmissionSummary? {
+        await syncScheduler()
+        let result: Result<AdmissionSummary?, any Error> = await Self.inBackground { [scheduler] in
+            Result { try scheduler.verdict(after: update) }
+        }
+        return try result.get()
+    }
+
     /// Completes a forecast for a cluster; for a deadline this may simulate autoscaling and arrays.
     package func completed(
         _ forecast: SubmissionForecast,

@@ -76,13 +76,18 @@ extension Endpoint {
     /// The bulk RPC method only lists refusals, so this turns one into an error.
     private static func control(_ verb: String, _ summary: String) -> Endpoint {
         let isUpdate = verb == "update"
+        let settings = [
+            "priority", "account", "queue", "reservation", "longestRunSeconds", "atOnce", "deadline",
+            "utcOffsetMinutes",
+            "cpuSeconds", "runSeconds", "allowInfeasible",
+        ]
         return Endpoint(
             isUpdate ? .PATCH : .POST,
             "/jobs/{job=jobs}" + (isUpdate ? "" : "/" + verb),
             summary,
             calls: [Method.jobSteer.facts],
             body: .json,
-            fields: isUpdate ? ["priority", "account", "queue", "reservation", "longestRunSeconds", "atOnce"] : [],
+            fields: isUpdate ? settings : [],
             output: .json([WireJobSteerReply.self])
         ) { (input: WireJobSteerRequest, call) in
             var request = input

@@ -20,7 +20,7 @@ extension Placement {
         suspects: Set<NodeID>,
         now: Timestamp
     ) -> AdmissionSummary? {
-        guard !state.machines.classes.isEmpty, submission.specification.objective != nil else { return nil }
+        guard !state.machines.classes.isEmpty, submission.specification.plannedObjective != nil else { return nil }
         return admission(ofArray: submission.id, mayGuarantee: mayGuarantee, in: state, suspects: suspects, now: now) {
             var submission = submission
             submission.admission = AdmissionSummary(verdict: $0, reason: "")
@@ -113,7 +113,7 @@ extension Placement {
             }
     }
 
-    /// Finds an admitted array that is on time in `old` but at risk in `new`, even with autoscaling.
+    /// Finds an admitted array or workflow that is on time in `old` but at risk in `new`, even with autoscaling.
     static func array(
         lateIn new: ClusterState,
         since old: ClusterState,
@@ -121,6 +121,8 @@ extension Placement {
         suspects: Set<NodeID>,
         now: Timestamp
     ) -> JobRecord? {
+        let shared = SharedAdmission(state: old, suspects: suspects, now: now)
+        if let owner = shared.owner(lateIn: new, except: excludedIDs) { return owner }
         let arrays = old.admittedArrays(at: now).filter { !excludedIDs.contains($0.id) }
         guard !arrays.isEmpty else { return nil }
         var before = ScalingSimulation(old, suspects: suspects, now: now)

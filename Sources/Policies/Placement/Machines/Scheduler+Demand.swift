@@ -66,6 +66,9 @@ extension Scheduler {
                 copy.queue.add(held, like: entry)
             } else if queue.isRunning(record.id), copy.hasUnknownEnd(record) {
                 copy.assumeRunsIndefinitely(record)
+            } else if queue.isRunning(record.id), record.isGuaranteed, !admittedArrays.isEmpty {
+                // The next job of its array or workflow takes over its vCPUs.
+                copy.assumeRunsIndefinitely(record)
             }
         }
         return copy.queue

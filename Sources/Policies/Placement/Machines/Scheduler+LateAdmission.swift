@@ -39,7 +39,7 @@ extension Scheduler {
         if let plan, plan.verdict.isAdmitted {
             return (.machine(.admitDeadline(job: id, sentence: plan.reason, end: plan.predictedEnd, time: now)), true)
         }
-        let sentence = (plan.map { $0.reason + " " } ?? "") + "Its deadline is a target, not a guarantee."
+        let sentence = (plan.map { $0.reason + " " } ?? "") + "Autoscaling does not guarantee its deadline."
         return (.machine(.admitDeadline(job: id, sentence: sentence, end: nil, time: now)), false)
     }
 

@@ -13,13 +13,13 @@ extension ClusterState {
     /// guarantee stays if it is the only one in the cluster.
     package func withdrawals(ofReturning returning: [JobID], now: Timestamp) -> [Command] {
         let affected = returning.compactMap(job).filter {
-            $0.hasAdmittedDeadline && $0.role.hasOwnAdmission && !$0.state.isFinal
+            $0.hasAdmittedDeadline && !$0.sharesDeadline && !$0.state.isFinal
         }
         guard !affected.isEmpty else { return [] }
         let all = (activeJobs + jobs(in: .waitingDeadline)).filter {
             $0.hasAdmittedDeadline && $0.role.hasOwnAdmission && $0.deadline ?? now > now
         }
-        let admittedJobs = Set((all + admittedArrays(at: now)).map(\.id))
+        let admittedJobs = Set((all + admittedArrays(at: now) + Array(jobs(in: .admittedSharedDeadlines))).map(\.id))
         let sentence =
             "Its deadline is no longer guaranteed: a user's request delayed it, and other deadlines were admitted meanwhile."
         return affected.filter { admittedJobs.contains($0.id) && admittedJobs.count > 1 }.map {
@@ -36,12 +36,15 @@ extension Scheduler {
         var admittedJobs = (state.activeJobs + state.jobs(in: .waitingDeadline)).filter {
             $0.hasAdmittedDeadline && $0.deadline.map { $0 > now } == true
         }
-        guard !admittedJobs.isEmpty || !admittedArrays.isEmpty else { return nil }
+        guard !admittedJobs.isEmpty || !admittedArrays.isEmpty || state.count(of: .admittedSharedDeadlines) > 0 else {
+            return nil
+        }
         var new = state
         for command in commands { _ = new.apply(command) }
         let changed = new.changedJobs(since: state).compactMap(new.job)
         guard let first = changed.first else { return nil }
-        let affected = Set(changed.map(\.id) + changed.compactMap(\.parent))
+        let owners = changed.map { new.deadlineOwner(of: $0).id }
+        let affected = Set(changed.map(\.id) + changed.compactMap(\.parent) + owners)
         admittedJobs.removeAll { affected.contains($0.id) || $0.arrayID.map(affected.contains) == true }
         if let (admittedJob, node) = running(admittedJobs, lateIn: new)
             ?? waiting(admittedJobs, lateIn: new, by: changed)
@@ -112,6 +115,11 @@ extension Scheduler {
         // Very long, but not `unknownDuration`, which the simulator would replace with a guess.
         entry.duration = QueueEntry.unknownDuration / 2
         entry.expectedDuration = QueueEntry.unknownDuration / 2
+        assumeRuns(record, as: entry)
+    }
+
+    /// Replaces the entry of a running job, whose durations then count from now.
+    mutating func assumeRuns(_ record: JobRecord, as entry: QueueEntry) {
         queue.remove(record.id)
         nodeCache.remove(record.id)
         let queueNodes = nodeCache.add(record, to: occupiedNodes(record), in: state, now: now)

@@ -39,18 +39,20 @@ extension Scheduler {
 
     /// Runs a scheduling pass on the synced state, and returns the commands for the leader to propose.
     ///
-    /// The commands are, in order: an array's late admission, the assignments, and then either the late admissions of
-    /// jobs or changed wait reasons. A late admission checks a deadline when the job becomes ready rather than at
-    /// submission. Commands beyond `limit` follow after the next sync. The plan is empty if nothing has changed.
+    /// The commands are, in order: the guarantees of tasks and steps, an array's late admission, the assignments, and
+    /// then either the late admissions of jobs or changed wait reasons. A late admission checks a deadline when the job
+    /// becomes ready rather than at submission. Commands beyond `limit` follow after the next sync. The plan is empty
+    /// if nothing has changed.
     package mutating func plan(limit: Int = 512) -> [Command] {
         guard !nodeCache.present.isEmpty else { return [] }
+        let guarantees = paceSharedDeadlines().map { [$0] } ?? []
         let array = admissionOfArray()
         // An admitted array's tasks move to the front of the queue, which takes effect at the next sync.
-        if let array, array.isAdmitted { return [array.command] }
+        if let array, array.isAdmitted { return guarantees + [array.command] }
         let (starts, booked) = pass(limit: limit) { [arraysAwaitingAdmission] in
             $0.parent.map(arraysAwaitingAdmission.contains) != true
         }
-        var commands = array.map { [$0.command] } ?? []
+        var commands = guarantees + (array.map { [$0.command] } ?? [])
         commands += starts.map { $0.command(at: now) }
         let verdicts = admissions(after: commands)
         guard verdicts.isEmpty else { return commands + verdicts }
@@ -94,8 +96,8 @@ extension Scheduler {
             starts.append(start)
             // Enqueue the array's next task although it has no record yet, so that no other job overtakes it.
             var entry = offer.entry
-            // A task that was updated individually cannot serve as a template for the next one.
-            guard let array = entry.array, let arrayRecord = state.job(array),
+            // A task that was updated or guaranteed individually cannot serve as a template for the next one.
+            guard let array = entry.array, !record.isGuaranteed, let arrayRecord = state.job(array),
                 arrayRecord.specification.scheduling == record.specification.scheduling,
                 arrayRecord.demand == record.demand
             else { continue }
@@ -173,7 +175,7 @@ extension Scheduler {
         }
         var after = before
         after.add(job)
-        return after.breaksGuarantees(since: before)
+        return after.breaksGuarantees(since: before) || job.hasAdmittedDeadline && after.pinsVCPUsOfServices
     }
 
     // MARK: Why a job waits

@@ -167,7 +167,11 @@ package struct Scheduler: Sendable {
             unreportedJobs.insert(id)
         }
         if let moment = earliestStart(of: record) { return setTimer(id, at: moment) }
-        queue.add(makeEntry(for: record), like: before)
+        var entry = makeEntry(for: record)
+        // Like a single job with a deadline, a guaranteed task takes its vCPUs from best-effort jobs. It must still
+        // respect the booking of an admitted gang.
+        if record.isGuaranteed, !record.needsFreeCPUs, !waitingGangs.values.contains(true) { entry.holdsCPU = false }
+        queue.add(entry, like: before)
         noteIfUnschedulable(record)
     }
 
@@ -281,14 +285,18 @@ package struct Scheduler: Sendable {
             return entry
         }
         var held = entry
-        let milliCPUs = ResourceVector(Amounts(vcpus: PlacementCandidate(record, in: state, now: now).rate)).milliCPUs
-        // Charge the whole request if the account has a quota.
-        held.guaranteedMilliCPUs = takesCPUOrQuota(record) ? max(entry.size.milliCPUs, milliCPUs) : milliCPUs
+        held.guaranteedMilliCPUs = guaranteedMilliCPUs(of: record, entry)
         guard guaranteesHoldCPUs else { return held }
         held.size.milliCPUs = held.guaranteedMilliCPUs
         held.holdsCPU = true
         held.expectedDuration = entry.duration
         return held
+    }
+
+    /// The CPU that a job's deadline or service is guaranteed, or its whole request if its account has a quota.
+    func guaranteedMilliCPUs(of record: JobRecord, _ entry: QueueEntry) -> Int64 {
+        let milliCPUs = ResourceVector(Amounts(vcpus: PlacementCandidate(record, in: state, now: now).rate)).milliCPUs
+        return takesCPUOrQuota(record) ? max(entry.size.milliCPUs, milliCPUs) : milliCPUs
     }
 
     private mutating func number(of account: AccountID) -> Int {

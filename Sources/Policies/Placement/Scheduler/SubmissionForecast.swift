@@ -83,7 +83,8 @@ package struct SubmissionForecast: Sendable {
                 AdmissionSummary(verdict: .infeasible, reason: GangAdmission.conflict, deadline: admission.deadline)
             )
         }
-        guard admission.verdict.isAdmitted, !state.admittedArrays(at: now).isEmpty else { return }
+        let admittedCount = state.count(of: .admittedArrays) + state.count(of: .admittedSharedDeadlines)
+        guard admission.verdict.isAdmitted, admittedCount > 0 else { return }
         var after = state
         _ = after.apply(.job(.submit(submission)))
         guard let array = Placement.array(lateIn: after, since: state, suspects: suspects, now: now) else { return }

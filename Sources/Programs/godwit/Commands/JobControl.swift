@@ -128,11 +128,11 @@ struct JobResume: GodwitCommand {
 struct JobUpdate: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "update",
-        abstract: "Change priority, account, queue, reservation or time limit.",
+        abstract: "Change the deadline, priority, time limit or other settings.",
         discussion: """
-            'none' resets a setting to its default. For a running job only the priority and time limit can change, and \
-            only an administrator can extend the limit. 'godwit job resize' changes CPU and memory. JSON: \
-            JobSteerReply.
+            A new deadline, CPU time or run time must pass admission control. 'none' resets any other setting. A running \
+            job keeps its account, queue and reservation, and only an administrator can extend its time limit. \
+            'godwit job resize' changes CPU and memory. JSON: JobSteerReply.
             """
     )
 
@@ -170,6 +170,21 @@ struct JobUpdate: GodwitCommand {
     )
     var timeLimit: Double?
 
+    @Option(help: ArgumentHelp("The new deadline: 6h from now, 07:00, or a date and time.", valueName: "time"))
+    var deadline: String?
+
+    @Option(
+        help: ArgumentHelp("The total CPU time of the job or task.", valueName: "duration"),
+        transform: parseDuration
+    )
+    var cpuTime: Duration?
+
+    @Option(help: ArgumentHelp("The new `objective.runTime`.", valueName: "duration"), transform: parseDuration)
+    var runTime: Duration?
+
+    @Flag(help: "Accept a deadline that cannot be guaranteed.")
+    var allowInfeasible = false
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
@@ -181,6 +196,13 @@ struct JobUpdate: GodwitCommand {
         if let queue { request.queue = name(queue) }
         if let reservation { request.reservation = name(reservation) }
         if let timeLimit { request.longestRunSeconds = timeLimit }
+        if let deadline {
+            request.deadline = deadline
+            request.utcOffsetMinutes = Int32(context.calendar.offsetMinutes(atDeadline: deadline, now: context.now()))
+        }
+        if let cpuTime { request.cpuSeconds = cpuTime.inSeconds }
+        if let runTime { request.runSeconds = runTime.inSeconds }
+        request.allowInfeasible = allowInfeasible
         return try await options.controlJobs(request, "updated", in: context)
     }
 }

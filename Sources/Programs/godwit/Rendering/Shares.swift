@@ -110,6 +110,7 @@ extension Presentation {
         if reply.changedCount > 0 {
             lines.append("\(pastVerb) \(reply.changed.joined(separator: ", "))" + (more > 0 ? " and \(more) more" : ""))
         }
+        lines += zip(reply.changed, reply.admissions).map { "  \($0): \(message($1))" }
         if reply.unchangedCount > 0 { lines.append("nothing changed for \(count(reply.unchangedCount, "job"))") }
         if !reply.pending.isEmpty {
             lines.append("not in effect until their nodes have applied it: \(reply.pending.joined(separator: ", "))")

@@ -37,6 +37,7 @@ extension Command {
             .onJob(removal.job, "Removed checkpoint \(removal.generation) of")
         case .migration(.beginMigration(let order)): .onJob(order.job, "Asked node \(order.to) to take over")
         case .steer(.steer(let control, let jobs)): .onJobs(jobs, control.verb.past)
+        case .steer(.changeObjective(let update)): .onJob(update.job, "Updated the objective of")
         case .steer: nil
         case .service(let command): command.auditAction
         case .function(.applyFunction): .onParent(nil, "Applied")

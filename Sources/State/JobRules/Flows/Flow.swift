@@ -43,11 +43,23 @@ package struct Flow: Sendable, Codable, Equatable {
     @BoxedOptional package var member: MemberStatus?
     /// The nodes on which a gang's members run or last ran, sorted.
     package var memberNodes: [NodeID]?
+    // The following fields are stored since state format 11.
+    /// The verdict on the deadline of a whole array or workflow, which its children do not inherit.
+    @BoxedOptional package var sharedVerdict: AdmissionSummary?
+    /// Set for a step whose deadline is that of its workflow.
+    var hasWorkflowDeadline: Bool?
+    /// Set while a task or step has its vCPUs guaranteed for the deadline of the whole.
+    var isGuaranteed: Bool?
+    /// Set if it got that guarantee only after it had run for a while.
+    var startedUnguaranteed: Bool?
+    /// The moving average of the run times of an array's guaranteed tasks.
+    @BoxedOptional package var taskRunTime: Duration?
 
     // A field that is missing here is not stored.
     private enum CodingKeys: String, CodingKey {
         case parent, index, isThrottled, variables, awaited, tasks, block, steps, templates, isTemplate, isSkipped
         case service, instance, function, call, member, memberNodes
+        case sharedVerdict, hasWorkflowDeadline, isGuaranteed, startedUnguaranteed, taskRunTime
         case schedule = "turns"
     }
 

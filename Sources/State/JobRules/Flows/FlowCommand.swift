@@ -56,7 +56,7 @@ package enum FlowCommand: SubsystemCommand {
         case .leaseTasks, .reportTasks, .returnTasks: 10
         case .expire: 10
         case .raiseToVersion11: 11
-        case .submitTogether(let first, _) where first.flow?.templates != nil: 10
+        case .submitTogether(let first, _) where first.flow?.templates != nil: max(10, first.requiredVersion)
         case .submitTogether(let first, let others): ([first] + others).reduce(9) { max($0, $1.requiredVersion) }
         default: 9
         }
@@ -86,7 +86,8 @@ extension Submission {
     /// The oldest state format that can store this submission.
     var requiredVersion: Int {
         let encryptionVersion = sealedEnvironment.map { $0.hasParts ? 10 : 8 } ?? StateVersion.oldest
-        return max(specification.requiredVersion, encryptionVersion, flow == nil ? 0 : 9, token == nil ? 0 : 10)
+        let flowVersion = flow.map { $0.sharedVerdict == nil ? 9 : 11 } ?? 0
+        return max(specification.requiredVersion, encryptionVersion, flowVersion, token == nil ? 0 : 10)
     }
 }
 

@@ -37,6 +37,9 @@ extension JobTable {
             try flow.awaited?[position].update(from: other)
         }
         change.record.flow = flow
+        if let workflow = flow.parent.flatMap({ records[$0] }), workflow.hasSteps, !workflow.state.isFinal {
+            change.record.takeDeadline(ofWorkflow: workflow)
+        }
         try requireNoCycle(through: change.record)
         if !change.record.role.isTemplate { change.evaluateDependencies() }
     }

@@ -207,7 +207,9 @@ extension JobRecord {
         if tasks != nil, let position = child.index.flatMap({ try? self.position(ofTask: $0) }) {
             // Ignore the record that the task had before a restart, which still changes when its checkpoints are
             // deleted.
-            if identity(ofTaskAt: position)?.id == child.id { flow?.tasks?[position].update(from: child) }
+            guard identity(ofTaskAt: position)?.id == child.id else { return }
+            if child.state == .completed, tasks?[position].end == nil { recordRunTime(ofTask: child) }
+            flow?.tasks?[position].update(from: child)
         } else if child.state.isFinal, let position = flow?.schedule?.live.firstIndex(where: { $0 == child.index }) {
             flow?.schedule?.live.remove(at: position)
             flow?.schedule?.counts.left -= 1

@@ -251,6 +251,10 @@ extension JobRecord {
         run.submitted = time
         run.stateSince = time
         run.flow?.tasks = specification.array.map { TaskTable(count: $0.indices.count, of: id.child(number)) }
+        if let deadline = specification.dailyDeadline?.next(after: due, in: flow?.schedule?.zone) {
+            run.specification.setDeadline(frame: max(.seconds(1), deadline - time))
+            run.specification.dailyDeadline = nil
+        }
         run.throttle()
         return run
     }

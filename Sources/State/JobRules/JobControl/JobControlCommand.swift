@@ -10,20 +10,31 @@ package enum JobControlCommand: SubsystemCommand {
     case steer(JobControl, jobs: [JobID])
     /// The node has frozen the container of a paused job, or thawed it.
     case frozen(job: JobID, incarnation: Incarnation, isFrozen: Bool, time: Timestamp)
+    /// Changes a job's deadline or declared work.
+    case changeObjective(ObjectiveChange)
+    /// The leader's verdict on a deadline after its submission.
+    case recordVerdict(job: JobID, verdict: AdmissionSummary, time: Timestamp)
+    /// Chooses the tasks and steps whose vCPUs are guaranteed for the deadline of their array or workflow.
+    case setGuarantees(granted: [JobID], revoked: [JobID], time: Timestamp)
 
     /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case steer, frozen
+        case steer, frozen, changeObjective, recordVerdict, setGuarantees
     }
 
     package var requiredVersion: Int {
-        if case .steer(let control, _) = self, control.atOnce != nil { 10 } else { 9 }
+        switch self {
+        case .steer(let control, _): control.atOnce == nil ? 9 : 10
+        case .frozen: 9
+        case .changeObjective, .recordVerdict, .setGuarantees: 11
+        }
     }
 
     package var time: Timestamp? {
         switch self {
         case .steer(let control, _): control.time
-        case .frozen(_, _, _, let time): time
+        case .changeObjective(let update): update.time
+        case .frozen(_, _, _, let time), .recordVerdict(_, _, let time), .setGuarantees(_, _, let time): time
         }
     }
 }
@@ -107,6 +118,10 @@ extension JobTable {
     ) throws(Refusal) -> Acceptance {
         switch command {
         case .steer(let control, let jobs): try applyControl(jobs, control, shares: shares, in: cluster)
+        case .changeObjective(let update): try changeObjective(update, in: cluster)
+        case .recordVerdict(let job, let verdict, let time): try recordVerdict(verdict, on: job, at: time, in: cluster)
+        case .setGuarantees(let granted, let revoked, let time):
+            setGuarantees(granted: granted, revoked: revoked, at: time, in: cluster)
         case .frozen(let job, let incarnation, let isFrozen, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.require(incarnation)

@@ -25,7 +25,7 @@ extension JobRecord {
     }
 
     /// Whether admission control has guaranteed the job's deadline.
-    package var hasAdmittedDeadline: Bool { admission?.verdict.isAdmitted == true }
+    package var hasAdmittedDeadline: Bool { admission?.verdict.isAdmitted == true || isGuaranteed }
 
     /// The fixed vCPUs that the node allocates before it serves any deadline; nil if the policy sets the allocation.
     ///
@@ -33,7 +33,7 @@ extension JobRecord {
     /// since pacing it to the deadline would leave no time for later tasks. So does a gang's member, since all ranks
     /// wait for the slowest.
     package var fixedAllocation: VCPUCount? {
-        guard pinnedAllocation == nil, sharesAdmittedArrayDeadline || specification.hasFixedCPUs else {
+        guard pinnedAllocation == nil, sharesAdmittedArrayDeadline || isGuaranteed || specification.hasFixedCPUs else {
             return pinnedAllocation
         }
         return min(specification.resources.cpus, cpuLimit ?? specification.resources.cpus)

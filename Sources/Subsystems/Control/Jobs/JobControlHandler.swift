@@ -26,6 +26,9 @@ struct JobControlHandler: Sendable {
     private static let listedLimit = 20
 
     func controlJobs(_ request: WireJobSteerRequest, _ call: RPCCall) async throws -> WireJobSteerReply {
+        if request.verb == JobControl.Verb.update.rawValue, let update = try ObjectiveUpdate(request) {
+            return try await changeObjectives(update, request, call)
+        }
         let control = try makeControl(request, call)
         let state = await replica.state
         var reply = WireJobSteerReply()
@@ -42,13 +45,7 @@ struct JobControlHandler: Sendable {
                 jobs.append((job.id, job.specification.name))
             } catch {
                 if request.jobs.count == 1, targetJobs.count == 1 { throw error }
-                reply.refusedCount += 1
-                guard reply.refusals.count < Self.listedLimit else { continue }
-                let name = "'\(job.specification.name)'"
-                reply.refusals.append(error.message.contains(name) ? error.message : "Job \(name): \(error.message)")
-                var reason = RPCFailure(error).reason
-                reason.job = job.id
-                reply.refusalReasons.append(reason.wire)
+                Self.add(error, of: job, to: &reply)
             }
         }
         let changed = try await apply(control, for: jobs.map(\.id))
@@ -60,6 +57,51 @@ struct JobControlHandler: Sendable {
             reply.pending = try await pending(changed.union(jobs.map(\.id)))
         }
         return reply
+    }
+
+    /// Changes deadlines or declared work one job at a time, so that each admission counts the earlier ones.
+    private func changeObjectives(
+        _ update: ObjectiveUpdate,
+        _ request: WireJobSteerRequest,
+        _ call: RPCCall
+    ) async throws -> WireJobSteerReply {
+        let others = [
+            request.hasPriority, request.hasAccount, request.hasQueue, request.hasReservation,
+            request.hasLongestRunSeconds, request.hasAtOnce,
+        ]
+        guard !others.contains(true) else {
+            throw RPCFailure(.invalid, "change the other settings first, and the deadline or work in a second update")
+        }
+        let jobs = try await selectedJobs(by: request, call, replica.state)
+        guard jobs.count <= ObjectiveUpdate.jobLimit else {
+            throw RPCFailure(.invalid, "\(jobs.count) jobs match; choose at most \(ObjectiveUpdate.jobLimit) at a time")
+        }
+        var reply = WireJobSteerReply()
+        for job in jobs {
+            let name = job.specification.name
+            do {
+                let change = try update.change(of: job, by: call.user, at: now())
+                let verdict = try await deadlines.change(change, of: name, allowsInfeasible: request.allowInfeasible)
+                reply.changedCount += 1
+                guard reply.changed.count < Self.listedLimit else { continue }
+                reply.changed.append(name)
+                reply.admissions.append(verdict?.reason ?? FlowSubmitter.laterAdmission(of: job.specification))
+            } catch let refusal as Refusal {
+                if request.jobs.count == 1, jobs.count == 1 { throw refusal }
+                Self.add(refusal, of: job, to: &reply)
+            }
+        }
+        return reply
+    }
+
+    private static func add(_ refusal: Refusal, of job: JobRecord, to reply: inout WireJobSteerReply) {
+        reply.refusedCount += 1
+        guard reply.refusals.count < listedLimit else { return }
+        let name = "'\(job.specification.name)'"
+        reply.refusals.append(refusal.message.contains(name) ? refusal.message : "Job \(name): \(refusal.message)")
+        var reason = RPCFailure(refusal).reason
+        reason.job = job.id
+        reply.refusalReasons.append(reason.wire)
     }
 
     /// Returns the jobs that have changed.
@@ -100,7 +142,8 @@ struct JobControlHandler: Sendable {
         guard control != unchanged else {
             throw RPCFailure(
                 .invalid,
-                "say what to change: --priority, --at-once, --account, --queue, --reservation or --time-limit"
+                "say what to change: --priority, --at-once, --account, --queue, --reservation, --time-limit, "
+                    + "--deadline, --cpu-time or --run-time"
             )
         }
         return control

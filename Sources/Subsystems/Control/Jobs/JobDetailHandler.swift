@@ -74,7 +74,9 @@ struct JobDetailHandler: Sendable {
         }
         reply.throttledSeconds = (status?.throttled ?? .zero).inSeconds
         reply.cpuPressure = status?.cpuPressure ?? -1
-        if let admission = record.admission { reply.admission = admission.wire }
+        if let admission = await replica.state.deadlineOwner(of: record).shownAdmission {
+            reply.admission = admission.wire
+        }
         if let migration = record.migration { reply.migration = migration.wire }
         reply.memoryLimitBytes = UInt64(max(0, record.memoryLimit?.rawValue ?? 0))
         reply.memoryPeakBytes = UInt64(max(0, status?.memoryPeak.rawValue ?? 0))

@@ -26,6 +26,26 @@ struct DeadlineGuard: Sendable {
         }
     }
 
+    /// Changes a job's objective if admission control agrees or `allowsInfeasible` is set, and returns the verdict.
+    func change(_ update: ObjectiveChange, of name: String, allowsInfeasible: Bool) async throws -> AdmissionSummary? {
+        try await controller.submissions.run {
+            var judged = update
+            judged.verdict = try await controller.estimator.verdict(after: update)
+            let outcome = "'\(name)' was not updated"
+            if let verdict = judged.verdict, verdict.verdict == .infeasible, !allowsInfeasible {
+                throw Refusal(
+                    .conflict,
+                    "\(outcome). \(verdict.reason) Allow more time, or add --allow-infeasible to go without a guarantee.",
+                    reason: .infeasible(Reason(.deadlineTooEarly))
+                )
+            }
+            let command = Command.steer(.changeObjective(judged))
+            try await controller.estimator.requireDeadlinesKept(by: [command], outcome: outcome, remedy: "Ask for less")
+            _ = try await replica.commit(command)
+            return judged.verdict
+        }
+    }
+
     /// Withdraws the guarantees of resumed or restarted jobs, so that they take no capacity from admitted deadlines.
     func withdrawGuarantees(of resumedJobs: [JobID]) async {
         // A refusal is expected if the job has ended, or if older agents do not know the command.

@@ -12,6 +12,8 @@ struct JobFileContents {
     var jobs: [JobSpecification]
     /// The workflow's schedule.
     var schedule: JobSpecification.Schedule?
+    /// The deadline of the whole workflow.
+    var deadline: Workflow.Deadline?
 
     /// The only job, unless it has a workflow, an array, a schedule, dependencies or a delayed start.
     var single: JobSpecification? { workflow == nil ? jobs.first { !$0.hasFlow } : nil }
@@ -33,7 +35,12 @@ struct DocumentReader: Sendable {
         let folder = baseFolder.hasPrefix("/") ? baseFolder : "/"
         let now = WallClock.now()
         if let workflow = try Workflow(document, folder: folder, now: now) {
-            return JobFileContents(workflow: workflow.name, jobs: workflow.jobs, schedule: workflow.schedule)
+            return JobFileContents(
+                workflow: workflow.name,
+                jobs: workflow.jobs,
+                schedule: workflow.schedule,
+                deadline: workflow.deadline
+            )
         }
         return JobFileContents(jobs: [try JobSpecificationParser.parse(document, folder: folder, now: now)])
     }

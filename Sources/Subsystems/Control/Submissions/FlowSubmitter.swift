@@ -1,6 +1,7 @@
 import CoreMetrics
 import ClusterState
 import ControlMessages
+import JobFile
 import JobModel
 import Jobs
 import Replication
@@ -23,6 +24,11 @@ struct FlowSubmitter: Sendable {
         if hasScheduleOrDependencies, let formatUpgrade = await replica.state.versionRaise(for: .extendedDependencies) {
             _ = try await replica.commit(formatUpgrade)
         }
+        if all.contains(where: { $0.specification.objective != nil }),
+            let formatUpgrade = await replica.state.versionRaise(for: .sharedDeadlines)
+        {
+            _ = try await replica.commit(formatUpgrade)
+        }
         let acceptance = try await replica.commit(.flow(.submitTogether(first: all[0], others: Array(all.dropFirst()))))
         if acceptance.submitted == all[0].id { metrics.jobsSubmitted.increment(by: all.count) }
         if let id = acceptance.submitted { return try await replica.job(id) }
@@ -42,9 +48,12 @@ struct FlowSubmitter: Sendable {
     }
 
     /// A new workflow, followed by its jobs.
-    func workflow(_ name: String, of jobs: [Submission], steps: [WorkflowStep]) -> [Submission] {
+    func workflow(_ name: String, of jobs: [Submission], steps: [WorkflowStep], due: Workflow.Deadline?) -> [Submission]
+    {
         // The workflow's own record never runs, but a specification requires an image.
-        let specification = JobSpecification(name: name, kind: .batch, image: jobs[0].specification.image)
+        var specification = JobSpecification(name: name, kind: .batch, image: jobs[0].specification.image)
+        specification.objective = due.map { .deadline(frame: $0.frame) }
+        specification.dailyDeadline = due?.timeOfDay
         var parent = submission(of: specification, by: jobs[0].submitter)
         parent.time = jobs[0].time - .nanoseconds(1)
         parent.flow?.steps = steps
@@ -60,9 +69,10 @@ struct FlowSubmitter: Sendable {
     func workflow(
         _ name: String,
         of jobs: [Submission],
-        on schedule: JobSpecification.Schedule
+        on schedule: JobSpecification.Schedule,
+        due: Workflow.Deadline?
     ) async throws -> [Submission] {
-        var all = workflow(name, of: jobs, steps: [])
+        var all = workflow(name, of: jobs, steps: [], due: due)
         let sizeMessage = all[0].admission?.reason ?? ""
         all[0].specification.schedule = schedule
         all[0].flow?.steps = nil
@@ -144,10 +154,36 @@ struct FlowSubmitter: Sendable {
             }
             sentences.append(plan.reason)
         }
-        if job.objective != nil { sentences.append("Its deadline is a target, not a guarantee.") }
+        if job.objective != nil, await !replica.state.mayUse(.sharedDeadlines) {
+            sentences.append("Its deadline is a target, not a guarantee.")
+        } else if job.objective != nil, job.array == nil || job.schedule != nil {
+            sentences.append(Self.laterAdmission(of: job))
+        }
         if !sentences.isEmpty {
             result.admission = AdmissionSummary(verdict: .bestEffort, reason: sentences.joined(separator: " "))
         }
+        return result
+    }
+
+    /// The message for a deadline that the leader judges later.
+    static func laterAdmission(of job: JobSpecification) -> String {
+        job.schedule == nil
+            ? "Its deadline is checked once it is ready to run and its work is known."
+            : "The deadline of each run is checked when the run begins."
+    }
+
+    /// Adds the verdict on the deadline of a whole array or workflow, unless it was admitted with new machines.
+    func judged(_ submissions: [Submission]) async -> [Submission] {
+        guard submissions[0].admission?.verdict.isAdmitted != true,
+            var verdict = await controller.estimator.sharedVerdict(on: submissions)
+        else { return submissions }
+        if verdict.verdict == .infeasible, await !replica.state.machines.classes.isEmpty {
+            verdict.verdict = .bestEffort
+            verdict.reason += " It is checked again as autoscaling adds machines."
+        }
+        var result = submissions
+        result[0].flow?.sharedVerdict = verdict
+        result[0].admission?.reason += " " + verdict.reason
         return result
     }
 

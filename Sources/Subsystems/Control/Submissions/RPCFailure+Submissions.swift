@@ -34,7 +34,7 @@ extension RPCFailure {
 
 extension Reason {
     /// An `infeasible` reason that keeps the details of `cause`, and stores its code in `names["cause"]`.
-    fileprivate static func infeasible(_ cause: Reason?) -> Reason {
+    static func infeasible(_ cause: Reason?) -> Reason {
         var reason = cause ?? Reason(.infeasible)
         reason.code = .infeasible
         reason.names["cause"] = cause?.code.rawValue

@@ -1,6 +1,7 @@
 import Certificates
 import ClusterState
 import ControlMessages
+import JobFile
 import JobModel
 import Methods
 import Replication
@@ -212,7 +213,9 @@ struct RestartHandler: Sendable {
                 "'\(name)' has no \(what) job to restart now; name an array that still runs to restart its tasks"
             )
         }
-        guard !record.state.isFinal else { return submitter.workflow(name, of: submissions, steps: steps) }
+        guard !record.state.isFinal else {
+            return submitter.workflow(name, of: submissions, steps: steps, due: .init(of: record.specification))
+        }
         for position in submissions.indices { submissions[position].flow?.parent = record.id }
         return submissions
     }
@@ -226,7 +229,12 @@ struct RestartHandler: Sendable {
         for id in record.flow?.templates ?? [] {
             submissions.append(try await resubmission(replica.resolve(id.rawValue), after: submissions, restart))
         }
-        return try await submitter.workflow(record.specification.name, of: submissions, on: schedule)
+        return try await submitter.workflow(
+            record.specification.name,
+            of: submissions,
+            on: schedule,
+            due: .init(of: record.specification)
+        )
     }
 
     private func resubmission(

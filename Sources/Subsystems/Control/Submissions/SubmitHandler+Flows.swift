@@ -1,6 +1,7 @@
 import TLS
 import ClusterState
 import ControlMessages
+import JobFile
 import JobModel
 import Jobs
 import Placement
@@ -36,23 +37,23 @@ extension SubmitHandler {
             }
             if work.workflow == nil { try await secrets.requireSameValues(work.jobs[0], as: record.id) }
         } else {
-            // An array's deadline may be admitted, so it is serialized with the other admissions.
+            // The deadline of an array or workflow may be admitted, so it is serialized with the other admissions.
             (record, dryRun) =
-                work.jobs[0].array == nil || work.jobs[0].objective == nil
+                work.deadline == nil && (work.jobs[0].array == nil || work.jobs[0].objective == nil)
                 ? try await submit(new: work, request, call)
                 : try await controller.submissions.run { try await submit(new: work, request, call) }
         }
         guard let record else { throw Refusal(.conflict, "Not accepted.") }
         // Report the admission result of the array's deadline, since the array's own message only counts its tasks.
         let deadlineMessage =
-            record.tasks != nil && record.specification.objective != nil ? record.admission?.reason : nil
+            record.sharedDeadline != nil ? record.admission?.reason : nil
         let warning = await sizeWarning(work)
         return .with {
             $0.sizeWarning = warning
             $0.id = record.id.rawValue
             $0.name = record.specification.name
             $0.number = UInt64(record.number ?? 0)
-            if let admission = record.admission { $0.admission = admission.wire }
+            if let admission = record.shownAdmission { $0.admission = admission.wire }
             if let estimate = dryRun?.estimate { $0.estimate = estimate.wire }
             if let reason = record.waitReason ?? dryRun?.reason?.reason { $0.waitReason = reason.wire }
             let wait = dryRun?.reason.map { " \($0.message)" } ?? ""
@@ -72,6 +73,9 @@ extension SubmitHandler {
         {
             throw RPCFailure.infeasible(nil, cause: Reason(cause, node: node.node), message)
         }
+        if !request.allowInfeasible, let verdict = newJobs[0].flow?.sharedVerdict, verdict.verdict == .infeasible {
+            throw RPCFailure.infeasible(nil, cause: Reason(.deadlineTooEarly), verdict.reason)
+        }
         newJobs[0].idempotencyKey = request.idempotencyKey.isEmpty ? nil : request.idempotencyKey
         newJobs[0].token = try await checks.token(hash: request.tokenHash, call)
         let dryRun = await forecaster.dryRun(ofArray: newJobs[0])
@@ -84,7 +88,8 @@ extension SubmitHandler {
         let maySubmit = (try? call.require(.submit)) != nil
         let newJobs = try await submissions(of: work, maySubmit ? .submission : .preview, call)
         let remark = try await checks.dryRun(newJobs, mayBeSubmitted: maySubmit)
-        var admission = newJobs[0].admission
+        var admission = newJobs[0].flow?.sharedVerdict ?? newJobs[0].admission
+        admission?.reason = newJobs[0].admission?.reason ?? ""
         let dryRun = await forecaster.dryRun(ofArray: newJobs[0], isThorough: true)
         if newJobs[0].specification.objective == nil, let wait = dryRun?.reason {
             admission?.reason += " \(wait.message)"
@@ -120,13 +125,12 @@ extension SubmitHandler {
             submission.account = admitted.account
             newJobs.append(try await submitter.resolved(submission, after: newJobs, mayGuarantee: work.workflow == nil))
         }
-        guard let name = work.workflow else { return newJobs }
-        if let schedule = work.schedule { return try await submitter.workflow(name, of: newJobs, on: schedule) }
-        return submitter.workflow(
-            name,
-            of: newJobs,
-            steps: newJobs.map { WorkflowStep(job: $0.id, name: $0.specification.name) }
-        )
+        guard let name = work.workflow else { return await submitter.judged(newJobs) }
+        if let schedule = work.schedule {
+            return try await submitter.workflow(name, of: newJobs, on: schedule, due: work.deadline)
+        }
+        let steps = newJobs.map { WorkflowStep(job: $0.id, name: $0.specification.name) }
+        return await submitter.judged(submitter.workflow(name, of: newJobs, steps: steps, due: work.deadline))
     }
 
     /// The reason that one of the submissions can never start, if that is already known.

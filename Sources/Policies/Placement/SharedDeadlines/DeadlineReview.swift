@@ -1,0 +1,72 @@
+package import ClusterState
+package import JobModel
+
+/// The leader's admission of deadlines after their submission.
+///
+/// It judges a scheduled run or a dependent job once, when that becomes ready. It judges arrays and workflows again
+/// and again, because their estimates and the nodes change. A new leader starts with an empty value.
+package struct DeadlineReview: Sendable {
+    /// The interval between simulations of the same array or workflow.
+    private static let interval = Duration.seconds(5)
+    /// The most single jobs, and the most arrays and workflows without a guarantee, that one pass looks at.
+    private static let batchLimit = 16
+
+    private var scheduler = Scheduler()
+    private var nextReviewOfAdmitted = Timestamp.epoch
+    private var nextAttempts: [JobID: Timestamp] = [:]
+
+    package init() {}
+
+    /// The verdicts that are new or have changed.
+    package mutating func commands(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Command] {
+        guard state.has(.sharedDeadlines) else { return [] }
+        var current = state
+        var commands: [Command] = []
+        func record(_ verdict: AdmissionSummary, on job: JobRecord) {
+            guard Self.differs(verdict, from: job.sharedVerdict, now: now) else { return }
+            let command = Command.steer(.recordVerdict(job: job.id, verdict: verdict, time: now))
+            if current.apply(command).refusal == nil { commands.append(command) }
+        }
+        if now >= nextReviewOfAdmitted {
+            nextReviewOfAdmitted = now + Self.interval
+            // A suspect node recovers or is declared lost within seconds, so it ends no guarantee.
+            for (owner, verdict) in SharedAdmission(state: state, suspects: [], now: now).reviews() {
+                record(verdict, on: owner)
+            }
+        }
+        if state.count(of: .undecidedDeadlines) == 0 { scheduler = Scheduler() }
+        for job in state.jobs(in: .undecidedDeadlines).prefix(Self.batchLimit) {
+            scheduler.sync(to: current, suspects: suspects, now: now)
+            let verdict = scheduler.verdict(on: job) { .steer(.recordVerdict(job: job.id, verdict: $0, time: now)) }
+            record(verdict, on: job)
+        }
+        for owner in dueOwners(in: state, now: now) {
+            let isSimulated = (try? SharedWork(of: owner, in: current, now: now)) != nil
+            nextAttempts[owner.id] = isSimulated ? now + Self.interval : now
+            let verdict = SharedAdmission(state: current, suspects: suspects, now: now).verdict(on: owner)
+            record(verdict, on: owner)
+            if isSimulated { break }
+        }
+        return commands
+    }
+
+    /// The arrays and workflows without a guarantee that have waited longest for another attempt.
+    private mutating func dueOwners(in state: ClusterState, now: Timestamp) -> [JobRecord] {
+        var attempts: [JobID: Timestamp] = [:]
+        state.visit(.sharedDeadlines) { owner in
+            let isAdmitted = owner.hasAdmittedDeadline || owner.sharedVerdict?.verdict.isAdmitted == true
+            if !isAdmitted, owner.sharedDeadline ?? now > now { attempts[owner.id] = nextAttempts[owner.id] ?? .epoch }
+            return true
+        }
+        nextAttempts = attempts
+        let due = attempts.filter { $0.value <= now }.sorted { ($0.value, $0.key) < ($1.value, $1.key) }
+        return due.prefix(Self.batchLimit).compactMap { state.job($0.key) }
+    }
+
+    /// Whether a verdict is worth a log entry.
+    private static func differs(_ new: AdmissionSummary, from old: AdmissionSummary?, now: Timestamp) -> Bool {
+        guard let old, old.verdict == new.verdict else { return true }
+        guard let oldEnd = old.predictedEnd, let newEnd = new.predictedEnd else { return old.reason != new.reason }
+        return abs((newEnd - oldEnd).inSeconds) > max(2, 0.1 * (newEnd - now).inSeconds)
+    }
+}

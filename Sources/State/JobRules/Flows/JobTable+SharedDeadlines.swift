@@ -1,0 +1,153 @@
+package import JobModel
+import StateCore
+
+// A shared deadline is that of a whole array or workflow, its *owner*. The tasks and steps are ordinary jobs with that
+// deadline. While it is admitted, the scheduler guarantees as many of them their vCPUs as the whole needs.
+
+extension JobRecord {
+    /// The deadline of a whole array or workflow; nil for other jobs, and for an array under its workflow's deadline.
+    package var sharedDeadline: Timestamp? {
+        guard specification.objective != nil, let flow, flow.hasWorkflowDeadline == nil else { return nil }
+        return flow.tasks != nil || flow.steps != nil ? objectiveDeadline : nil
+    }
+
+    /// The latest verdict on ``sharedDeadline``.
+    package var sharedVerdict: AdmissionSummary? { flow?.sharedVerdict }
+
+    /// Whether any deadline of this job belongs to its array or workflow, and is admitted there.
+    package var sharesDeadline: Bool { flow?.hasWorkflowDeadline == true || !role.hasOwnAdmission }
+
+    /// Whether this task or step has its vCPUs guaranteed for a shared deadline.
+    package var isGuaranteed: Bool { flow?.isGuaranteed == true }
+
+    /// The record as it would be with guaranteed vCPUs.
+    package var asGuaranteed: JobRecord {
+        var copy = self
+        copy.flow?.isGuaranteed = true
+        return copy
+    }
+
+    /// The indexes in which the leader finds the deadlines that it reviews.
+    var deadlineGroups: [JobGroup] {
+        guard specification.objective != nil, flow != nil else { return [] }
+        if sharedDeadline != nil {
+            return sharedVerdict?.verdict.isAdmitted == true
+                ? [.sharedDeadlines, .admittedSharedDeadlines] : [.sharedDeadlines]
+        }
+        let isUndecided = admission?.verdict == .bestEffort && admission?.deadline == nil
+        let isReady = !isGated && !isOnHold && !specification.awaitsEstimate
+        return isUndecided && isReady && !sharesDeadline && !role.returnsResult ? [.undecidedDeadlines] : []
+    }
+
+    /// Gives a step, or the template of one, the deadline of its workflow if that has one.
+    mutating func takeDeadline(ofWorkflow workflow: JobRecord) {
+        guard let frame = workflow.specification.objective?.frame else { return }
+        specification.setDeadline(
+            frame: role.isTemplate ? frame : max(.seconds(1), workflow.submitted + frame - submitted)
+        )
+        flow?.hasWorkflowDeadline = true
+    }
+
+    /// Adds a completed task to its array's ``Flow/taskRunTime``.
+    mutating func recordRunTime(ofTask task: JobRecord) {
+        guard task.isGuaranteed || flow?.taskRunTime != nil, let ended = task.ended else { return }
+        // The average starts at zero, so that one slow task does not end a guarantee.
+        let average = flow?.taskRunTime ?? .zero
+        let runTime = task.runTime(at: ended)
+        // A task that started without a guarantee may have been slow for lack of CPU.
+        guard task.isGuaranteed && task.flow?.startedUnguaranteed == nil || runTime < average else { return }
+        flow?.taskRunTime = .milliseconds(Int64(saturating: 800 * average.inSeconds + 200 * runTime.inSeconds))
+    }
+}
+
+extension JobTable {
+    /// The array or workflow whose deadline a job shares, or else the job itself.
+    package func deadlineOwner(of job: JobRecord) -> JobRecord {
+        guard job.sharesDeadline, let parent = job.parent.flatMap({ records[$0] }) else { return job }
+        return deadlineOwner(of: parent)
+    }
+
+    /// Stores a verdict, unless the deadline has changed since it was judged.
+    mutating func recordVerdict(
+        _ verdict: AdmissionSummary,
+        on id: JobID,
+        at time: Timestamp,
+        in cluster: JobContext
+    ) throws(Refusal) -> Acceptance {
+        guard let job = records[id], !job.state.isFinal, !job.sharesDeadline,
+            let deadline = job.sharedDeadline ?? job.deadline, deadline == verdict.deadline, !job.hasAdmittedDeadline
+        else { throw Refusal(.stale, "The deadline of job \(id) does not await this verdict.") }
+        var acceptance = Acceptance()
+        store(verdict, on: job, at: time, in: cluster, into: &acceptance)
+        acceptance.changed = Set(acceptance.changed).sorted()
+        return acceptance
+    }
+
+    /// Stores a verdict; a new prediction alone adds nothing to the job's history.
+    mutating func store(
+        _ verdict: AdmissionSummary,
+        on job: JobRecord,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        var change = JobChange(job, at: time, in: cluster)
+        if job.role.isRunnable {
+            change.record.admission = verdict
+        } else {
+            change.record.flow?.sharedVerdict = verdict
+        }
+        if job.sharedVerdict?.verdict != verdict.verdict || verdict.verdict == .bestEffort {
+            change.emit(.verdict(verdict, wasAdmitted: job.sharedVerdict?.verdict.isAdmitted == true))
+        }
+        store(change, into: &acceptance)
+        if !verdict.verdict.isAdmitted { endGuarantees(under: job.id, at: time, in: cluster, into: &acceptance) }
+    }
+
+    /// Ends the guarantees of the tasks and steps that share a job's deadline.
+    mutating func endGuarantees(
+        under id: JobID,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        for child in Array(jobs(in: .children(of: id))) where child.sharesDeadline {
+            var change = JobChange(child, at: time, in: cluster)
+            change.record.flow?.isGuaranteed = nil
+            store(change, into: &acceptance)
+            endGuarantees(under: child.id, at: time, in: cluster, into: &acceptance)
+        }
+    }
+
+    /// Begins and ends guarantees, and skips the jobs that have ended or whose deadline is not admitted any more.
+    mutating func setGuarantees(
+        granted: [JobID],
+        revoked: [JobID],
+        at time: Timestamp,
+        in cluster: JobContext
+    ) -> Acceptance {
+        var acceptance = Acceptance()
+        for (position, id) in (granted + revoked).enumerated() {
+            guard let job = records[id], !job.state.isFinal, job.role.isRunnable,
+                deadlineOwner(of: job).sharedVerdict?.verdict.isAdmitted == true
+            else { continue }
+            var change = JobChange(job, at: time, in: cluster)
+            change.record.flow?.isGuaranteed = position < granted.count ? true : nil
+            // A moment without the guarantee does not distort the task's run time.
+            if job.runTime(at: time) > .seconds(1) { change.record.flow?.startedUnguaranteed = true }
+            store(change, into: &acceptance)
+        }
+        acceptance.changed = Set(acceptance.changed).sorted()
+        return acceptance
+    }
+}
+
+extension JobEvent {
+    fileprivate static func verdict(_ verdict: AdmissionSummary, wasAdmitted: Bool) -> Self {
+        switch verdict.verdict {
+        case .feasible, .feasibleAfterScaling: .reported(.admitted, verdict.reason)
+        case .infeasible: .reported(.deadlineAtRisk, verdict.reason)
+        case .bestEffort: .reported(wasAdmitted ? .warned : .queued, verdict.reason)
+        }
+    }
+}

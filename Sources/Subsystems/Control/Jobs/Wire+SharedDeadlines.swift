@@ -1,0 +1,25 @@
+import ClusterState
+import ControlMessages
+import JobModel
+
+extension JobRecord {
+    /// The verdict that users see, which for an array or workflow is that on the whole.
+    var shownAdmission: AdmissionSummary? { hasAdmittedDeadline ? admission : sharedVerdict ?? admission }
+
+    /// Adds the deadline of an array or workflow, and whether it is expected to hold.
+    func addSharedDeadline(to summary: inout WireJobSummary, now: Timestamp) {
+        guard let deadline = sharedDeadline else { return }
+        summary.deadlineUnixSeconds = deadline.seconds
+        if let end = ended ?? shownAdmission?.predictedEnd.map({ max($0, now) }) {
+            summary.predictedEndUnixSeconds = end.seconds
+            summary.slackSeconds = (deadline - end).inSeconds
+        }
+        if ended ?? now > deadline || state == .failed {
+            summary.condition = "missed"
+        } else if state.isFinal {
+            summary.condition = state == .completed ? "met" : ""
+        } else if let verdict = shownAdmission?.verdict, verdict != .bestEffort {
+            summary.condition = verdict.isAdmitted ? "ontime" : "atrisk"
+        }
+    }
+}
