@@ -26,7 +26,7 @@ extension ClusterState {
     mutating func chargeMirroredJob(after command: Command, _ acceptance: Acceptance) {
         guard !acceptance.usage.isEmpty else { return }
         switch command {
-        case .job(.exited(let id, _, _, _, let time, _)), .flow(.mirror(let id, _, _, let time)):
+        case .job(.exited(let id, _, _, _, let time, _, _)), .flow(.mirror(let id, _, _, let time)):
             guard let job = job(id), job.specification.isMirrored, let settings = job.node.flatMap(budgetedClass)
             else { return }
             let hours = acceptance.usage.reduce(0) { $0 + $1.amounts.cpuHours }

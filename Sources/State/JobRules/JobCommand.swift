@@ -36,14 +36,15 @@ package enum JobCommand: SubsystemCommand {
     /// The container has ended.
     ///
     /// `consumed` is the last reading of its CPU time, if there is one. `vcpus` is the mean of the vCPUs that it could
-    /// use; if that was not measured, its mean usage is taken.
+    /// use; if that was not measured, its mean usage is taken. `peak` is ignored before state format 11.
     case exited(
         job: JobID,
         incarnation: Incarnation,
         exit: ContainerExit,
         consumed: Duration?,
         time: Timestamp,
-        vcpus: VCPUCount? = nil
+        vcpus: VCPUCount? = nil,
+        peak: PeakUsage? = nil
     )
     /// The node cannot start or restore the job through a fault of its own, so the job is placed again.
     ///
@@ -77,9 +78,8 @@ package enum JobCommand: SubsystemCommand {
 
     package var requiredVersion: Int {
         switch self {
-        case .exited(_, _, .shutdown, _, _, _), .exited(_, _, .outOfDisk, _, _, _), .exited(_, _, .volumeFull, _, _, _):
-            10
-        case .exited(_, _, .outOfGPUMemory, _, _, _): 10
+        case .exited(_, _, .shutdown, _, _, _, _), .exited(_, _, .outOfDisk, _, _, _, _): 10
+        case .exited(_, _, .volumeFull, _, _, _, _), .exited(_, _, .outOfGPUMemory, _, _, _, _): 10
         case .submit(let submission): max(submission.requiredVersion, submission.account == nil ? 0 : 8)
         case .requestCancel(_, nil, _, _): 9
         case .requestResize(let resize) where resize.memory == .zero: 7
@@ -142,9 +142,9 @@ extension JobTable {
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.started(incarnation) }
         case .adopted(let job, let incarnation, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.adopted(incarnation) }
-        case .exited(let job, let incarnation, let exit, let consumed, let time, let vcpus):
+        case .exited(let job, let incarnation, let exit, let consumed, let time, let vcpus, let peak):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
-                try change.exited(incarnation, exit: exit, consumed: consumed, vcpus: vcpus)
+                try change.exited(incarnation, exit: exit, consumed: consumed, vcpus: vcpus, peak: peak)
             }
         case .startDeclined(let job, let incarnation, let reason, let code, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
@@ -251,11 +251,23 @@ package struct LedgerReading: Sendable, Codable, Equatable {
     package var job: JobID
     package var incarnation: Incarnation
     package var consumed: Duration
+    /// The job's progress if it has changed; ignored before state format 11.
+    package var progress: ReportedProgress?
+    /// The container's peaks if they have risen; ignored before state format 11.
+    package var peak: PeakUsage?
 
-    package init(job: JobID, incarnation: Incarnation, consumed: Duration) {
+    package init(
+        job: JobID,
+        incarnation: Incarnation,
+        consumed: Duration,
+        progress: ReportedProgress? = nil,
+        peak: PeakUsage? = nil
+    ) {
         self.job = job
         self.incarnation = incarnation
         self.consumed = consumed
+        self.progress = progress
+        self.peak = peak
     }
 }
 

@@ -43,14 +43,15 @@ extension JobRecord {
     package var arrayNumber: Int? { flow?.variables?.first { $0.name == Self.arrayVariable }.flatMap { Int($0.value) } }
 
     /// The path of the file to which the program writes its output, with the job and array numbers filled in.
-    package var logFile: String? {
+    package var logFile: String? { specification.container.logFile.map(fillingNumbers(in:)) }
+
+    /// Replaces the placeholders for the task's index and for the job and array numbers in a path.
+    package func fillingNumbers(in path: String) -> String {
         let index = flow?.variables?.last { $0.name == Self.indexVariable }.flatMap { Int($0.value) } ?? index
         let (jobNumber, array) = tasks == nil ? (number, arrayNumber) : (nil, number)
-        return specification.logFile(ofTask: index)?.replacing(
-            "$GODWIT_JOB_NUMBER",
-            with: jobNumber?.description ?? "*"
-        )
-        .replacing("$" + Self.arrayVariable, with: array?.description ?? "*")
+        return path.replacing("$" + Self.indexVariable, with: index?.description ?? "*")
+            .replacing("$GODWIT_JOB_NUMBER", with: jobNumber?.description ?? "*")
+            .replacing("$" + Self.arrayVariable, with: array?.description ?? "*")
     }
 
     private static let arrayVariable = "GODWIT_ARRAY_NUMBER"

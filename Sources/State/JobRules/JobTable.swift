@@ -282,6 +282,7 @@ extension JobTable {
             else { continue }
             var change = JobChange(record, at: time, in: cluster)
             change.record.ledger.record(reading.consumed)
+            if cluster.has(.jobMeasurements) { change.record.addMeasurements(of: reading) }
             change.checkObjective()
             store(change, into: &acceptance)
         }

@@ -256,6 +256,8 @@ extension JobRecord {
         child.number = nil
         child.outputWarning = nil
         child.fileWarnings = nil
+        child.peakUsage = nil
+        child.reportedProgress = nil
         child.specification.name += "[\(index)]"
         child.specification.schedule = nil
         child.specification.after = nil

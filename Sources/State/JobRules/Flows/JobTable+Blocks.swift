@@ -95,7 +95,7 @@ extension JobTable {
                 account(for: &change, after: task, into: &acceptance)
                 let running = change.record
                 change = JobChange(running, at: min(end.time, time), in: cluster)
-                try? change.exited(run.incarnation, exit: end.exit, consumed: end.consumed, vcpus: nil)
+                try? change.exited(run.incarnation, exit: end.exit, consumed: end.consumed, vcpus: nil, peak: end.peak)
                 account(for: &change, after: running, into: &acceptance)
                 records[run.job] = change.record
                 acceptance.changed.append(run.job)

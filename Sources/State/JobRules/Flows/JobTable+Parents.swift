@@ -201,6 +201,7 @@ extension JobRecord {
             flow?.service?.update?.progressed = max(progressed, ready)
         }
         inheritWarnings(of: child)
+        if child.state.isFinal, child.role.isSummarizedByParent { addPeak(child.peakUsage) }
         if child.state.isFinal, let warning = child.outputWarning {
             outputWarning = child.role.isRunnable ? "\(child.specification.name): \(warning)" : warning
         }

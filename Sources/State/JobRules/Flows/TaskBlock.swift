@@ -28,11 +28,14 @@ package struct TaskRun: Sendable, Codable, Equatable {
         var time: Timestamp
         /// CPU time.
         var consumed: Duration?
+        /// Ignored before state format 11.
+        var peak: PeakUsage?
 
-        package init(_ exit: ContainerExit, at time: Timestamp, consumed: Duration?) {
+        package init(_ exit: ContainerExit, at time: Timestamp, consumed: Duration?, peak: PeakUsage? = nil) {
             self.exit = exit
             self.time = time
             self.consumed = consumed
+            self.peak = peak
         }
     }
 

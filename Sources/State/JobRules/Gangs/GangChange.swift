@@ -97,6 +97,7 @@ struct GangChange {
         gang.record.flow?.memberNodes = Set(records.compactMap { $0.assignedNode ?? $0.node }).sorted()
         gang.record.lost = records.reduce(.zero) { $0 + $1.lost }
         gang.record.collectWarnings(of: records)
+        gang.record.collectMeasurements(of: records)
         let running = records.filter(\.state.mayHaveContainer)
         gang.record.allocation = running.reduce(.zero) { $0 + $1.allocation }
         let isFrozen = !running.isEmpty && running.allSatisfy { $0.frozen != nil }

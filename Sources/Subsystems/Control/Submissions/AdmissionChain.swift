@@ -84,9 +84,9 @@ package struct AdmissionChain: Sendable {
         let owner = entry.owner ?? call.user
         var job = specification
         var account = UnixUser?.none
-        // A new cluster keeps an old state format so that 0.4.0 agents can join. Raise it now, because they must not
-        // join a cluster that has private jobs.
-        if await replica.visibility.isRestricted, let formatUpgrade = await replica.state.versionRaise(for: .privacy) {
+        // A new cluster keeps an old state format so that older agents can join. Raise it now, because that format
+        // neither keeps jobs private nor records what they use.
+        if let formatUpgrade = await replica.state.versionRaise(for: .jobMeasurements) {
             _ = try await replica.commit(formatUpgrade)
         }
         for check in entry.checks {
