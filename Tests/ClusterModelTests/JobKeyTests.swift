@@ -227,6 +227,14 @@ struct JobKeyTests {
         #expect(parse(["service": "a", "image": "/i", "progress": ["pattern": "tqdm"]]) == nil)
     }
 
+    @Test func anyJobMayDeclareItsRunTime() throws {
+        let objective: Sketch = ["runTime": "1m", "deadline": "1h"]
+        let job = try #require(parse(["name": "a", "image": "/i", "resources": ["cpus": 2], "objective": objective]))
+        #expect(job.declaredRunTime == .seconds(60))
+        #expect(job.objective == .cpuTime(amount: .seconds(120), frame: .seconds(3600)))
+        #expect(job.resources.gpuRequest == nil)
+    }
+
     @Test func anOrderDropsNoKey() {
         let names = JobKey.topLevelNames(startingWith: "weight name")
         #expect(names.starts(with: ["weight", "name", "kind"]))

@@ -7,10 +7,8 @@ extension JobSpecificationParser {
 
     mutating func objective(in root: DocumentMapping) {
         guard let node = root["objective"], let mapping = reader.mapping(node, path: "objective") else { return }
-        let isGPUJob = job.resources.gpus > 0 && job.service == nil
-        let hasRunTime = job.gang != nil || isGPUJob && mapping["runTime"] != nil
-        if !hasRunTime { refuse(mapping, keys: ["runTime"], "belongs to a job with `nodes` or GPUs") }
         guard job.service == nil else {
+            refuse(mapping, keys: ["runTime"], "belongs to a job; a service runs until it is removed")
             let target = scalingTarget(mapping)
             job.service?.target = target
             return
@@ -21,7 +19,7 @@ extension JobSpecificationParser {
             job.objective = frame.map { .deadline(frame: $0) }
             return
         }
-        guard !hasRunTime else { return runTimeObjective(mapping) }
+        guard job.gang == nil, mapping["runTime"] == nil else { return runTimeObjective(mapping) }
         job.objective = objective(node, mapping)
     }
 

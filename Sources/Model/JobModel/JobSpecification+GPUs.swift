@@ -6,7 +6,7 @@ package struct GPUOptions: Sendable, Codable, Equatable {
     package var isShared = false
     /// Whether checkpoints include the state of the devices.
     package var checkpoints = false
-    /// How long a job with a deadline holds the devices.
+    /// The `objective.runTime` of a job on one node; older agents read it here, also for a job without GPUs.
     package var runTime: Duration?
 
     package init() {}
@@ -45,7 +45,7 @@ extension JobSpecification.Resources {
 }
 
 extension JobSpecification {
-    /// The run time in `objective.runTime`, which admission uses to check the deadline of a gang or GPU job.
+    /// The run time in `objective.runTime`, which admission uses to check the deadline.
     package var declaredRunTime: Duration? { gang?.runTime ?? resources.gpuOptions.runTime ?? estimatedGangRunTime }
 
     /// Whether the job waits until all its vCPUs are free and then keeps them.

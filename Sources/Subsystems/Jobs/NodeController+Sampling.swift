@@ -104,21 +104,26 @@ extension NodeController {
         view.cpuLimit = record.cpuLimit
         view.pinnedAllocation = record.fixedAllocation
         let isFixed = !record.role.hasOwnLifecycle || record.specification.resources.gpuOptions.runTime != nil
-        // CPU time does not show the progress of these jobs.
-        if isFixed {
-            view.isMember = record.pinnedAllocation == nil
+        if isFixed { view.isMember = record.pinnedAllocation == nil }
+        // The deadline belongs to the gang, and not to its members.
+        if !record.role.hasOwnLifecycle {
             view.objective = nil
+            view.unestimatedFrame = nil
         }
         if record.fixedAllocation != record.pinnedAllocation, !isFixed { view.isHeldForArray = true }
         view.guarantee = state.guarantee(of: record)
         view.isStarting = record.instance.map { $0.readySince == nil && $0.retirement == nil }
         view.isUnadmitted = record.admission.map {
-            record.specification.objective != nil && [.infeasible, .bestEffort].contains($0.verdict)
+            record.specification.plannedObjective != nil && [.infeasible, .bestEffort].contains($0.verdict)
         }
         view.started = record.firstStarted
         let runner = runners[record.id]
         view.width = runner?.width
         view.consumed = runner?.consumed(record) ?? record.ledger.total
+        if record.specification.objective != nil {
+            view.progress = runner?.progress(record)
+            view.runTime = record.runTime(at: now())
+        }
         view.completedIterations = record.completedIterations
         view.iterations = record.measuredIterations.map {
             MeasuredIteration(duration: $0.duration, vcpus: $0.vcpus, consumed: $0.consumed)
@@ -136,7 +141,8 @@ extension NodeController {
         view.isRunning =
             !status.isFrozen && !status.isPaused && status.leaseExpired == nil
             && (record.state == .running || record.state == .checkpointing)
-        view.recentUsage = status.usage
+        // The usage of a job that is frozen until it gets more memory says nothing about its speed.
+        view.recentUsage = record.memoryShortage == nil ? status.usage : nil
         view.cpuPressure = status.recent.last?.cpuPressure.map { $0.some.tenSeconds / 100 }
         view.allocation = status.allocation > .zero ? status.allocation : nil
         return view

@@ -44,6 +44,7 @@ enum Workload: CaseIterable {
     private static let deadlineKey = "deadline: <90s|1h!1s|3650d>"
     private static let objectives = [
         "", "", "objective: {cpuTime: <40s|85s|170s!1ms|900d|36500d>, \(deadlineKey)}<|\npolicy: paper>",
+        "objective: {runTime: <30s!1s|365d>, \(deadlineKey)}",
         "objective: {iterations: <3!1|1000000>, iterationTime: <5s!1ms|365d>, startOverhead: <0s!1d>, \(deadlineKey)}",
     ]
     private static let arrayKey = "array: {indices: '<1-4|1-12!0|1-100000>'<|, atOnce: 2!, atOnce: 1|, atOnce: 100000>}"

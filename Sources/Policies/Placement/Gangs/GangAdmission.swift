@@ -3,7 +3,7 @@ import ClusterState
 import Elasticity
 import Queueing
 
-/// Admission control for the deadlines of gangs (multi-node jobs) and of GPU jobs with a declared run time.
+/// Admission control for the deadlines of gangs (multi-node jobs) and of other jobs with a declared run time.
 ///
 /// It simulates the queue with the new job, assuming that jobs without a time limit never end. A deadline is admitted
 /// only if it is met with a safety margin, and no admitted job that is still waiting becomes late.
@@ -35,7 +35,8 @@ struct GangAdmission {
             projection.start < now.seconds + QueueEntry.unknownDuration / 4
         else {
             summary.reason =
-                job.gang == nil ? Self.unknownGPUWait : "It is not known when enough nodes will be free for it."
+                job.gang == nil && job.resources.gpus > 0
+                ? Self.unknownGPUWait : "It is not known when enough nodes will be free for it."
             return summary
         }
         let end = Timestamp(seconds: projection.end)

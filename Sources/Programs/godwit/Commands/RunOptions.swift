@@ -108,7 +108,7 @@ struct RunOptions: ParsableArguments {
     @Option(help: ArgumentHelp("The CPU time that the job needs by its deadline.", valueName: "duration"))
     var cpuTime: String?
 
-    @Option(help: ArgumentHelp("How long a job with a deadline holds its GPUs.", valueName: "duration"))
+    @Option(help: ArgumentHelp("How long a job with a deadline runs.", valueName: "duration"))
     var runTime: String?
 
     func validate() throws {

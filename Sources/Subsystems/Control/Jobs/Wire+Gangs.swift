@@ -26,9 +26,15 @@ extension JobRecord {
             return
         }
         if state != .completed { summary.progress = 1 - remainingTime / totalTime }
-        guard state.mayHaveContainer else { return }
-        summary.predictedEndUnixSeconds = (now + remainingTime).seconds
-        summary.slackSeconds = (deadline - (now + remainingTime)).inSeconds
+        // A node predicts the end of a single job itself.
+        guard state.mayHaveContainer, summary.predictedEndUnixSeconds == 0 || summary.condition.isEmpty else { return }
+        var estimator = WorkEstimator()
+        estimator.used.runTime = runTime(at: now)
+        if let reportedProgress { estimator.use(reportedProgress) }
+        let measuredTime = estimator.estimate?.runTime.map { $0.expected - estimator.used.runTime }
+        let end = now + (measuredTime ?? remainingTime)
+        summary.predictedEndUnixSeconds = end.seconds
+        summary.slackSeconds = (deadline - end).inSeconds
         if !["met", "missed"].contains(summary.condition) {
             summary.condition = summary.slackSeconds < 0 ? "atrisk" : "ontime"
         }
