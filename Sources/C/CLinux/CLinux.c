@@ -4,8 +4,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/capability.h>
 #include <linux/if_packet.h>
 #include <linux/if_tun.h>
+#include <linux/openat2.h>
 #include <linux/perf_event.h>
 #include <malloc.h>
 #include <net/if.h>
@@ -471,6 +473,17 @@ int godwit_set_file_rights(uid_t user, gid_t group, const gid_t *groups, size_t 
     if ((gid_t)setfsgid((gid_t)-1) == group && (uid_t)setfsuid((uid_t)-1) == user) return 0;
     errno = EPERM;
     return -1;
+}
+
+int godwit_clear_thread_capabilities(void) {
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct none[_LINUX_CAPABILITY_U32S_3] = {{0}};
+    return (int)syscall(SYS_capset, &header, none);
+}
+
+int godwit_find_in_root(int root, const char *path) {
+    struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
+    return (int)syscall(SYS_openat2, root, path, &how, sizeof how);
 }
 
 int godwit_close_gate(int descriptor) {

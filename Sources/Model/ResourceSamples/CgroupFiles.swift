@@ -50,6 +50,13 @@ package struct CgroupMemoryStatistics: Sendable, Equatable, Codable {
     package var inactiveFile = ByteCount.zero
     /// Shared memory, tmpfs included.
     package var shared = ByteCount.zero
+    /// The part of `file` that processes have mapped.
+    package var mappedFile = ByteCount.zero
+
+    /// The page cache that is neither shared memory nor mapped; too low if shared memory is mapped.
+    package var unmappedCache: ByteCount {
+        .bytes(max(0, max(0, file.rawValue - shared.rawValue) - mappedFile.rawValue))
+    }
 
     /// Parses `memory.stat`.
     ///
@@ -69,6 +76,8 @@ package struct CgroupMemoryStatistics: Sendable, Equatable, Codable {
                 inactiveFile = amount
             } else if text.equals(key, "shmem") || text.equals(key, "total_shmem") {
                 shared = amount
+            } else if text.equals(key, "file_mapped") || text.equals(key, "total_mapped_file") {
+                mappedFile = amount
             }
         }
     }

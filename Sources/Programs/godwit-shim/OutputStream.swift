@@ -14,6 +14,8 @@ struct OutputStream {
     /// The start of a line whose end has not come yet.
     private var pending: [UInt8] = []
     private var lastRead: Int64 = 0
+    /// Whether the current line has a carriage return, so that its parts are logged as they come.
+    private var isRedrawn = false
 
     init(name: String, descriptor: Int32) {
         self.name = name
@@ -47,6 +49,7 @@ struct OutputStream {
                 from = cut
             }
             if end < count {
+                isRedrawn = false
                 if pending.isEmpty {
                     batch.append(buffer[from..<end], isPartial: false)
                 } else {
@@ -56,8 +59,14 @@ struct OutputStream {
                 }
             } else {
                 pending += buffer[from..<end]
+                isRedrawn = isRedrawn || buffer[from..<end].contains(UInt8(ascii: "\r"))
             }
             start = end + 1
+        }
+        // A progress bar may not end its line for hours.
+        if isRedrawn {
+            batch.append(pending[...], isPartial: true)
+            pending.removeAll(keepingCapacity: true)
         }
         log.write(batch)
         return true
@@ -82,7 +91,8 @@ struct OutputStream {
     }
 
     mutating func endLine(in log: inout LogWriter, isPartial: Bool = false) {
-        if pending.isEmpty { return }
+        if pending.isEmpty, !isRedrawn { return }
+        isRedrawn = false
         // A partial line keeps the time at which it was read, because its continuation may already have been logged on
         // another node.
         var batch = LogBatch(stream: name, nanoseconds: isPartial ? lastRead : wallClockNanoseconds())

@@ -63,6 +63,7 @@ extension NodeController {
         let idle = max(0, settings.capacity.rawValue - used)
         for runner in runners.values where runner.container?.exit == nil {
             runner.container?.countAvailable(idle: idle)
+            runner.container?.measureParallelism(spare: max(0, idle - externalLoad.rawValue))
         }
     }
 

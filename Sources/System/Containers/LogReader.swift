@@ -130,6 +130,23 @@ package struct LogReader: Sendable {
         }
     }
 
+    /// Like ``next(_:)``, but skips all except the last chunk, so that its cost is bounded however much was written.
+    package func newest(_ position: inout LogPosition) -> [LogLine] {
+        var lines: [LogLine] = []
+        // The file before the last one has unread lines just after a rotation.
+        for number in fileNumbers().suffix(2) where number >= position.file {
+            let size = FileSystem.status("\(folder)/\(Self.fileName(number))")?.size.rawValue ?? 0
+            let unread = number == position.file ? position.offset : 0
+            let start = max(unread, size - Int64(Self.chunkBytes))
+            guard start < size, let chunk = read(at: LogPosition(file: number, offset: start)) else { continue }
+            // A line whose header was skipped does not parse, and is left out.
+            let parsed = Self.lines(in: chunk)
+            lines += parsed.lines
+            position = LogPosition(file: number, offset: start + Int64(parsed.consumed))
+        }
+        return lines
+    }
+
     private static func gap(at time: Timestamp) -> LogLine {
         let text =
             "\(time.rawValue) stderr F godwit: older lines are missing here: the log was rotated before they were read"

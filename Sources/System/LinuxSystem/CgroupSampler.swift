@@ -10,9 +10,10 @@ extension Cgroup {
 
 /// Samples the counters of one cgroup, at about 10 µs of CPU time per sample.
 ///
-/// Files stay open; a reading is a handful of pread(2) and no allocation.
+/// Files stay open; a reading is a handful of pread(2) and no allocation. A cgroup with much memory also has its
+/// `memory.stat` read, which costs more.
 package final class CgroupSampler: Sendable {
-    private let path: String
+    private let cgroup: Cgroup
     /// `cpuacct.usage` on v1; nil on v2, where the CPU time is in `cpu.stat`.
     private let usage: KernelFile?
     private let statistics: KernelFile?
@@ -34,9 +35,11 @@ package final class CgroupSampler: Sendable {
     private let last = Mutex<(sample: CgroupSample, repeats: Int)?>(nil)
     /// How often a sample may be reused; the kernel can reclaim memory even from an idle cgroup.
     private static let repeatLimit = 4
+    /// Below this usage, the file cache is too small to be worth reading `memory.stat`.
+    private static let cacheThreshold = ByteCount.mebibytes(16)
 
     fileprivate init(_ cgroup: Cgroup) throws {
-        path = cgroup.path
+        self.cgroup = cgroup
         guard cgroup.exists else { throw SystemError("sample cgroup", cgroup.path, code: ENOENT) }
         func file(_ controller: String, v1: String?, v2: String?) -> String? {
             let isUnified = cgroup.hierarchy.controller(controller)?.isUnified ?? true
@@ -94,6 +97,9 @@ package final class CgroupSampler: Sendable {
             if usage == nil, let cachedSample = try reusedSample(for: sample, &buffer) { return cachedSample }
             if let memory { sample.memory = .bytes(Int64(clamping: try Self.number(memory, &buffer))) }
             if let memoryPeak { sample.memoryPeak = .bytes(Int64(clamping: try Self.number(memoryPeak, &buffer))) }
+            if sample.memory >= Self.cacheThreshold {
+                sample.memoryCache = try? cgroup.memoryStatistics().unmappedCache
+            }
             if let memoryEvents {
                 let length = try memoryEvents.read(into: &buffer)
                 let events = try CgroupMemoryEvents(parsing: buffer.span.extracting(first: length))

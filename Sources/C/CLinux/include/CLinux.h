@@ -89,6 +89,10 @@ int godwit_set_processors(pid_t thread, int first, int count);
 int godwit_task_clock(void);
 /// Sets with whose rights the calling thread alone uses files (setfsuid(2), setgroups(2)); -1 with errno on failure.
 int godwit_set_file_rights(uid_t user, gid_t group, const gid_t *_Nullable groups, size_t count);
+/// Takes all capabilities from the calling thread alone, for good; -1 with errno on failure.
+int godwit_clear_thread_capabilities(void);
+/// An O_PATH descriptor for a path that is resolved as if the folder `root` were `/`; -1 with errno on failure.
+int godwit_find_in_root(int root, const char *path);
 
 // ---- descriptors
 

@@ -13,6 +13,7 @@ struct ContainerEnd: Sendable {
     var cpuTime: Duration?
     /// The vCPUs that were available to the container on average.
     var availableVCPUs: VCPUCount?
+    var peak: PeakUsage?
     /// The commands of the exit hooks, which must be written before the exit.
     var hookCommands: [Command]
 }

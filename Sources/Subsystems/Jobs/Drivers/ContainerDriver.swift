@@ -76,7 +76,8 @@ import Waiting
             exit: await compatibleExit(end.exit),
             consumed: end.cpuTime,
             time: end.time,
-            vcpus: end.availableVCPUs
+            vcpus: end.availableVCPUs,
+            peak: end.peak
         )
         let outcomes = await report(end.hookCommands + [.job(exited)])
         // The agent is stopping. The next one must find the container's folder, or it would run the job again.

@@ -36,6 +36,7 @@ import class Containers.WritePermit
 
     func plan(_ record: JobRecord, _ key: ContainerKey) async -> ContainerPlan { await runner.plan(record, key) }
     func stop(_ key: ContainerKey, grace: Duration) { runner.stop(key, grace: grace) }
+    func addProgress(_ fraction: Double, to record: JobRecord) { runner.addProgress(fraction, to: record) }
     func writePermit(for key: ContainerKey) -> WritePermit { runner.writePermit(for: key) }
 
     // MARK: The replicated state

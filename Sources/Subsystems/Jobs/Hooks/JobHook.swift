@@ -78,6 +78,7 @@ extension NodeController {
             LateEndHook(describeExternalLoad: { [weak self] job in self?.qos.outsideText(job) ?? "" }),
             DatabaseHook(host: host),
             HealthHook(host: host as? any InstanceHost),
+            ProgressHook(host: host as? any ProgressHost),
             MountedFilesHook(host: host, images: images),
             GangHook(gangSecret: gangSecret),
         ]

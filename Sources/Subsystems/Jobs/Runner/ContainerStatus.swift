@@ -23,6 +23,10 @@ struct ContainerStatus {
     var watchedSeconds = 0.0
     /// The job's progress, once this container has reported any.
     var progress: ReportedProgress?
+    /// Whether the reading of the container's progress has started.
+    var isProgressRead = false
+    var hasProgressWarning = false
+    var peak = PeakUsage()
     var isFrozen = false
     /// Whether a user has paused the container.
     var isPaused = false
@@ -66,8 +70,17 @@ struct ContainerStatus {
 
     mutating func take(_ sample: CgroupSample) {
         watchedSeconds += max(0, recent.last.map { (sample.time - $0.time).inSeconds } ?? 0)
+        peak.addMemory(of: sample, after: recent.last)
         if recent.count >= 6 { recent.removeFirst() }
         recent.append(sample)
+    }
+
+    /// Raises the peak parallelism; `spare` is the vCPUs that no program on the node has used.
+    mutating func measureParallelism(spare: Double) {
+        guard let usage else { return }
+        let available = max(allocation, VCPUCount(usage.rawValue + spare))
+        let limit = min(available, cpuLimit ?? available)
+        peak.addCPU(of: recent[recent.count - 1], after: recent[recent.count - 2], available: limit)
     }
 
     /// Adds the CPU time that was available between the last two samples; `idle` is the node's unused vCPUs.

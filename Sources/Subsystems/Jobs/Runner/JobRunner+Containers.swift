@@ -69,7 +69,7 @@ extension JobRunner {
     func watch(_ key: ContainerKey, allocation: VCPUCount, cpuLimit: VCPUCount?, memoryLimit: ByteCount?) {
         var status = ContainerStatus(key: key, allocation: allocation, cpuLimit: cpuLimit, memoryLimit: memoryLimit)
         if let sample = host.sample(key) {
-            status.recent = [sample]
+            status.take(sample)
             // The previous agent has reported the earlier OOM kills.
             status.reportedOOMKills = sample.memoryKills
         }
@@ -93,6 +93,8 @@ extension JobRunner {
         await postCopy?.value
         operation?.containerEnded?()
         let last = host.sample(key)
+        var peak = status.peak
+        if let last { peak.addMemory(of: last, after: status.recent.last) }
         let cause = await exitCause(exit, last)
         let available = container.flatMap { status in
             status.watchedSeconds > 0 ? VCPUCount(status.availableSeconds / status.watchedSeconds) : nil
@@ -118,6 +120,7 @@ extension JobRunner {
             time: moment,
             cpuTime: last?.cpuTime,
             availableVCPUs: available,
+            peak: peak == PeakUsage() ? nil : peak,
             hookCommands: commands
         )
         await driver(ofContainer: key).finish(key, end)

@@ -86,6 +86,16 @@ extension JobRunner {
         return container?.progress ?? record.reportedProgress
     }
 
+    /// Takes the fraction that the container has reported last.
+    func addProgress(_ fraction: Double, to record: JobRecord) {
+        let known = progress(record)
+        guard fraction != known?.fraction, let key = container?.key else { return }
+        // The newest periodic sample may be a second old.
+        let cpuTime = host.sample(key).map { record.ledger.endedContainersTime + $0.cpuTime } ?? consumed(record)
+        let point = ReportedProgress.Point(fraction: fraction, cpuTime: cpuTime, runTime: record.runTime(at: now()))
+        container?.progress = known?.adding(point) ?? ReportedProgress(point)
+    }
+
     /// Adds a sample to the job's history.
     func recordSample(at moment: Timestamp) {
         guard let current = runtimeStatus else { return }
@@ -102,13 +112,21 @@ extension JobRunner {
         )
     }
 
-    /// The container's CPU time to record, when a history write is due or the job has just reached its objective.
+    /// The container's new measurements, when a history write is due or the job has just reached its objective.
     func ledgerReading(_ record: JobRecord, isDue: Bool) -> LedgerReading? {
         guard isDue || hasJustMetObjective(record), let container, container.exit == nil,
-            let reading = container.recent.last?.cpuTime, record.incarnationStarted != nil,
-            reading > record.ledger.current
+            let reading = container.recent.last?.cpuTime, record.incarnationStarted != nil
         else { return nil }
-        return LedgerReading(job: job, incarnation: container.key.incarnation, consumed: reading)
+        let newProgress = container.progress == record.reportedProgress ? nil : container.progress
+        guard reading > record.ledger.current || newProgress != nil else { return nil }
+        let hasNewPeak = container.peak.merged(with: record.peakUsage) != record.peakUsage
+        return LedgerReading(
+            job: job,
+            incarnation: container.key.incarnation,
+            consumed: reading,
+            progress: newProgress,
+            peak: hasNewPeak ? container.peak : nil
+        )
     }
 
     /// Whether the job has just received all the CPU time that its objective requests.
