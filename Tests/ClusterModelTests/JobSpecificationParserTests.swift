@@ -363,6 +363,16 @@ struct JobObjectiveTests {
         minimal.with("resources", ["cpus": cpus]).with("objective", sketch)
     }
 
+    @Test func aDeadlineAloneIsEnough() throws {
+        for file in [objective(["deadline": "6h"]), objective(["deadline": "6h"]).with("nodes", 2)] {
+            let job = try parse(file)
+            #expect(job.objective == .deadline(frame: .seconds(6 * 3600)))
+            #expect(job.requiredVersion == 11)
+            #expect(job.document.jsonText.contains(#""objective":{"deadline":"6h"}"#))
+        }
+        expectProblem(objective(["deadline": "6h", "iterationTime": "1s"]), at: "objective", "iterations")
+    }
+
     @Test func cpuTimeWithADeadline() throws {
         #expect(
             try parse(objective(["cpuTime": 400, "frame": "8m"])).objective

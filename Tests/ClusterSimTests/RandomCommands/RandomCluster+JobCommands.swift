@@ -43,6 +43,12 @@ extension RandomCluster {
                 time: now
             )
         }
+        if dice.oneIn(8), let job = dice.pickIfAny(Array(state.jobs(in: .bareDeadlines))) {
+            var estimator = WorkEstimator()
+            let time = Duration.seconds(dice.pick([0, 30, 9_000_000_000] as [Int]))
+            estimator.earlierRuns = dice.oneIn(4) ? [] : [RunSample(cpuTime: time, runTime: time)]
+            return .estimate(EstimateUpdate(job: job.id, estimate: estimator.estimate, time: now))
+        }
         if dice.oneIn(12), let job = anyJob() { return .quarantine(job: job.id, node: job.node ?? anyNode, time: now) }
         if dice.oneIn(2), let job = placedJob() {
             // There is no container to adopt before its volumes are ready.

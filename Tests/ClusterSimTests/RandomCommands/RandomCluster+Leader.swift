@@ -9,6 +9,7 @@ import ServicePlanning
 struct Leader {
     var scheduler = Scheduler()
     var rescue = RescuePlan(gracePeriod: .zero, minimumRunTime: .seconds(5))
+    var estimates = EstimatePlan()
     var scaling = ScalingPlan()
     var machines = MachineObservation()
     var services = ServicePlanner()
@@ -21,6 +22,7 @@ struct Leader {
 
 /// The cores of the leader's controllers.
 enum Planner: CaseIterable {
+    case estimates
     case schedules, services, functions, placement, gangStarts, reservations, rescue, drain, copies, scaling, archive
 }
 
@@ -61,6 +63,7 @@ extension RandomCluster {
             guard state.jobCount(in: .queued) > 0 else { return [] }
             leader.scheduler.sync(to: state, suspects: silent, now: now)
             return leader.scheduler.plan()
+        case .estimates: return leader.estimates.commands(state, suspects: silent, now: now)
         case .gangStarts: return state.expiredStarts(at: now)
         case .reservations: return ReservationPlan.commands(state, suspects: silent, now: now)
         case .rescue: return RescuePlan.commands(leader.rescue.steps(state, suspects: silent, now: now), now: now)

@@ -78,6 +78,7 @@ extension RandomCluster {
         after earlier: [Submission] = []
     ) throws -> Submission {
         var job = try state.shares.admit(written, of: user, isAdministrator: dice.oneIn(2), at: now)
+        job = state.estimated(job, of: user, at: now)
         if job.usesDatasets, job.after == nil, job.schedule == nil {
             job.allowedSites = try state.pins(of: job, for: user, at: now).sites
         }

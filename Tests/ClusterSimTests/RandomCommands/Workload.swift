@@ -45,6 +45,7 @@ enum Workload: CaseIterable {
     private static let objectives = [
         "", "", "objective: {cpuTime: <40s|85s|170s!1ms|900d|36500d>, \(deadlineKey)}<|\npolicy: paper>",
         "objective: {runTime: <30s!1s|365d>, \(deadlineKey)}",
+        "objective: {\(deadlineKey)}",
         "objective: {iterations: <3!1|1000000>, iterationTime: <5s!1ms|365d>, startOverhead: <0s!1d>, \(deadlineKey)}",
     ]
     private static let arrayKey = "array: {indices: '<1-4|1-12!0|1-100000>'<|, atOnce: 2!, atOnce: 1|, atOnce: 100000>}"
@@ -88,7 +89,7 @@ enum Workload: CaseIterable {
             keys += ["name: \(name)", Self.scheduleKey, dice.pick(Self.objectives + [Self.arrayKey, Self.gangKey])]
         case .gang:
             keys += ["name: \(name)", Self.gangKey]
-            keys.append(dice.pick(["", "", Self.arrayKey, "objective: {runTime: <30s!1s|365d>, \(Self.deadlineKey)}"]))
+            keys.append(dice.pick(["", "", Self.arrayKey, "objective: {<runTime: 30s, |!runTime: 1s, |runTime: 365d, >\(Self.deadlineKey)}"]))
             optional += Self.startKeys
         case .service where dice.oneIn(3):
             keys = ["service: \(name)", "image: /i", "port: 80", "route: {host: \(name).example.org}"]

@@ -1,0 +1,14 @@
+import ClusterState
+import JobModel
+
+extension Invariant {
+    static let ofEstimates: [Self] = [
+        .job("a bare deadline is admitted only with an estimate") { job, _ in
+            !job.specification.awaitsEstimate || !job.hasAdmittedDeadline
+        },
+        .job("an estimate is positive, and within its range") { job, _ in
+            guard let range = job.specification.estimate?.cpuTime else { return true }
+            return range.low > .zero && range.low <= range.expected && range.expected <= range.high
+        },
+    ]
+}
