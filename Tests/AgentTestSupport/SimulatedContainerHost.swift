@@ -58,6 +58,7 @@ final class SimulatedContainerHost: MigrationHost, NetworkHost {
         var journal: [String] = []
         var waiters: [ContainerKey: [UInt64: CheckedContinuation<ContainerExit, Never>]] = [:]
         var lastWaiter: UInt64 = 0
+        var isolatedLazyRestoreObstacle: String?
         var arriving: [ContainerKey: [CheckedContinuation<PostCopyResult?, Never>]] = [:]
         /// Kept for a caller that asks late, as the real host does.
         var arrived: [ContainerKey: PostCopyResult] = [:]
@@ -226,6 +227,10 @@ final class SimulatedContainerHost: MigrationHost, NetworkHost {
     }
 
     var lazyRestoreObstacle: String? { nil }
+    var isolatedLazyRestoreObstacle: String? {
+        get { state.withLock { $0.isolatedLazyRestoreObstacle } }
+        set { state.withLock { $0.isolatedLazyRestoreObstacle = newValue } }
+    }
 
     func waitForPostCopy(of key: ContainerKey) async -> PostCopyResult? {
         await withCheckedContinuation { continuation in

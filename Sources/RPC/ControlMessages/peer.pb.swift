@@ -655,6 +655,12 @@ package nonisolated struct WireMigrationFetchRequest: Sendable {
   /// with inquiry: the caller can run the job before its memory is there (MIGRATION_PAGES); absent: it cannot
   package var lazy: Bool = false
 
+  /// with inquiry: send up to so many bytes of the running job's pages instead, as regions of one file; once per move
+  package var preCopyLimit: UInt64 = 0
+
+  /// how many of those pages the caller has; the dump's regions may refer to them
+  package var preCopiedPages: UInt32 = 0
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -777,6 +783,12 @@ package nonisolated struct WireMigrationRegion: Sendable {
   package var checksum: UInt64 = 0
 
   package var stored: Data = Data()
+
+  /// bit n: page n is not zeros but pre-copied
+  package var referencedPages: UInt64 = 0
+
+  /// the numbers of those pages in the pre-copy, lowest bit first
+  package var references: [UInt32] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -2261,7 +2273,7 @@ nonisolated extension WireDamagedCopyRegion: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension WireMigrationFetchRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".MigrationFetchRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}number\0\u{1}skip\0\u{1}inquiry\0\u{1}lineage\0\u{1}lazy\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}number\0\u{1}skip\0\u{1}inquiry\0\u{1}lineage\0\u{1}lazy\0\u{3}pre_copy_limit\0\u{3}pre_copied_pages\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2275,6 +2287,8 @@ nonisolated extension WireMigrationFetchRequest: SwiftProtobuf.Message, SwiftPro
       case 4: try { try decoder.decodeSingularBoolField(value: &self.inquiry) }()
       case 5: try { try decoder.decodeSingularFixed64Field(value: &self.lineage) }()
       case 6: try { try decoder.decodeSingularBoolField(value: &self.lazy) }()
+      case 7: try { try decoder.decodeSingularUInt64Field(value: &self.preCopyLimit) }()
+      case 8: try { try decoder.decodeSingularUInt32Field(value: &self.preCopiedPages) }()
       default: break
       }
     }
@@ -2299,6 +2313,12 @@ nonisolated extension WireMigrationFetchRequest: SwiftProtobuf.Message, SwiftPro
     if self.lazy != false {
       try visitor.visitSingularBoolField(value: self.lazy, fieldNumber: 6)
     }
+    if self.preCopyLimit != 0 {
+      try visitor.visitSingularUInt64Field(value: self.preCopyLimit, fieldNumber: 7)
+    }
+    if self.preCopiedPages != 0 {
+      try visitor.visitSingularUInt32Field(value: self.preCopiedPages, fieldNumber: 8)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2309,6 +2329,8 @@ nonisolated extension WireMigrationFetchRequest: SwiftProtobuf.Message, SwiftPro
     if lhs.inquiry != rhs.inquiry {return false}
     if lhs.lineage != rhs.lineage {return false}
     if lhs.lazy != rhs.lazy {return false}
+    if lhs.preCopyLimit != rhs.preCopyLimit {return false}
+    if lhs.preCopiedPages != rhs.preCopiedPages {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -2430,7 +2452,7 @@ nonisolated extension WireMigrationFile.Kind: SwiftProtobuf._ProtoNameProviding 
 
 nonisolated extension WireMigrationRegion: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".MigrationRegion"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}file\0\u{1}offset\0\u{1}length\0\u{1}encoding\0\u{1}pages\0\u{1}checksum\0\u{1}stored\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}file\0\u{1}offset\0\u{1}length\0\u{1}encoding\0\u{1}pages\0\u{1}checksum\0\u{1}stored\0\u{3}referenced_pages\0\u{1}references\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -2445,6 +2467,8 @@ nonisolated extension WireMigrationRegion: SwiftProtobuf.Message, SwiftProtobuf.
       case 5: try { try decoder.decodeSingularFixed64Field(value: &self.pages) }()
       case 6: try { try decoder.decodeSingularFixed64Field(value: &self.checksum) }()
       case 7: try { try decoder.decodeSingularBytesField(value: &self.stored) }()
+      case 8: try { try decoder.decodeSingularFixed64Field(value: &self.referencedPages) }()
+      case 9: try { try decoder.decodeRepeatedUInt32Field(value: &self.references) }()
       default: break
       }
     }
@@ -2472,6 +2496,12 @@ nonisolated extension WireMigrationRegion: SwiftProtobuf.Message, SwiftProtobuf.
     if !self.stored.isEmpty {
       try visitor.visitSingularBytesField(value: self.stored, fieldNumber: 7)
     }
+    if self.referencedPages != 0 {
+      try visitor.visitSingularFixed64Field(value: self.referencedPages, fieldNumber: 8)
+    }
+    if !self.references.isEmpty {
+      try visitor.visitPackedUInt32Field(value: self.references, fieldNumber: 9)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -2483,6 +2513,8 @@ nonisolated extension WireMigrationRegion: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.pages != rhs.pages {return false}
     if lhs.checksum != rhs.checksum {return false}
     if lhs.stored != rhs.stored {return false}
+    if lhs.referencedPages != rhs.referencedPages {return false}
+    if lhs.references != rhs.references {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -87,6 +87,9 @@ package enum AgentProgram {
         result.capabilities.append(await ContainerBridge.capability(configuration.network.bridge))
         if Privileges.current.isRoot {
             result.capabilities.append(UserNamespace.capability(in: configuration.folders.state))
+            if let criu = result.facts.criu, criu.hasLazyPages {
+                result.capabilities.append(UserfaultDevice.capability(criu: criu.tool.path))
+            }
         }
         let features = await features(configuration, &result)
         result.capabilities += features.reports + [stateFileSystem(configuration.folders.state)]

@@ -140,6 +140,7 @@ struct SystemAgent: Sendable {
             userDomain: { try host.userDomains.domain(of: $0) },
             hasCheckpointDisk: { images.disk.mountProblem() == nil },
             migrationFacts: { host.migrationFacts(of: $0) },
+            processes: { host.processes(of: $0) },
             containers: JobContainers(
                 processes: { host.processes(of: $0) },
                 run: { try host.run($0, in: $1, terminal: $2) }

@@ -30,6 +30,7 @@ extension ContainerRuntime {
         if case .restore = operation, case let variables = jobUserVariables(of: id), !variables.isEmpty {
             command = ["/usr/bin/env"] + variables + command
         }
+        if let fetch { command = fetch.commandPrefix + command }
         var lines = (apptainer.map { [$0.program] + verb } ?? command).map { "command \($0)" }
         lines.append("search-path \(searchPath)")
         if apptainer == nil { lines.append("process-file init.pid") }

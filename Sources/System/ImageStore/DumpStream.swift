@@ -28,6 +28,8 @@ package struct DumpPiece: Sendable, Equatable {
     package var region: ImageRegion
     /// The nonzero pages, in the encoding that `region` names.
     package var stored: [UInt8]
+    /// Further pages, which are left out of `region` and `stored`.
+    package var references = PageReferences()
 
     package init(file: Int, region: ImageRegion, stored: [UInt8]) {
         self.file = file
@@ -50,7 +52,7 @@ package struct DumpPiece: Sendable, Equatable {
             rawLength: UInt64(rawLength),
             storedLength: UInt32(encoded.storedLength),
             encoding: encoded.encoding,
-            pages: encoded.pages,
+            pages: encoded.storedPages,
             checksum: encoded.checksum
         )
         stored = unsafe Array(output[..<encoded.storedLength])
@@ -97,7 +99,11 @@ package final class DumpReader: Sendable {
     package var regionCount: Int { regions.count }
 
     /// Reads and encodes up to `count` regions, starting at index `first`.
-    package func pieces(from first: Int, count: Int) async throws -> [DumpPiece] {
+    package func pieces(
+        from first: Int,
+        count: Int,
+        omitting preCopy: PreCopySender.Delivered? = nil
+    ) async throws -> [DumpPiece] {
         let batch = Array(regions[min(first, regions.count)..<min(first + count, regions.count)])
         let sources = sources
         return try await WorkerThreads.run { _ in
@@ -106,7 +112,7 @@ package final class DumpReader: Sendable {
             var output = input
             return try unsafe input.withUnsafeMutableBytes { input in
                 try unsafe output.withUnsafeMutableBytes { output in
-                    try batch.compactMap { try unsafe Self.piece($0, of: sources, codec, input, output) }
+                    try batch.compactMap { try unsafe Self.piece($0, of: sources, preCopy, codec, input, output) }
                 }
             }
         }
@@ -115,6 +121,7 @@ package final class DumpReader: Sendable {
     private static func piece(
         _ region: (file: Int, number: UInt64),
         of sources: [SourceFile],
+        _ preCopy: PreCopySender.Delivered?,
         _ codec: RegionCodec,
         _ input: UnsafeMutableRawBufferPointer,
         _ output: UnsafeMutableRawBufferPointer
@@ -127,8 +134,15 @@ package final class DumpReader: Sendable {
         guard try unsafe openFile.read(raw, at: offset) == length else {
             throw ImageStoreError(.unsuitable, "\(file.path) became shorter while it was being read.")
         }
-        let encoded = unsafe codec.encode(UnsafeRawBufferPointer(raw), into: output)
-        return unsafe DumpPiece(file: region.file, encoded, at: offset, rawLength: length, in: output)
+        let references = try unsafe preCopy?.references(in: UnsafeRawBufferPointer(raw)) ?? PageReferences()
+        let encoded = unsafe codec.encode(
+            UnsafeRawBufferPointer(raw),
+            into: output,
+            knownPages: { _ in references.pages }
+        )
+        var piece = unsafe DumpPiece(file: region.file, encoded, at: offset, rawLength: length, in: output)
+        piece?.references = references
+        return piece
     }
 }
 
@@ -173,7 +187,7 @@ package final class DumpWriter: Sendable {
     }
 
     /// Verifies pieces and writes them at their offsets; throws an `ImageStoreError`.
-    package func write(_ pieces: [DumpPiece]) async throws {
+    package func write(_ pieces: [DumpPiece], preCopy: PreCopiedPages? = nil) async throws {
         let files = files
         let paths = paths
         try await WorkerThreads.run { _ in
@@ -184,6 +198,11 @@ package final class DumpWriter: Sendable {
                     region.isValid(inFileOf: files[piece.file].size)
                 else { throw ImageStoreError(.damaged, "The source sent a chunk that belongs to none of its files.") }
                 let openFile = try PositionedFile(paths[piece.file], O_WRONLY)
+                if piece.references.pages != 0 {
+                    guard let preCopy else { throw PreCopiedPages.missing }
+                    try preCopy.copyReferences(of: piece, into: openFile)
+                    if region.pages == 0 { continue }
+                }
                 try unsafe piece.stored.withUnsafeBytes { stored in
                     guard let presentData = unsafe codec.decode(stored, of: region) else {
                         throw ImageStoreError(

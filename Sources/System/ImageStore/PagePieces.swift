@@ -4,18 +4,21 @@ internal import Checkpointing
 package enum PagePieces {
     /// Calls the blocking `read` on a worker thread and compresses its result; all-zero regions are omitted.
     package static func encode(_ read: @escaping @Sendable () throws -> [UInt8]) async throws -> [DumpPiece] {
-        try await WorkerThreads.run { _ in
-            let bytes = try read()
-            let codec = try RegionCodec()
-            var output = [UInt8](repeating: 0, count: ImageIndex.regionBytes)
-            return unsafe output.withUnsafeMutableBytes { output in
-                unsafe bytes.withUnsafeBytes { bytes in
-                    stride(from: 0, to: bytes.count, by: ImageIndex.regionBytes).compactMap { offset in
-                        let end = min(offset + ImageIndex.regionBytes, bytes.count)
-                        let raw = unsafe UnsafeRawBufferPointer(rebasing: bytes[offset..<end])
-                        let encoded = unsafe codec.encode(raw, into: output)
-                        return unsafe DumpPiece(file: 0, encoded, at: UInt64(offset), rawLength: raw.count, in: output)
-                    }
+        try await WorkerThreads.run { _ in try pieces(of: read(), at: 0) }
+    }
+
+    /// Compresses bytes into pieces whose offsets begin at `start`.
+    static func pieces(of bytes: [UInt8], at start: Int) throws -> [DumpPiece] {
+        let codec = try RegionCodec()
+        var output = [UInt8](repeating: 0, count: ImageIndex.regionBytes)
+        return unsafe output.withUnsafeMutableBytes { output in
+            unsafe bytes.withUnsafeBytes { bytes in
+                stride(from: 0, to: bytes.count, by: ImageIndex.regionBytes).compactMap { offset in
+                    let end = min(offset + ImageIndex.regionBytes, bytes.count)
+                    let raw = unsafe UnsafeRawBufferPointer(rebasing: bytes[offset..<end])
+                    let encoded = unsafe codec.encode(raw, into: output)
+                    let position = UInt64(start + offset)
+                    return unsafe DumpPiece(file: 0, encoded, at: position, rawLength: raw.count, in: output)
                 }
             }
         }

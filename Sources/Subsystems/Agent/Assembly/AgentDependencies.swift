@@ -41,6 +41,8 @@ struct AgentDependencies: Sendable {
     var hasCheckpointDisk: @Sendable () -> Bool = { true }
     /// Returns the facts about a job's container that a migration needs before the dump.
     var migrationFacts: @Sendable (JobID) -> MigrationFacts = { _ in MigrationFacts() }
+    /// The processes of a job's container, whose memory a migration sends ahead.
+    var processes: @Sendable (JobID) -> [Int32] = { _ in [] }
     /// Access to running containers for `forward` and `job exec`.
     var containers = JobContainers()
     /// The TLS contexts and the connections that use them; nil on an in-memory network.

@@ -55,7 +55,8 @@ struct Assembly: Sendable {
         func unlessUserOwned(_ subsystem: Subsystem) -> Subsystem { follower == nil ? subsystem : subsystem.idle }
         let endpoint = MigrationEndpoint(
             bytesPerSecond: settings.rates.migrations.rawValue,
-            facts: dependencies.migrationFacts
+            facts: dependencies.migrationFacts,
+            processes: dependencies.processes
         )
         let files = dependencies.fileServices.files
         let content = dependencies.fileServices.content

@@ -4,12 +4,12 @@ extension JobSpecification {
     /// The reason that the job needs all of its memory before it resumes; nil if post-copy is possible.
     ///
     /// It applies to both restores and migrations.
-    func lazyRestoreObstacle(hasUnixUser: Bool) -> String? {
+    func lazyRestoreObstacle(hasUnixUser: Bool, on host: any CheckpointHost) -> String? {
         if resources.gpus > 0 { return "the GPU driver reads it at once" }
         if isPortable { return "the job has `checkpoint.portable`" }
         // An isolated job that runs as a Unix user of the node has no user namespace.
         let usesNodeFolders = if case .rootFolder = image { true } else { !mounts.isEmpty }
-        return isIsolated && !(hasUnixUser && usesNodeFolders)
-            ? "the kernel denies userfaultfd in a user namespace" : nil
+        let hasUserNamespace = isIsolated && !(hasUnixUser && usesNodeFolders)
+        return host.lazyRestoreObstacle ?? (hasUserNamespace ? host.isolatedLazyRestoreObstacle : nil)
     }
 }

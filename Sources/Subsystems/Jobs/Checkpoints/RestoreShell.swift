@@ -43,9 +43,9 @@ actor RestoreShell {
         self.images = images
         self.logger = logger
         self.onDamage = onDamage
-        let jobObstacle = plan.specification.lazyRestoreObstacle(hasUnixUser: plan.securityContext != nil)
+        let jobObstacle = plan.specification.lazyRestoreObstacle(hasUnixUser: plan.securityContext != nil, on: host)
         job = request.job
-        self.lazyObstacle = lazyObstacle ?? jobObstacle ?? host.lazyRestoreObstacle
+        self.lazyObstacle = lazyObstacle ?? jobObstacle
     }
 
     /// Aborts the restore if that is still possible; the partial container is then removed.

@@ -33,6 +33,8 @@ package protocol CheckpointHost: ContainerHost {
     func mayHaveRun(_ key: ContainerKey) -> Bool
     /// Why this node does not support post-copy; nil if it does.
     var lazyRestoreObstacle: String? { get }
+    /// What else prevents post-copy for a container with a user namespace; nil if nothing does.
+    var isolatedLazyRestoreObstacle: String? { get }
     /// The open SQLite databases whose device number a restore has changed, and whether each is in WAL mode.
     func takeMovedDatabases(of key: ContainerKey) async -> [String: Bool]
     /// Waits until a container's post-copy has completed or failed; nil if it has none.

@@ -43,6 +43,8 @@ import Telemetry
                     facts,
                     under: newestState.securityContext(of: record)
                 )
+                await preCopy(facts, migration, host)
+                try Task.checkCancellation()
             }
             await runner.onAbort { _ in prepareTask.cancel() }
             await runner.observeRecord { record in if record?.migration?.number != number { prepareTask.cancel() } }
@@ -62,7 +64,7 @@ import Telemetry
     /// Asks the source about the container, and tells it whether this node supports post-copy for the job.
     private func factsOfSource(_ migration: Migration, _ host: any MigrationHost) async throws -> MigrationFacts {
         let record = await newestState.job(job)
-        let obstacle = record?.specification.lazyRestoreObstacle(hasUnixUser: record?.account != nil)
+        let obstacle = record?.specification.lazyRestoreObstacle(hasUnixUser: record?.account != nil, on: host)
         // Avoid post-copy if CRIU locks connections on the host network, since an aborted lazy dump would leave its
         // packet filter rules behind.
         let locksHostNetwork =
@@ -71,7 +73,7 @@ import Telemetry
             job: job,
             number: migration.number,
             isInquiry: true,
-            supportsPostCopy: record != nil && host.lazyRestoreObstacle == nil && obstacle == nil && !locksHostNetwork
+            supportsPostCopy: record != nil && obstacle == nil && !locksHostNetwork
         )
         let box = FactsBox()
         try await controller.link.fetchMigration(request, from: migration.source) { part in await box.set(part.facts)
@@ -130,6 +132,7 @@ import Telemetry
                     if let memory { await trackPostCopy(key, memory, from: migration.source, sent: sent) }
                 }
             )
+            await shell.use(takePreCopy(of: number))
             await runner.onAbort { shell.send(.cancelled(reason: $0)) }
             let node = node
             await runner.observeRecord { record in

@@ -39,6 +39,7 @@ actor MigrationDestinationShell {
 
     private var folders: CheckpointFolders?
     private var writer: DumpWriter?
+    private var preCopy: PreCopiedPages?
     /// The number of regions received, from which an interrupted fetch resumes.
     private var receivedRegionCount = 0
     private var sent: ByteCount = .zero
@@ -81,6 +82,12 @@ actor MigrationDestinationShell {
         self.logger = logger
         self.isLazy = isLazy
         self.onRunning = onRunning
+    }
+
+    /// Lets the dump refer to pages that have arrived already; call it before ``run()``.
+    func use(_ pages: PreCopiedPages?) {
+        preCopy = pages
+        sent = .bytes(Int64(pages?.sentBytes ?? 0))
     }
 
     /// Passes an external event to the core.
@@ -197,6 +204,7 @@ actor MigrationDestinationShell {
 
     private func removeFiles() async {
         writer = nil
+        preCopy = nil
         if let folders { await host.removeFolders(folders) }
         folders = nil
     }
@@ -215,11 +223,19 @@ actor MigrationDestinationShell {
         currentTask = Task(name: "migration.fetch") { [currentTask] in
             await currentTask?.value
             do {
-                let request = MigrationRequest(job: plan.key.job, number: number, skip: receivedRegionCount)
+                let request = MigrationRequest(
+                    job: plan.key.job,
+                    number: number,
+                    skip: receivedRegionCount,
+                    preCopiedPages: preCopy?.count ?? 0
+                )
                 try await link.fetchMigration(request, from: source) { part in try await self.storePart(part) }
+                preCopy = nil
                 events.send(.fetched(bytes: fetchedBytes))
             } catch let error as ImageStoreError {
-                let isFinal = error.code != .damaged
+                // The pre-copy may have taken the space that the dump needs, so try once more without it.
+                let isFinal = error.code != .damaged && preCopy == nil
+                preCopy = nil
                 events.send(.failed(during: .fetching, reason: "\(error)", isFinal: isFinal))
             } catch {
                 // A lazy dump is lost when the source's agent restarts, so a retry cannot succeed.
@@ -245,7 +261,7 @@ actor MigrationDestinationShell {
         }
         if !part.pieces.isEmpty {
             guard let writer else { throw ImageStoreError(.damaged, "The source sent data before its list of files.") }
-            try await writer.write(part.pieces)
+            try await writer.write(part.pieces, preCopy: preCopy)
             sent = sent + ByteCount(rawValue: Int64(part.pieces.reduce(0) { $0 + $1.stored.count }))
         }
         receivedRegionCount = max(receivedRegionCount, part.next)

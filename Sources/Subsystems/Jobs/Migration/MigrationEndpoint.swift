@@ -120,6 +120,7 @@ package final class MigrationEndpoint: Sendable {
         /// The vCPUs that the job can keep busy; see ``MigrationFacts``.
         var usableVCPUs: VCPUCount?
         var destinationSupportsPostCopy = false
+        var preCopy: PreCopySender?
         var stage = Stage.pending
         var whenSent: (@Sendable () async -> Bool)?
     }
@@ -131,6 +132,7 @@ package final class MigrationEndpoint: Sendable {
     private let waiters: KeyedWaiters<Key>
     private let knownWithin: Duration
     private let rate: Mutex<ByteRate>
+    private let processes: @Sendable (JobID) -> [Int32]
     private let facts: @Sendable (JobID) -> MigrationFacts
 
     /// The number of dump regions per message, chosen to fit into an RPC frame.
@@ -139,17 +141,19 @@ package final class MigrationEndpoint: Sendable {
     /// Creates an endpoint.
     ///
     /// `bytesPerSecond` limits all migrations together, and 0 means unlimited. `knownWithin` is how far the local state
-    /// may lag behind a destination's. `facts` describes a job's container.
+    /// may lag behind a destination's. `facts` describes a job's container, and `processes` lists its processes.
     package init(
         bytesPerSecond: Int64,
         dumpTimeout: Duration = .seconds(30),
         knownWithin: Duration = .seconds(5),
-        facts: @escaping @Sendable (JobID) -> MigrationFacts
+        facts: @escaping @Sendable (JobID) -> MigrationFacts,
+        processes: @escaping @Sendable (JobID) -> [Int32] = { _ in [] }
     ) {
         waiters = KeyedWaiters(timeout: dumpTimeout)
         self.knownWithin = knownWithin
         rate = Mutex(ByteRate(bytesPerSecond: bytesPerSecond))
         self.facts = facts
+        self.processes = processes
     }
 
     /// The number of waiting requests.
@@ -218,6 +222,7 @@ package final class MigrationEndpoint: Sendable {
         let key = Key(job: request.job, number: request.number)
         try await waiters.wait(for: key, within: knownWithin) { mayBecomeKnown(key) }
         try check(key, node)
+        if request.preCopyLimit > 0 { return try await sendPreCopy(key, byteLimit: request.preCopyLimit, sink) }
         if request.isInquiry {
             if request.supportsPostCopy { recordPostCopySupport(for: key) }
             var facts = facts(request.job)
@@ -227,23 +232,44 @@ package final class MigrationEndpoint: Sendable {
         }
         let dump = try await dump(key)
         let whenSent = outgoing(key)?.whenSent
+        let preCopy = outgoing(key)?.preCopy?.delivered(count: request.preCopiedPages)
         var part = MigrationPart(facts: facts(request.job), files: dump.files, next: request.skip)
         try await sink(part)
         var nextRegion = max(0, request.skip)
         while nextRegion < dump.regionCount {
             let pieces: [DumpPiece]
-            do { pieces = try await dump.pieces(from: nextRegion, count: Self.regionCount) } catch {
+            do { pieces = try await dump.pieces(from: nextRegion, count: Self.regionCount, omitting: preCopy) } catch {
                 throw RPCFailure(.unavailable, "the dump of job \(request.job) cannot be read: \(error)")
             }
             nextRegion = min(nextRegion + Self.regionCount, dump.regionCount)
             part = MigrationPart(pieces: pieces, next: nextRegion)
             guard case .open? = outgoing(key)?.stage else { throw Self.dumpNotFound(key) }
             try await sink(part)
-            let count = pieces.reduce(0) { $0 + $1.stored.count }
-            let pause = rate.withLock { $0.pause(after: count, now: .now) }
-            if pause > .zero { try await Task.sleep(for: pause) }
+            try await keepRate(after: part.pieces)
         }
         if await whenSent?() == false { throw Self.dumpNotFound(key) }
+    }
+
+    /// Sends memory of the running job, only once for a migration, so that a page's number has one meaning.
+    private func sendPreCopy(_ key: Key, byteLimit: Int, _ sink: (MigrationPart) async throws -> Void) async throws {
+        let sender = PreCopySender { [processes] in processes(key.job) }
+        migrations.withLock { migrations in
+            guard migrations[key.job]?.number == key.number, migrations[key.job]?.preCopy == nil else { return }
+            migrations[key.job]?.preCopy = sender
+        }
+        let end = ContinuousClock.now + PreCopy.timeLimit
+        let lastStart = min(byteLimit, Int(PreCopy.maximum.rawValue)) - Self.regionCount * ImageIndex.regionBytes
+        while outgoing(key)?.preCopy === sender, sender.byteCount <= lastStart, ContinuousClock.now < end {
+            guard let pieces = try await sender.nextPieces(count: Self.regionCount) else { return }
+            try await sink(MigrationPart(pieces: pieces))
+            try await keepRate(after: pieces)
+        }
+    }
+
+    private func keepRate(after pieces: [DumpPiece]) async throws {
+        let count = pieces.reduce(0) { $0 + $1.stored.count }
+        let pause = rate.withLock { $0.pause(after: count, now: .now) }
+        if pause > .zero { try await Task.sleep(for: pause) }
     }
 
     /// Reads pages from the frozen container.

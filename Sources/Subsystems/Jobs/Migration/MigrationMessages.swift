@@ -19,6 +19,10 @@ package struct MigrationRequest: Sendable, Equatable {
     var isInquiry = false
     /// In an inquiry, whether the destination supports post-copy.
     var supportsPostCopy = false
+    /// In an inquiry, asks for up to so many bytes of the running job's memory instead of the facts.
+    var preCopyLimit = 0
+    /// The number of pre-copied pages that the destination has.
+    var preCopiedPages = 0
 }
 
 /// One message in the stream of a dump.
@@ -39,6 +43,8 @@ extension MigrationRequest {
             request.skip = UInt32(clamping: skip)
             request.inquiry = isInquiry
             request.lazy = supportsPostCopy
+            request.preCopyLimit = UInt64(clamping: preCopyLimit)
+            request.preCopiedPages = UInt32(clamping: preCopiedPages)
         }
     }
 
@@ -49,7 +55,9 @@ extension MigrationRequest {
             number: wire.number,
             skip: Int(wire.skip),
             isInquiry: wire.inquiry,
-            supportsPostCopy: wire.lazy
+            supportsPostCopy: wire.lazy,
+            preCopyLimit: Int(clamping: wire.preCopyLimit),
+            preCopiedPages: Int(wire.preCopiedPages)
         )
     }
 }
@@ -123,6 +131,8 @@ extension DumpPiece {
             wire.pages = region.pages
             wire.checksum = region.checksum
             wire.stored = Data(stored)
+            wire.referencedPages = references.pages
+            wire.references = references.numbers
         }
     }
 
@@ -143,6 +153,7 @@ extension DumpPiece {
             ),
             stored: [UInt8](wire.stored)
         )
+        references = PageReferences(pages: wire.referencedPages, numbers: wire.references)
     }
 }
 

@@ -1,3 +1,4 @@
+import ImageStore
 import JobModel
 import ClusterState
 import Copies
@@ -66,6 +67,8 @@ import Waiting
     var migrated: (sent: ByteCount, pageWait: Duration)?
     /// The container whose dump is kept for a rollback, after it was killed to release its file locks.
     var keptDump: ContainerKey?
+    /// The memory that an incoming migration has fetched while it prepared.
+    var preCopy: (migration: UInt64, pages: PreCopiedPages)?
     /// Whether the job is waiting for one of the node's checkpoint slots.
     var isCheckpointWaiting = false
     /// Whether a restore found that only this node's copy of the checkpoint is damaged.
@@ -117,6 +120,7 @@ import Waiting
             return
         }
         migrator.outgoing.dropUnneededDump(record)
+        if preCopy?.migration != record?.migration?.number { preCopy = nil }
         guard let record else { return forget() }
         if container == nil, !record.state.mayHaveContainer { claim = nil }
         carryOut(record, state)

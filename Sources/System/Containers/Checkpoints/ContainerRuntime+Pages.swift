@@ -11,6 +11,8 @@ struct PageFetch: Sendable {
     var lines: [String]
     /// The borrowed socket to the page server.
     var socket: Int32
+    /// The words that go before runc's command.
+    var commandPrefix: [String]
 }
 
 // Post-copy restores, in which a container resumes before its memory has been copied.
@@ -42,6 +44,9 @@ extension ContainerRuntime {
         return NodeProbe.hasUserfaultfd
             ? nil : "this node's kernel has no userfaultfd, or does not let the agent use it"
     }
+
+    /// What else prevents post-copy for a container with a user namespace; nil if nothing does.
+    package var isolatedLazyRestoreObstacle: String? { criu.flatMap { UserfaultDevice.obstacle(criu: $0.tool.path) } }
 
     /// Has the shim run CRIU's restore, together with the page daemon for a post-copy restore.
     func launchRestore(
@@ -98,7 +103,12 @@ extension ContainerRuntime {
             criu, "lazy-pages", "--images-dir", "\(request.folder)/images", "--work-dir", folder.criuWork,
             "--page-server", "--ps-socket", "4", "--status-fd", "5", "-v1", "--log-file", "lazy-pages.log",
         ]
-        let fetch = PageFetch(lines: command.map { "pages-command \($0)" }, socket: daemonEnd.rawValue)
+        let hasUserNamespace = (try? folder.readSpecification())?.hasUserNamespace == true
+        let fetch = PageFetch(
+            lines: command.map { "pages-command \($0)" },
+            socket: daemonEnd.rawValue,
+            commandPrefix: hasUserNamespace ? UserfaultDevice.commandPrefix : []
+        )
         postCopyServers.withLock { $0[request.id] = server }
         do {
             return try await launch(

@@ -75,6 +75,8 @@ extension SystemContainerHost: MigrationHost {
         return memory
     }
 
+    package var isolatedLazyRestoreObstacle: String? { runtime.isolatedLazyRestoreObstacle }
+
     package func lacksMemory(_ folders: CheckpointFolders) -> Bool {
         FileSystem.exists("\(folders.root)/\(Self.lazyName)")
     }

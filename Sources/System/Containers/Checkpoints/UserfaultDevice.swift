@@ -1,0 +1,40 @@
+package import JobModel
+internal import Glibc
+internal import LinuxSystem
+
+/// Gives CRIU `/dev/userfaultfd`, without which it cannot use post-copy in a user namespace.
+///
+/// CRIU's side is the preloaded library `agents/packaging/userfaultfd.c`. The job never gets the device.
+package enum UserfaultDevice {
+    private static let path = "/dev/userfaultfd"
+
+    /// Goes before runc's command, which passes the descriptor on to CRIU; runc uses 3 and 4 itself.
+    static let commandPrefix = [
+        BundledPrograms.shell, "-c", "export GODWIT_USERFAULTFD=5; exec \"$@\" 5<\(path)", "sh",
+    ]
+
+    /// Why the CRIU at this path cannot use the device; nil if it can.
+    static func obstacle(criu: String, device: String = path) -> String? {
+        guard FileSystem.exists(FileSystem.parent(of: criu) + "/../userfaultfd.so") else {
+            return "this node's CRIU has no userfaultfd in a user namespace"
+        }
+        do throws(SystemError) {
+            _ = try OwnedDescriptor(opening: device, O_RDONLY)
+            return nil
+        } catch {
+            return "this node cannot open \(device): \(error.reason)"
+        }
+    }
+
+    /// Reports whether the CRIU at this path can use the device.
+    package static func capability(criu: String) -> PrerequisiteReport {
+        let name = "criu.userfaultfd"
+        guard let obstacle = obstacle(criu: criu) else { return .present(name, path) }
+        return .absent(
+            name,
+            obstacle,
+            cost: "A job with a user namespace resumes only after all of its memory has arrived.",
+            remedy: "Use Linux 6.1 or newer, and the CRIU of Godwit's Debian package or of `install-criu --force`."
+        )
+    }
+}
