@@ -77,19 +77,24 @@ package struct Sacct {
         }
     }
 
-    private static func memoryFormat(_ arguments: SlurmArguments) throws(SlurmError) -> (Int) -> String {
-        guard let unit = arguments["units"]?.uppercased() ?? (arguments.has("noconvert") ? "M" : nil) else {
-            return memoryText
+    /// The formats of requested memory, which takes MiB, and of measured memory, which takes KiB.
+    private typealias MemoryFormat = (requested: (Int) -> String, measured: (Int) -> String)
+
+    private static func memoryFormat(_ arguments: SlurmArguments) throws(SlurmError) -> MemoryFormat {
+        guard let unit = arguments["units"]?.uppercased() else {
+            if arguments.has("noconvert") { return ({ "\($0)M" }, { "\(UInt64($0) << 10)" }) }
+            return ({ memoryText($0) }, { "\($0)K" })
         }
         guard let power = ["K", "M", "G", "T", "P"].firstIndex(of: unit) else {
             throw SlurmError("--units takes K, M, G, T or P")
         }
-        return { mebibytes in
+        func text(mebibytes: Double) -> String {
             // 102,400 converts MiB to hundredths of a KiB.
-            let hundredths = Int((Double(mebibytes) * 102_400 / Double(1 << (10 * power))).rounded())
+            let hundredths = Int((mebibytes * 102_400 / Double(1 << (10 * power))).rounded())
             let fraction = hundredths % 100 == 0 ? "" : "." + String(100 + hundredths % 100).dropFirst()
             return "\(hundredths / 100)\(fraction)\(unit)"
         }
+        return ({ text(mebibytes: Double($0)) }, { text(mebibytes: Double($0) / 1024) })
     }
 
     /// Formats the jobs that the cluster returned.
@@ -139,7 +144,7 @@ package struct Sacct {
     /// The fields in alphabetical order.
     ///
     /// The order matters, because an abbreviation selects the first match.
-    private static func fields(_ caller: SlurmCaller, memory: @escaping (Int) -> String) -> [Field] {
+    private static func fields(_ caller: SlurmCaller, memory: MemoryFormat) -> [Field] {
         let clock = caller.clock
         let supportedFields: [Field] = [
             .both("Account", 10, \.account),
@@ -158,6 +163,7 @@ package struct Sacct {
             Field("JobID", -12) { $0.job.shownID + ($0.isStep ? ".batch" : "") },
             Field("JobIDRaw", -12) { $0.job.rawID + ($0.isStep ? ".batch" : "") },
             .both("JobName", 10, \.name),
+            Field("MaxRSS", 10) { $0.isStep ? $0.job.peakKibibytes.map(memory.measured) ?? "" : "" },
             .both("NCPUS", 10) { "\($0.allCPUs)" },
             .both("NNodes", 8) { "\($0.nodeCount)" },
             .both("NodeList", 15) { $0.nodeList.or("None assigned") },
@@ -167,7 +173,7 @@ package struct Sacct {
             .job("QOS", 10) { _ in "normal" },
             .job("Reason", 22) { $0.state == .pending ? $0.reason : "None" },
             .both("ReqCPUS", 8) { "\($0.allCPUs)" },
-            .job("ReqMem", 10) { memory($0.mebibytes * $0.nodeCount) },
+            .job("ReqMem", 10) { memory.requested($0.mebibytes * $0.nodeCount) },
             .both("ReqNodes", 8) { "\($0.nodeCount)" },
             .job("ReqTRES", 10) { $0.resources.sorted().joined(separator: ",") },
             .job("Reservation", 20, \.reservation),
@@ -182,7 +188,7 @@ package struct Sacct {
             .job("WorkDir", 20, \.folder),
         ]
         // These fields are always empty, as they are in a Slurm cluster that does not gather them.
-        let empty = ["AveCPU", "AveRSS", "AveVMSize", "MaxDiskRead", "MaxDiskWrite", "MaxRSS", "MaxVMSize"]
+        let empty = ["AveCPU", "AveRSS", "AveVMSize", "MaxDiskRead", "MaxDiskWrite", "MaxVMSize"]
         return (supportedFields + empty.map { Field($0, 10) { _ in "" } }).sorted {
             $0.name.lowercased() < $1.name.lowercased()
         }

@@ -98,6 +98,10 @@ package struct SlurmJob: Sendable, Equatable {
     package var elapsed = 0
     /// The CPU time that it has used.
     package var cpuMilliseconds = 0
+    /// The peak memory on its largest node; nil before its end.
+    package var peakKibibytes: Int?
+    /// The memory and CPUs for each node that would fit a completed job.
+    package var suggestedMebibytes, suggestedCPUs: Int?
     /// The exit code of its script.
     package var exitCode = 0
     /// The signal that ended its script, or 0.

@@ -54,10 +54,7 @@ const memberColumns = [
   {title: "Output", cell: (member) => h("a", {href: address("jobs", member.id, {tab: "log"})}, "Log")},
 ];
 
-/**
- * What the batch system says about a mirrored job.
- * @param {Wire.JobSummary} job
- */
+/** @param {Wire.JobSummary} job A mirrored job. */
 function batchJob({stateReason: {code, names = {}, numbers = {}} = {}}) {
   const {cores, estimatedStartUnixSeconds: start} = numbers;
   return (
@@ -107,7 +104,7 @@ function situation({job = {}, migration, exit}) {
 /** @param {Wire.JobShowReply} reply */
 function figures({job = {}, memoryLimitBytes: limit, memoryPeakBytes: peak}) {
   if (job.counts) {
-    const {done = 0, failed = 0, skipped = 0, left = 0} = job.counts;
+    const {done, failed, skipped, left} = job.counts;
     return tiles(
       tile("Done", number(done)),
       tile("Failed", number(failed)),
@@ -116,12 +113,7 @@ function figures({job = {}, memoryLimitBytes: limit, memoryPeakBytes: peak}) {
     );
   }
   if (!job.startedUnixSeconds) return;
-  const {
-    consumedCpuSeconds: consumed = 0,
-    desiredCpuSeconds: desired,
-    slackSeconds: slack = 0,
-    progress: done = 0,
-  } = job;
+  const {consumedCpuSeconds: cpu = 0, desiredCpuSeconds: desired, slackSeconds: slack = 0, progress: done = 0} = job;
   const [condition, tone] = conditionOf(job);
   const isLive = !hasEnded(job);
   const memory = isLive ? job.memoryBytes : peak;
@@ -130,8 +122,8 @@ function figures({job = {}, memoryLimitBytes: limit, memoryPeakBytes: peak}) {
   return tiles(
     tile(
       "CPU time",
-      duration(consumed),
-      done < 0 || !isLive ? required : `${percent(Math.min(1, done))} done, ${required}`,
+      duration(cpu),
+      done < 0 || !isLive ? required : `${percent(done)} done, ${required}`,
       done >= 0 && isLive && meter(done),
     ),
     job.deadlineUnixSeconds
@@ -224,7 +216,7 @@ function dependencies({jobs = [], isCut}) {
  * @param {Wire.JobShowReply} reply
  * @param {Wire.JobExplainReply | undefined} history
  */
-function details({job = {}, exit, admission, checkpoints}, history) {
+function details({job = {}, exit, admission, checkpoints, used}, history) {
   const moves = history?.decisions?.filter(isMigration) ?? [];
   return facts({
     ID: h("code", null, job.id),
@@ -252,6 +244,8 @@ function details({job = {}, exit, admission, checkpoints}, history) {
     Migrations: moves.length && [`${moves.length}, the last `, moment(moves.at(-1)?.timeUnixSeconds)],
     Status: job.state !== "failed" && !job.waitsFor && sentence(job.message),
     Exit: capitalized(exit),
+    "Peak vCPUs": used?.peakVcpus && number(used.peakVcpus),
+    Suggested: used?.suggestion,
     Admission: job.deadlineUnixSeconds && admission?.reason && message(admission.reason),
   });
 }

@@ -70,7 +70,7 @@ SESSIONS = [
         sacct -o JobID,State,NodeList --parsable2 -j $a -j $b
         sacct -X --noheader --format=jobid,state%20 --job $a,$b
         sacct -j $b.0 --format=Reason --noheader
-        sacct -j $b -o jobname%-12,user,part,ncpus,reqcpus,nnodes,ntasks,nodelist,reqmem,timelimit,timelimitraw,maxrss
+        sacct -j $b -o jobname%-12,user,part,ncpus,reqcpus,nnodes,ntasks,nodelist,reqmem,timelimit,timelimitraw,maxvmsize
         sacct -XP -j $b --units=G -o reqmem,cluster,qos,workdir
         sacct -Xn -s F -S now-1hour -E now --name $NAME -o exitcode
         squeue -h -t all -j $a,$b,$c -o '%t %R'; status sacct -o nonsense

@@ -133,7 +133,7 @@ extension Presentation {
             progress.add("admission", admissionWord(reply.admission) + ": " + message(reply.admission.reason))
         }
         lines += [""] + progress.lines(self)
-        let resources = job.hasCounts ? [] : resourceFields(reply).lines(self)
+        let resources = job.hasCounts && !reply.hasUsed ? [] : resourceFields(reply).lines(self)
         if !resources.isEmpty { lines += [""] + resources }
         if !reply.members.isEmpty { lines += ["", paint("members", .strong)] + memberTable(reply.members) }
         if !reply.checkpoints.isEmpty {
@@ -174,6 +174,7 @@ extension Presentation {
     }
 
     private func resourceFields(_ reply: WireJobShowReply) -> FieldList {
+        if reply.hasUsed { return usedResourceFields(reply) }
         let job = reply.job
         var fields = FieldList()
         if JobState(rawValue: job.state)?.mayHaveContainer ?? false, job.usesClusterResources {
@@ -184,7 +185,7 @@ extension Presentation {
             let peak = reply.memoryPeakBytes > 0 ? ", at most \(bytes(reply.memoryPeakBytes)) so far" : ""
             fields.add("memory", "\(bytes(job.memoryBytes))\(limit)\(peak)")
         } else if reply.memoryLimitBytes > 0 {
-            fields.add("memory", "at most \(bytes(reply.memoryLimitBytes))")
+            fields.add("memory", "limited to \(bytes(reply.memoryLimitBytes))")
         }
         addGPUUse(of: job, to: &fields)
         if reply.cpuPressure > 0 {

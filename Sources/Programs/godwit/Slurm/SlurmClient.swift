@@ -99,6 +99,11 @@ struct SlurmClient: Sendable {
         return try print(command.lines(await jobs(command.selection)))
     }
 
+    func seff(_ arguments: [String]) async throws -> ExitStatus {
+        let command = try Seff(arguments, caller: caller)
+        return try print(command.lines(await jobs(command.selection)))
+    }
+
     func sinfo(_ arguments: [String]) async throws -> ExitStatus {
         let command = try Sinfo(arguments, caller: caller)
         return try print(command.lines(await cluster()))

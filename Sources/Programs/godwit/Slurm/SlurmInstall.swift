@@ -20,7 +20,7 @@ struct SlurmGroup: ParsableCommand {
 struct SlurmInstall: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "install",
-        abstract: "Link sbatch, squeue, sacct, scancel, sinfo, srun, scontrol and sacctmgr into a folder.",
+        abstract: "Link sbatch, squeue, sacct and Slurm's other commands into a folder.",
         discussion: """
             The links lead to this program. If the folder has another program with one of these names, nothing is \
             installed. To uninstall, delete the links.

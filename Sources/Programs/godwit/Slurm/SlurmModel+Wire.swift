@@ -68,6 +68,9 @@ extension SlurmJob {
             start = secondsIfSet(job.startedUnixSeconds) ?? (state.isFinal ? nil : now)
         }
         guard state.isFinal else { return }
+        if row.used.peakMemoryBytes > 0 { peakKibibytes = Int(row.used.peakMemoryBytes >> 10) }
+        if row.used.suggestedMemoryBytes > 0 { suggestedMebibytes = Int(row.used.suggestedMemoryBytes >> 20) }
+        if row.used.suggestedVcpus > 0 { suggestedCPUs = Int(row.used.suggestedVcpus) }
         exitCode = Int(whole: row.exit.numbers["exitCode"] ?? 0)
         signal = Int(whole: row.exit.numbers["signal"] ?? 0)
         guard state == .failed, exitCode == 0 else { return }

@@ -80,6 +80,10 @@ struct JobDetailHandler: Sendable {
         if let migration = record.migration { reply.migration = migration.wire }
         reply.memoryLimitBytes = UInt64(max(0, record.memoryLimit?.rawValue ?? 0))
         reply.memoryPeakBytes = UInt64(max(0, status?.memoryPeak.rawValue ?? 0))
+        if let used = record.wireEfficiency {
+            reply.used = used
+            reply.memoryPeakBytes = used.peakMemoryBytes
+        }
         if record.role.isGang { try await addMembers(of: record, to: &reply, call) }
         return reply
     }
@@ -96,6 +100,10 @@ struct JobDetailHandler: Sendable {
             member.outputWarning = ""
             member.warnings = []
             return member
+        }
+        if reply.hasUsed {
+            let peaks = all.dropFirst().compactMap { $0.peakUsage?.memory }
+            reply.memoryPeakBytes = UInt64(clamping: peaks.reduce(ByteCount.zero, +).rawValue)
         }
         reply.memoryLimitBytes = min(reply.memoryLimitBytes, 1 << 52) * UInt64(gang.specification.memberCount)
     }

@@ -188,6 +188,7 @@ extension JobRecord {
         }
         row.notBeforeUnixSeconds = specification.notBefore?.seconds ?? 0
         row.notAfterUnixSeconds = specification.notAfter?.seconds ?? 0
+        if let used = wireEfficiency { row.used = used }
         row.isResuming = resumption != nil
         row.isHeldByAdministrator = hold?.isAdministrator == true
         if case .checkpoint = request { row.isResuming = true }

@@ -56,6 +56,7 @@ extension JobRecord {
         }
         if specification.gang != nil { addGang(to: &summary, now: now) }
         addRunTime(to: &summary, now: now)
+        if let reportedProgress, state != .completed { summary.progress = reportedProgress.fraction }
         addSharedDeadline(to: &summary, now: now)
         return summary
     }
