@@ -517,6 +517,42 @@ package nonisolated struct WireJobSteerRequest: Sendable {
   /// Clears the value of `atOnce`. Subsequent reads from it will return its default value.
   package mutating func clearAtOnce() {self._atOnce = nil}
 
+  /// A change of the objective goes through admission control, and cannot be combined with the settings above.
+  package var deadline: String {
+    get {_deadline ?? String()}
+    set {_deadline = newValue}
+  }
+  /// Returns true if `deadline` has been explicitly set.
+  package var hasDeadline: Bool {self._deadline != nil}
+  /// Clears the value of `deadline`. Subsequent reads from it will return its default value.
+  package mutating func clearDeadline() {self._deadline = nil}
+
+  /// for a deadline without an offset; a schedule uses its own time zone
+  package var utcOffsetMinutes: Int32 = 0
+
+  /// the total CPU time of the job, or of each task or run
+  package var cpuSeconds: Double {
+    get {_cpuSeconds ?? 0}
+    set {_cpuSeconds = newValue}
+  }
+  /// Returns true if `cpuSeconds` has been explicitly set.
+  package var hasCpuSeconds: Bool {self._cpuSeconds != nil}
+  /// Clears the value of `cpuSeconds`. Subsequent reads from it will return its default value.
+  package mutating func clearCpuSeconds() {self._cpuSeconds = nil}
+
+  /// for a job that is planned by its run time
+  package var runSeconds: Double {
+    get {_runSeconds ?? 0}
+    set {_runSeconds = newValue}
+  }
+  /// Returns true if `runSeconds` has been explicitly set.
+  package var hasRunSeconds: Bool {self._runSeconds != nil}
+  /// Clears the value of `runSeconds`. Subsequent reads from it will return its default value.
+  package mutating func clearRunSeconds() {self._runSeconds = nil}
+
+  /// makes a refused change, without a guarantee
+  package var allowInfeasible: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -527,6 +563,9 @@ package nonisolated struct WireJobSteerRequest: Sendable {
   fileprivate var _reservation: String? = nil
   fileprivate var _longestRunSeconds: Double? = nil
   fileprivate var _atOnce: UInt32? = nil
+  fileprivate var _deadline: String? = nil
+  fileprivate var _cpuSeconds: Double? = nil
+  fileprivate var _runSeconds: Double? = nil
 }
 
 package nonisolated struct WireJobSteerReply: Sendable {
@@ -551,6 +590,9 @@ package nonisolated struct WireJobSteerReply: Sendable {
 
   /// one for each of `refusals`; agents up to 0.4.0 send none
   package var refusalReasons: [WireReason] = []
+
+  /// after a change of the objective, a message for each of `changed`
+  package var admissions: [String] = []
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1204,7 +1246,7 @@ nonisolated extension WireNodeLabelReply: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension WireJobSteerRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSteerRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}verb\0\u{1}jobs\0\u{1}labels\0\u{1}states\0\u{1}user\0\u{1}priority\0\u{1}account\0\u{1}queue\0\u{1}reservation\0\u{3}longest_run_seconds\0\u{3}at_once\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}verb\0\u{1}jobs\0\u{1}labels\0\u{1}states\0\u{1}user\0\u{1}priority\0\u{1}account\0\u{1}queue\0\u{1}reservation\0\u{3}longest_run_seconds\0\u{3}at_once\0\u{1}deadline\0\u{3}utc_offset_minutes\0\u{3}cpu_seconds\0\u{3}run_seconds\0\u{3}allow_infeasible\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1223,6 +1265,11 @@ nonisolated extension WireJobSteerRequest: SwiftProtobuf.Message, SwiftProtobuf.
       case 9: try { try decoder.decodeSingularStringField(value: &self._reservation) }()
       case 10: try { try decoder.decodeSingularDoubleField(value: &self._longestRunSeconds) }()
       case 11: try { try decoder.decodeSingularUInt32Field(value: &self._atOnce) }()
+      case 12: try { try decoder.decodeSingularStringField(value: &self._deadline) }()
+      case 13: try { try decoder.decodeSingularInt32Field(value: &self.utcOffsetMinutes) }()
+      case 14: try { try decoder.decodeSingularDoubleField(value: &self._cpuSeconds) }()
+      case 15: try { try decoder.decodeSingularDoubleField(value: &self._runSeconds) }()
+      case 16: try { try decoder.decodeSingularBoolField(value: &self.allowInfeasible) }()
       default: break
       }
     }
@@ -1266,6 +1313,21 @@ nonisolated extension WireJobSteerRequest: SwiftProtobuf.Message, SwiftProtobuf.
     try { if let v = self._atOnce {
       try visitor.visitSingularUInt32Field(value: v, fieldNumber: 11)
     } }()
+    try { if let v = self._deadline {
+      try visitor.visitSingularStringField(value: v, fieldNumber: 12)
+    } }()
+    if self.utcOffsetMinutes != 0 {
+      try visitor.visitSingularInt32Field(value: self.utcOffsetMinutes, fieldNumber: 13)
+    }
+    try { if let v = self._cpuSeconds {
+      try visitor.visitSingularDoubleField(value: v, fieldNumber: 14)
+    } }()
+    try { if let v = self._runSeconds {
+      try visitor.visitSingularDoubleField(value: v, fieldNumber: 15)
+    } }()
+    if self.allowInfeasible != false {
+      try visitor.visitSingularBoolField(value: self.allowInfeasible, fieldNumber: 16)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1281,6 +1343,11 @@ nonisolated extension WireJobSteerRequest: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs._reservation != rhs._reservation {return false}
     if lhs._longestRunSeconds != rhs._longestRunSeconds {return false}
     if lhs._atOnce != rhs._atOnce {return false}
+    if lhs._deadline != rhs._deadline {return false}
+    if lhs.utcOffsetMinutes != rhs.utcOffsetMinutes {return false}
+    if lhs._cpuSeconds != rhs._cpuSeconds {return false}
+    if lhs._runSeconds != rhs._runSeconds {return false}
+    if lhs.allowInfeasible != rhs.allowInfeasible {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1288,7 +1355,7 @@ nonisolated extension WireJobSteerRequest: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension WireJobSteerReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSteerReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}changed_count\0\u{3}unchanged_count\0\u{3}refused_count\0\u{1}changed\0\u{1}refusals\0\u{1}pending\0\u{3}refusal_reasons\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}changed_count\0\u{3}unchanged_count\0\u{3}refused_count\0\u{1}changed\0\u{1}refusals\0\u{1}pending\0\u{3}refusal_reasons\0\u{1}admissions\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1303,6 +1370,7 @@ nonisolated extension WireJobSteerReply: SwiftProtobuf.Message, SwiftProtobuf._M
       case 5: try { try decoder.decodeRepeatedStringField(value: &self.refusals) }()
       case 6: try { try decoder.decodeRepeatedStringField(value: &self.pending) }()
       case 7: try { try decoder.decodeRepeatedMessageField(value: &self.refusalReasons) }()
+      case 8: try { try decoder.decodeRepeatedStringField(value: &self.admissions) }()
       default: break
       }
     }
@@ -1330,6 +1398,9 @@ nonisolated extension WireJobSteerReply: SwiftProtobuf.Message, SwiftProtobuf._M
     if !self.refusalReasons.isEmpty {
       try visitor.visitRepeatedMessageField(value: self.refusalReasons, fieldNumber: 7)
     }
+    if !self.admissions.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.admissions, fieldNumber: 8)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1341,6 +1412,7 @@ nonisolated extension WireJobSteerReply: SwiftProtobuf.Message, SwiftProtobuf._M
     if lhs.refusals != rhs.refusals {return false}
     if lhs.pending != rhs.pending {return false}
     if lhs.refusalReasons != rhs.refusalReasons {return false}
+    if lhs.admissions != rhs.admissions {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
