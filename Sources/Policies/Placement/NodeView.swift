@@ -146,12 +146,6 @@ package struct NodeView: Sendable {
         return FluidSchedule.latest(all, capacity: free).isFeasible
     }
 
-    /// Whether more work fits beside the admitted deadlines, the pinned vCPUs and the services.
-    func admits(_ work: FluidDemand) -> Bool {
-        let taken = pinned + serviceVCPUs
-        return excess(of: admittedDemands + [work], beside: taken) <= excess(of: admittedDemands, beside: taken) + 1e-6
-    }
-
     /// The view after one of its jobs has had these vCPUs pinned for an admitted deadline.
     func guaranteeing(_ vcpus: VCPUCount) -> NodeView {
         var view = self

@@ -113,9 +113,9 @@ package actor StartEstimator: Service {
 
     /// Runs admission control for a changed objective, or throws if the change does not apply to the job.
     package func verdict(after update: ObjectiveChange) async throws -> AdmissionSummary? {
-        await syncScheduler()
-        let result: Result<AdmissionSummary?, any Error> = await Self.inBackground { [scheduler] in
-            Result { try scheduler.verdict(after: update) }
+        let state = await replica.state
+        let result: Result<AdmissionSummary?, any Error> = await Self.inBackground { [suspects] in
+            Result { try update.admission(in: state, suspects: suspects) }
         }
         return try result.get()
     }

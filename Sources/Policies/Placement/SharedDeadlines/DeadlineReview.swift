@@ -11,7 +11,7 @@ package struct DeadlineReview: Sendable {
     /// The most single jobs, and the most arrays and workflows without a guarantee, that one pass looks at.
     private static let batchLimit = 16
 
-    private var scheduler = Scheduler()
+    private var admission = EstimateAdmission()
     private var nextReviewOfAdmitted = Timestamp.epoch
     private var nextAttempts: [JobID: Timestamp] = [:]
 
@@ -34,10 +34,16 @@ package struct DeadlineReview: Sendable {
                 record(verdict, on: owner)
             }
         }
-        if state.count(of: .undecidedDeadlines) == 0 { scheduler = Scheduler() }
-        for job in state.jobs(in: .undecidedDeadlines).prefix(Self.batchLimit) {
-            scheduler.sync(to: current, suspects: suspects, now: now)
-            let verdict = scheduler.verdict(on: job) { .steer(.recordVerdict(job: job.id, verdict: $0, time: now)) }
+        if state.count(of: .undecidedDeadlines) == 0 { admission = EstimateAdmission() }
+        var ready: [JobRecord] = []
+        state.visit(.undecidedDeadlines) { job in
+            if job.isReadyForVerdict(at: now) { ready.append(job) }
+            return ready.count < Self.batchLimit
+        }
+        for job in ready {
+            let admitted = AdmissionSummary(verdict: .feasible, reason: "", deadline: job.deadline)
+            let command = Command.steer(.recordVerdict(job: job.id, verdict: admitted, time: now))
+            let verdict = admission.verdict(on: job.id, admittedBy: command, in: current, suspects: suspects, now: now)
             record(verdict, on: job)
         }
         for owner in dueOwners(in: state, now: now) {

@@ -66,7 +66,7 @@ struct SharedWork {
     ) throws(Obstacle) -> Stage {
         let name = record.specification.name
         guard let time = PlannedRunTime(of: record) else {
-            throw Obstacle(text: "there is no estimate of the work of '\(name)' yet")
+            throw Obstacle(text: "'\(name)' has no estimate yet, or other accounts are ahead in fair share")
         }
         guard !time.isExceeded(by: record, at: now) else {
             throw Obstacle(text: "'\(name)' needs much longer than planned")
