@@ -47,7 +47,9 @@ struct RunHistoryTests {
         for number in 0..<500 {
             let user = UserID(rawValue: "user\(number % 5)")
             let job = Self.job("fit", number)
-            for _ in 0..<RunHistory.siblingLimit { history.add(Self.run, of: job, by: user, parent: JobID(rawValue: "a")) }
+            for _ in 0..<RunHistory.siblingLimit {
+                history.add(Self.run, of: job, by: user, parent: JobID(rawValue: "a"))
+            }
         }
         #expect(history.count <= RunHistory.totalLimit)
         #expect(runs(of: Self.job()) == 1)

@@ -89,7 +89,12 @@ enum Workload: CaseIterable {
             keys += ["name: \(name)", Self.scheduleKey, dice.pick(Self.objectives + [Self.arrayKey, Self.gangKey])]
         case .gang:
             keys += ["name: \(name)", Self.gangKey]
-            keys.append(dice.pick(["", "", Self.arrayKey, "objective: {<runTime: 30s, |!runTime: 1s, |runTime: 365d, >\(Self.deadlineKey)}"]))
+            keys.append(
+                dice.pick([
+                    "", "", Self.arrayKey,
+                    "objective: {<runTime: 30s, |!runTime: 1s, |runTime: 365d, >\(Self.deadlineKey)}",
+                ])
+            )
             optional += Self.startKeys
         case .service where dice.oneIn(3):
             keys = ["service: \(name)", "image: /i", "port: 80", "route: {host: \(name).example.org}"]

@@ -17,7 +17,11 @@ struct EstimateAdmission: Sendable {
     {
         let now = update.time
         var admitting = update
-        admitting.admission = AdmissionSummary(verdict: .feasible, reason: "", deadline: state.job(update.job)?.deadline)
+        admitting.admission = AdmissionSummary(
+            verdict: .feasible,
+            reason: "",
+            deadline: state.job(update.job)?.deadline
+        )
         return verdict(on: update.job, admittedBy: .job(.estimate(admitting)), in: state, suspects: suspects, now: now)
     }
 
@@ -61,7 +65,11 @@ struct EstimateAdmission: Sendable {
         if let timeLeft = job.declaredRunTimeLeft(at: now) {
             let end = now + timeLeft
             let reason = "It is expected to end by \(end.secondsText)."
-            return AdmissionSummary(verdict: end <= deadline ? .feasible : .infeasible, reason: reason, predictedEnd: end)
+            return AdmissionSummary(
+                verdict: end <= deadline ? .feasible : .infeasible,
+                reason: reason,
+                predictedEnd: end
+            )
         }
         var view = JobView(job, now: now)
         if let pinned = job.pinnedAllocation { view.cpuLimit = min(pinned, view.cpuLimit ?? pinned) }
