@@ -221,13 +221,15 @@ extension JobChange {
         _ incarnation: Incarnation,
         exit: ContainerExit,
         consumed: Duration?,
-        vcpus: VCPUCount?
+        vcpus: VCPUCount?,
+        peak: PeakUsage? = nil
     ) throws(Refusal) {
         try require(incarnation)
         guard record.state.mayHaveContainer else {
             throw Refusal(.stale, "Job \(record.id) is \(record.state.rawValue); its exit is already recorded.")
         }
         if let consumed { record.ledger.record(consumed) }
+        if has(.jobMeasurements) { record.addPeak(peak) }
         if record.state == .checkpointing, record.openCheckpoint?.stops == true, record.role.hasOwnLifecycle {
             // The dump itself has ended the container. Whether the work is saved is known only when the images are
             // stored.
@@ -478,6 +480,7 @@ extension JobChange {
         let mayRegainWork = keepsWaitingRestores && record.incarnationStarted == nil
         record.lost = mayRegainWork ? max(.zero, record.lost + lost) : record.lost + max(.zero, lost)
         record.ledger.rollBack(to: consumed)
+        record.dropProgress(after: consumed)
     }
 
     mutating func fallBack(to entry: CatalogEntry) { fallBack(to: entry.consumed) }
