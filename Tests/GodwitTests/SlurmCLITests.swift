@@ -33,6 +33,26 @@ struct SlurmCLITests {
         ]
     }
 
+    @Test func sacctAndSeffShowWhatAJobUsed() throws {
+        let ended = job(7, "completed") { row in
+            row.nodes = ["n1"]
+            row.nodeCount = 1
+            row.vcpus = 2
+            row.memoryLimitBytes = 1 << 30
+            row.job.runSeconds = 60
+            row.job.consumedCpuSeconds = 30
+            row.used.peakMemoryBytes = 256 << 20
+            row.used.suggestedMemoryBytes = 320 << 20
+        }
+        #expect(try Sacct(words("-nP -j 7 -o maxrss"), caller: caller).lines([ended]) == ["", "262144K"])
+        #expect(try Sacct(words("-nP -j 7 -o maxrss --units=G"), caller: caller).lines([ended]) == ["", "0.25G"])
+        let report = try Seff(["7"], caller: caller).lines([ended])
+        #expect(report.contains("CPU Efficiency: 25.00% of 00:02:00 core-walltime"))
+        #expect(report.contains("Memory Efficiency: 25.00% of 1.00 GB"))
+        #expect(report.last == "Suggested memory: --mem=320M")
+        #expect(throws: SlurmError.self) { try Seff(["8"], caller: caller).lines([ended]) }
+    }
+
     @Test(arguments: [
         ("now+90", "2023-11-14T23:14:50"), ("now-2Days", "2023-11-12T23:13:20"), ("now+1hour", "2023-11-15T00:13:20"),
         ("23:30", "2023-11-14T23:30:00"), ("4:05 pm", "2023-11-15T16:05:00"), ("midnight", "2023-11-15T00:00:00"),

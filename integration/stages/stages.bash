@@ -351,7 +351,7 @@ install_for() {
         --all | ServerImages | ServiceState | DatabaseFaults) agents/packaging/prerequisites servers ;;&
         --all | GangExamples) "$python/gangs/install" ;;&
         --all | DatasetProvenance) "$python/datasets/install-prov" ;;&
-        --all | RecoveredPrograms) agents/packaging/prerequisites programs ;;
+        --all | RecoveredPrograms | ProgressAndUsage) agents/packaging/prerequisites programs ;;
     esac
 }
 

@@ -51,6 +51,12 @@ extension Invariant {
         .job("a start needs a container") { job, _ in job.state.mayHaveContainer || job.incarnationStarted == nil },
         .job("retries are limited") { job, _ in job.retriesUsed <= job.specification.retries.limit },
         .job("iterations are limited") { job, _ in job.completedIterations <= job.totalIterations },
+        .job("measurements are in range") { job, _ in
+            job.reportedProgress?.isValid != false && job.peakUsage?.isValid != false
+        },
+        .job("reported progress is not lost work") { job, _ in
+            !job.role.runsOnNode || job.reportedProgress?.latest.cpuTime ?? .zero <= job.ledger.total
+        },
         .job("CPU time is not negative") { job, _ in job.ledger.total >= .zero && job.lost >= .zero },
     ]
 

@@ -33,6 +33,19 @@ extension RandomCluster {
         return limits
     }
 
+    /// Some of its measurements are out of range.
+    private func reading(of job: JobRecord) -> LedgerReading {
+        var reading = LedgerReading(job: job.id, incarnation: job.incarnation, consumed: consumed(by: job))
+        let point = ReportedProgress.Point(
+            fraction: dice.pick([0, 0.1, 0.5, 1, 7]),
+            cpuTime: job.ledger.endedContainersTime + reading.consumed,
+            runTime: job.runTime(at: now)
+        )
+        reading.progress = job.reportedProgress?.adding(point) ?? ReportedProgress(point)
+        reading.peak = PeakUsage(memory: dice.bytes, vcpus: dice.vcpus)
+        return reading
+    }
+
     func jobCommand() -> JobCommand? {
         if dice.oneIn(6), let job = placedJob(preferring: { $0.state == .starting || $0.state == .restoring }) {
             return .startDeclined(
@@ -56,10 +69,7 @@ extension RandomCluster {
             return dice.pick([
                 exit(of: job, anyExit), exit(of: job, anyExit),
                 mayExist ? .adopted(job: job.id, incarnation: job.incarnation, time: now) : nil,
-                .ledger(
-                    readings: [LedgerReading(job: job.id, incarnation: job.incarnation, consumed: consumed(by: job))],
-                    time: now
-                ),
+                .ledger(readings: [reading(of: job)], time: now),
                 .allocate(changes: [AllocationChange(job: job.id, allocation: dice.vcpus)], time: now),
             ])
         }

@@ -1,0 +1,76 @@
+import ClusterState
+import Containers
+import JobModel
+import LinuxSystem
+import ResourceSamples
+import Testing
+
+@testable import AgentTestSupport
+@testable import Jobs
+@testable import Replication
+
+/// Every file reads `3/4`, except that `/hung` first blocks until `hungMount` is signalled.
+extension SimulatedContainerHost: ProgressHost {
+    fileprivate static let hungMount = Result { try ThreadEvent() }
+
+    func newestOutput(of key: ContainerKey, after position: inout LogPosition) -> [LogLine] { [] }
+
+    func tail(of path: String, in key: ContainerKey, limit: Int) throws -> [UInt8]? {
+        if path == "/hung" { _ = try Self.hungMount.get().wait(within: .seconds(600)) }
+        return Array("3/4".utf8)
+    }
+}
+
+@Suite(.timeLimit(.minutes(5)))
+struct MeasuringTests {
+    @Test func aHungFileDelaysNeitherOtherJobsNorItsOwnEnd() async throws {
+        let mount = try SimulatedContainerHost.hungMount.get()
+        defer { mount.signal() }
+        let bench = try await Bench.started()
+        func start(_ name: String) async throws -> JobID {
+            try await bench.running(
+                Bench.specification {
+                    $0.name = name
+                    $0.extraKeys["progress.file"] = ExtraKey("/\(name)", version: 11, isPrivate: false)
+                }
+            )
+        }
+        let hung = try await start("hung")
+        let other = try await start("other")
+        try await Bench.wait {
+            await bench.advance(1)
+            return await bench.replica.state.job(other)?.reportedProgress?.fraction == 0.75
+        }
+        bench.host.end(bench.key(hung), .exited(code: 0))
+        let record = try await bench.until(hung, "it completed") { $0.state == .completed }
+        #expect(record.reportedProgress == nil)
+        #expect(record.peakUsage?.memory == .mebibytes(100))
+        await bench.stop()
+    }
+
+    private func sample(at second: Double, memory: Int64 = 0, cache: Int64 = 0, peak: Int64 = 0) -> CgroupSample {
+        var sample = CgroupSample(time: Timestamp(seconds: second), cpuTime: .seconds(second))
+        sample.memory = .bytes(memory)
+        sample.memoryCache = .bytes(cache)
+        sample.memoryPeak = .bytes(peak)
+        return sample
+    }
+
+    @Test func thePeakHasShortSpikesButNoFileCache() {
+        var status = ContainerStatus(key: ContainerKey(job: JobID(rawValue: "a"), incarnation: .init(rawValue: 1)), allocation: 1)
+        status.take(sample(at: 0, memory: 900, cache: 850, peak: 900))
+        status.take(sample(at: 1, memory: 40, peak: 900))
+        status.take(sample(at: 2, memory: 40, peak: 900))
+        #expect(status.peak.memory == .bytes(50))
+        status.take(sample(at: 3, memory: 40, peak: 1000))
+        #expect(status.peak.memory == .bytes(1000))
+    }
+
+    @Test(arguments: [false, true])
+    func parallelismIsKnownOnlyWithSpareCPU(hasSpareCPU: Bool) {
+        var peak = PeakUsage()
+        peak.addCPU(of: sample(at: 1), after: sample(at: 0), available: hasSpareCPU ? 2 : 1)
+        #expect(peak.vcpus == 1)
+        #expect((peak.parallelism != nil) == hasSpareCPU)
+    }
+}
