@@ -185,7 +185,9 @@ struct SharesTests {
         }
     }
 
-    @Test func `An expired reservation blocks no restart, and an array gets no guarantee`() async throws {
+    @Test func `An expired reservation blocks no restart, and an array that ends before it does not prevent it`()
+        async throws
+    {
         try await ControlBench.with { control in
             let now = control.bench.time.now.seconds
             let times = "start_unix_seconds: \(now + 50) end_unix_seconds: \(now + 99)"

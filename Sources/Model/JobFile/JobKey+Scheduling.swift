@@ -85,7 +85,7 @@ extension JobKey {
             .help("the maximum overhead of starting each iteration"),
         JobKey("objective.runTime", "duration, `1s` to `365d`").since(10)
             .help("how long the job runs on its `resources.cpus`, which it then holds; in place of `cpuTime`"),
-        JobKey("objective.deadline", "duration from the submission, or a point in time: `2027-12-19 18:00`")
+        JobKey("objective.deadline", "duration from the submission, or a point in time: `07:00`, `2027-12-19 18:00`")
             .help(
                 "when the job must be done (alone: its work is estimated), at most 10 years ahead; a time without a "
                     + "zone is in the user's time zone"

@@ -1,5 +1,6 @@
 import ClusterState
 import JobModel
+import Placement
 
 // Requests about existing jobs, and reports of failures, whether or not they fit the job's state.
 extension RandomCluster {
@@ -112,7 +113,22 @@ extension RandomCluster {
         ])
     }
 
+    private func objectiveCommand() -> JobControlCommand? {
+        guard let job = anyJob(preferring: { $0.counts != nil || $0.deadline != nil }) else { return nil }
+        var change = ObjectiveChange(job: job.id, by: admin, time: now)
+        let length = min(max(.seconds(1), dice.duration), .seconds(3650 * 86400))
+        switch dice.below(4) {
+        case 0: change.cpuTime = length
+        case 1: change.runTime = length
+        default: change.frame = max(.zero, now - job.submitted) + length
+        }
+        if dice.oneIn(2) { change.timeOfDay = "07:00" }
+        change.verdict = try? change.admission(in: state, suspects: silent)
+        return .changeObjective(change)
+    }
+
     func steerCommand() -> JobControlCommand? {
+        if dice.oneIn(4) { return objectiveCommand() }
         var control = JobControl(
             dice.pick(JobControl.Verb.allCases + [.release, .resume]),
             by: admin,

@@ -10,6 +10,7 @@ struct Leader {
     var scheduler = Scheduler()
     var rescue = RescuePlan(gracePeriod: .zero, minimumRunTime: .seconds(5))
     var estimates = EstimatePlan()
+    var deadlines = DeadlineReview()
     var scaling = ScalingPlan()
     var machines = MachineObservation()
     var services = ServicePlanner()
@@ -22,7 +23,7 @@ struct Leader {
 
 /// The cores of the leader's controllers.
 enum Planner: CaseIterable {
-    case estimates
+    case deadlines, estimates
     case schedules, services, functions, placement, gangStarts, reservations, rescue, drain, copies, scaling, archive
 }
 
@@ -64,6 +65,7 @@ extension RandomCluster {
             leader.scheduler.sync(to: state, suspects: silent, now: now)
             return leader.scheduler.plan()
         case .estimates: return leader.estimates.commands(state, suspects: silent, now: now)
+        case .deadlines: return leader.deadlines.commands(state, suspects: silent, now: now)
         case .gangStarts: return state.expiredStarts(at: now)
         case .reservations: return ReservationPlan.commands(state, suspects: silent, now: now)
         case .rescue: return RescuePlan.commands(leader.rescue.steps(state, suspects: silent, now: now), now: now)

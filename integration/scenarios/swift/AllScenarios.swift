@@ -11,7 +11,7 @@ let scenarios: [any Scenario.Type] = [
     NetworkOfASite.self, AddressMoves.self,
     CheckpointOutlivesNode.self, Migration.self, NetworkedContainers.self, DeadlinesAreSaved.self,
     MigrationUnderFaults.self, KillNine.self, LeaderCutOff.self, Partitions.self,
-    QueueOrder.self, QueueTraces.self, ProvidersFail.self, Explanations.self, Estimates.self,
+    QueueOrder.self, QueueTraces.self, ProvidersFail.self, Explanations.self, Estimates.self, SharedDeadlines.self,
     EverythingAtOnce.self, LeastRights.self, Scrape.self, RulesNamesGuests.self, OtherSystemsFiles.self,
     DayCommands.self, Permissions.self, AllPermissions.self,
     RegistryRequests.self, TrustedImages.self, PrivateWork.self, MachineShutdown.self,

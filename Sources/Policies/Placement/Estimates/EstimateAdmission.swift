@@ -39,7 +39,7 @@ struct EstimateAdmission: Sendable {
             return AdmissionSummary(verdict: .infeasible, reason: "It has no deadline.")
         }
         var summary: AdmissionSummary
-        if job.awaitsFirstPlacement {
+        if job.state == .queued, job.assignment == nil {
             summary = verdict(onWaiting: job, within: deadline - now, in: state, suspects: suspects, now: now)
         } else {
             summary = Self.verdict(onRunning: job, due: deadline, in: state, now: now)
@@ -73,7 +73,7 @@ struct EstimateAdmission: Sendable {
         }
         var view = JobView(job, now: now)
         if let pinned = job.pinnedAllocation { view.cpuLimit = min(pinned, view.cpuLimit ?? pinned) }
-        return verdict(on: view, node: job.node, beside: [], in: state, now: now)
+        return verdict(on: view, node: job.occupiedNodes.last, beside: [], in: state, now: now)
     }
 
     /// Judges a waiting job as if it were cancelled and submitted again.

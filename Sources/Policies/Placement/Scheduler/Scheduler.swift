@@ -171,6 +171,8 @@ package struct Scheduler: Sendable {
         // Like a single job with a deadline, a guaranteed task takes its vCPUs from best-effort jobs. It must still
         // respect the booking of an admitted gang.
         if record.isGuaranteed, !record.needsFreeCPUs, !waitingGangs.values.contains(true) { entry.holdsCPU = false }
+        // Admission counted on its planned run time, which may fit before a reservation or a booking.
+        if record.isGuaranteed { entry.duration = entry.expectedDuration }
         queue.add(entry, like: before)
         noteIfUnschedulable(record)
     }

@@ -75,7 +75,7 @@ package struct SharedAdmission: Sendable {
     }
 
     /// An admitted array or workflow that loses its margin in a changed state.
-    func owner(lateIn new: ClusterState, except excludedIDs: Set<JobID>) -> JobRecord? {
+    package func owner(lateIn new: ClusterState, except excludedIDs: Set<JobID> = []) -> JobRecord? {
         guard state.count(of: .admittedSharedDeadlines) > 0 else { return nil }
         let ends = ends(of: new.admittedSharedWork(at: now), in: new).filter { !excludedIDs.contains($0.key) }
         return firstDelayed(among: state.admittedSharedWork(at: now), to: ends)

@@ -75,7 +75,8 @@ extension JobTable {
         in cluster: JobContext
     ) throws(Refusal) -> Acceptance {
         guard let job = records[id], !job.state.isFinal, !job.sharesDeadline,
-            let deadline = job.sharedDeadline ?? job.deadline, deadline == verdict.deadline, !job.hasAdmittedDeadline
+            let deadline = job.sharedDeadline ?? job.deadline, deadline == verdict.deadline, !job.hasAdmittedDeadline,
+            !job.role.isRunnable || !job.isOnHold && !job.specification.awaitsEstimate
         else { throw Refusal(.stale, "The deadline of job \(id) does not await this verdict.") }
         var acceptance = Acceptance()
         store(verdict, on: job, at: time, in: cluster, into: &acceptance)
@@ -128,7 +129,7 @@ extension JobTable {
     ) -> Acceptance {
         var acceptance = Acceptance()
         for (position, id) in (granted + revoked).enumerated() {
-            guard let job = records[id], !job.state.isFinal, job.role.isRunnable,
+            guard let job = records[id], !job.state.isFinal, job.role.isRunnable, !job.specification.awaitsEstimate,
                 deadlineOwner(of: job).sharedVerdict?.verdict.isAdmitted == true
             else { continue }
             var change = JobChange(job, at: time, in: cluster)

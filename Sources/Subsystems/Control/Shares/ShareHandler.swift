@@ -123,7 +123,8 @@ struct ShareHandler: Sendable {
     private func deadlineWarnings(for isAffected: (JobRecord) -> Bool) async -> [String] {
         let state = await replica.state
         let waiting = state.waitingDeadlineJobs + state.jobs(in: .interrupted) + state.jobs(in: .admittedArrays)
-        return waiting.filter { $0.hasAdmittedDeadline && isAffected($0) }.prefix(10).map {
+        let admitted = waiting.filter { $0.hasAdmittedDeadline && !$0.isGuaranteed }
+        return (admitted + state.jobs(in: .admittedSharedDeadlines)).filter(isAffected).prefix(10).map {
             "Job '\($0.specification.name)' waits with an admitted deadline, which this change may make it miss."
         }
     }
@@ -195,8 +196,17 @@ struct ShareHandler: Sendable {
     }
 
     private func requireNoDeadline(in new: Reservation, _ state: ClusterState) throws {
+        var after = state
+        _ = after.apply(.share(.reserve(new, by: UserID(rawValue: "leader"), time: now())))
+        if let owner = SharedAdmission(state: state, suspects: [], now: now()).owner(lateIn: after) {
+            throw RPCFailure(
+                .conflict,
+                "\(owner.role.noun) '\(owner.specification.name)' needs these nodes for its admitted deadline; begin the "
+                    + "reservation later, or use --force"
+            )
+        }
         for job in state.activeJobs + state.waitingDeadlineJobs
-        where job.hasAdmittedDeadline && job.metDeadline == nil {
+        where job.hasAdmittedDeadline && !job.isGuaranteed && job.metDeadline == nil {
             // A waiting job may need any node that its constraints allow.
             let places =
                 job.state != .queued || job.assignment != nil
