@@ -104,7 +104,7 @@ package enum JobCommand: SubsystemCommand {
         case .requestCancel(_, _, _, let time), .waiting(_, _, let time, _), .assign(_, _, _, let time, _),
             .reportGPUs(_, _, let time), .startDeclined(_, _, _, _, let time), .quarantine(_, _, let time),
             .unassign(_, _, let time, _), .begin(_, _, let time, _), .started(_, _, let time), .adopted(_, _, let time),
-            .exited(_, _, _, _, let time, _), .ledger(_, let time), .allocate(_, let time), .prune(let time):
+            .exited(_, _, _, _, let time, _, _), .ledger(_, let time), .allocate(_, let time), .prune(let time):
             time
         case .submit(let submission): submission.time
         case .requestResize(let resize): resize.time
