@@ -99,7 +99,7 @@ struct TESTests {
         (#""resources": {"cpu_cores": "hunter2"}"#, "resources.cpu_cores: "),
         (#""resources": {"cpu_cores": -1}"#, "resources.cpu_cores: "),
         (#""resources": {"ram_gb": 1e300}"#, "resources.ram_gb: "),
-        (#""resources": {"backend_parameters": {"cpu_time": "1h"}}"#, "add a deadline"),
+        (#""resources": {"backend_parameters": {"deadline": "1h"}}"#, "cpu_time"),
         (#""resources": {"backend_parameters": {"a": "1"}, "backend_parameters_strict": true}"#, "unsupported: a"),
         (#""name": "hunter2"#, "one JSON object"),
     ])

@@ -169,14 +169,13 @@ struct TESConversion {
         set("priority", try integer(.priority), from: Parameter.priority.field)
         switch (parameters[.deadline], parameters[.cpuTime]) {
         case (nil, nil): break
-        case (let deadline?, nil): set("objective", ["deadline": .string(deadline)], from: Parameter.deadline.field)
         case (let deadline?, let time?):
             set("objective", ["deadline": .string(deadline), "cpuTime": .string(time)], from: Parameter.deadline.field)
             fields["objective.cpuTime"] = Parameter.cpuTime.field
         default:
             throw APIError(
                 .badRequest,
-                #"resources.backend_parameters: add a deadline, as in {"deadline": "1h", "cpu_time": "20m"}"#
+                #"resources.backend_parameters: give both, as in {"deadline": "1h", "cpu_time": "20m"}"#
             )
         }
     }
