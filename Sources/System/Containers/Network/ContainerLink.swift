@@ -190,7 +190,13 @@ struct ContainerLink: Sendable {
         guard FileSystem.exists(NetworkNamespace.path(namespace)) else { return }
         // Delete the pair explicitly, because the namespace lives until its last process has exited.
         try? await atBridge { (kernel) throws(SystemError) in try kernel.removeVethPair(host) }
-        try await Self.netns(["delete", namespace])
+        // This is all that `ip netns delete` does.
+        try await tryOnThread { [path = NetworkNamespace.path(namespace)] in
+            try withErrorContext("removing the container's network") { () throws(SystemError) in
+                try Mounts.unmount(path, isLazy: true)
+                try FileSystem.removeAll(path)
+            }
+        }
     }
 
     // MARK: The kernel

@@ -192,7 +192,10 @@ extension ContainerRuntime {
 
     /// Whether this thread's network namespace has a connection in FIN_WAIT1, LAST_ACK or CLOSING (proc_net_tcp.txt).
     private static var hasClosingConnections: Bool {
-        for file in ["tcp", "tcp6"] {
+        for (file, counters) in [("tcp", "sockstat"), ("tcp6", "sockstat6")] {
+            // Listing the connections takes milliseconds, because the kernel walks the table of the whole machine.
+            let counts = (try? FileSystem.readText("/proc/thread-self/net/\(counters)")) ?? ""
+            if counts.contains("\(file.uppercased()): inuse 0") { continue }
             let text = (try? FileSystem.readText("/proc/thread-self/net/\(file)", limit: 16 << 20)) ?? ""
             for line in text.split(separator: "\n").dropFirst() {
                 let fields = line.split(separator: " ")
