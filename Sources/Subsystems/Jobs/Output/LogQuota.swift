@@ -9,10 +9,26 @@ final class LogQuota: Sendable {
         var size: ByteCount
     }
 
+    /// One user's logs, with totals so that adding one does not visit the others.
+    private struct UserLogs {
+        /// Oldest first.
+        private(set) var entries: [Entry] = []
+        private(set) var folders: Set<String> = []
+        private(set) var size = ByteCount.zero
+
+        init(_ entries: [Entry] = []) { for entry in entries { append(entry) } }
+
+        mutating func append(_ entry: Entry) {
+            entries.append(entry)
+            folders.insert(entry.folder)
+            size = size + entry.size
+        }
+    }
+
     private let archive: LogArchive
     private let limit: ByteCount
-    /// Each user's logs, oldest first; nil until the archive was read.
-    private let entries = Mutex<[UserID: [Entry]]?>(nil)
+    /// Each user's logs; nil until the archive was read.
+    private let users = Mutex<[UserID: UserLogs]?>(nil)
 
     init(_ archive: LogArchive, limit: ByteCount) {
         self.archive = archive
@@ -24,27 +40,36 @@ final class LogQuota: Sendable {
         let folder = "\(archive.folder)/\(key.job)/\(key.incarnation)"
         guard FileSystem.exists(folder) else { return }
         let entry = Self.entry(folder)
-        try entries.withLock { entries in
-            if entries == nil { entries = try read() }
+        try users.withLock { users in
+            if users == nil { users = try read().mapValues { UserLogs($0) } }
             try FileSystem.replace(ownerFile(of: key.job), with: owner.rawValue)
-            var userLogs = entries?.removeValue(forKey: owner) ?? []
-            defer { entries?[owner] = userLogs + [entry] }
-            userLogs.removeAll { $0.folder == folder }
-            func total() -> ByteCount { userLogs.reduce(entry.size) { $0 + $1.size } }
-            guard total() > limit || userLogs.count >= countLimit else { return }
-            // The archive deletes the logs of old jobs without telling the quota.
-            userLogs.removeAll { !FileSystem.exists($0.folder) }
-            // Shrink to 90 % of the limits, so that this does not run for every container.
-            let surplus = max(0, userLogs.count - countLimit / 10 * 9)
-            for old in userLogs.prefix(surplus) { try remove(old.folder) }
-            userLogs.removeFirst(surplus)
-            var excess = total().rawValue - limit.rawValue / 10 * 9
-            for index in userLogs.indices where excess > 0 && userLogs[index].size > .zero {
-                excess -= userLogs[index].size.rawValue
-                try replaceWithNotice(userLogs[index].folder)
-                userLogs[index].size = .zero
+            var logs = users?.removeValue(forKey: owner) ?? UserLogs()
+            defer {
+                logs.append(entry)
+                users?[owner] = logs
+            }
+            if logs.folders.contains(folder) { logs = UserLogs(logs.entries.filter { $0.folder != folder }) }
+            if logs.size + entry.size > limit || logs.entries.count >= countLimit {
+                logs = UserLogs(try shrink(logs.entries, toFit: entry.size))
             }
         }
+    }
+
+    /// Shrinks a user's logs to 90 % of the limits, so that this does not run for every container.
+    private func shrink(_ entries: [Entry], toFit added: ByteCount) throws -> [Entry] {
+        // The archive deletes the logs of old jobs without telling the quota.
+        var kept = entries.filter { FileSystem.exists($0.folder) }
+        let surplus = max(0, kept.count - countLimit / 10 * 9)
+        for old in kept.prefix(surplus) { try remove(old.folder) }
+        kept.removeFirst(surplus)
+        let total = kept.reduce(added) { $0 + $1.size }
+        var excess = total.rawValue - limit.rawValue / 10 * 9
+        for index in kept.indices where excess > 0 && kept[index].size > .zero {
+            excess -= kept[index].size.rawValue
+            try replaceWithNotice(kept[index].folder)
+            kept[index].size = .zero
+        }
+        return kept
     }
 
     /// The maximum number of logs per user, because even small logs and removal notices use inodes.
