@@ -19,6 +19,7 @@ extension SimulatedContainerHost {
 
     func handOverNetwork(_ key: ContainerKey) async throws -> HeldFrames { HeldFrames() }
     func lockNetwork(_ key: ContainerKey) async throws {}
+    func containerAddresses() async throws -> Set<IPv4Address> { [] }
     func cutNetwork(_ key: ContainerKey) async throws {}
     func inject(_ held: HeldFrames, into key: ContainerKey) async throws {}
     func announce(_ key: ContainerKey) async throws {}

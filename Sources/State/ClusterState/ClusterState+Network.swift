@@ -33,10 +33,18 @@ extension ClusterState {
             of: node,
             network,
             members: networkMembers,
-            containers: jobs(in: .addressed).compactMap(\.placedAddress)
+            containers: jobs(in: .addressed).compactMap(\.placedAddress) + addressLeases.map(\.placedAddress)
         )
         plan?.guests = networkPolicy.guests
         return plan
+    }
+
+    /// The addresses of reused containers.
+    package var addressLeases: [AddressLease] { jobTable.addressLeases }
+
+    /// The leases of a node that no task uses.
+    package func idleAddressLeases(on node: NodeID) -> [AddressLease] {
+        addressLeases.filter { $0.node == node && jobTable.isIdle($0) }
     }
 
     mutating func accept(_ command: NetworkCommand) throws(Refusal) -> Acceptance {
@@ -71,6 +79,7 @@ extension ClusterState {
         var cluster = NetworkContext()
         cluster.sites = Set(members.lazy.filter { $0.state != .left }.map(\.site))
         cluster.jobs = jobs(in: .addressed).compactMap { job in job.routedAddress.map { ($0, job.specification.name) } }
+        for lease in addressLeases { cluster.jobs.append((lease.address, lease.name)) }
         for record in members where record.state != .left {
             let host = record.address[..<(record.address.lastIndex(of: ":") ?? record.address.endIndex)]
             let reported = network.attachment(of: record.node)?.report.underlay
@@ -82,6 +91,18 @@ extension ClusterState {
             }
         }
         return cluster
+    }
+}
+
+extension AddressLease {
+    /// The address as routes and firewalls see it, which is the same for all tasks that use the lease.
+    package var placedAddress: PlacedAddress {
+        // A rule that names an array does not apply to its tasks.
+        var placed = PlacedAddress(address: address, node: node, job: array, name: "\(name)[]")
+        placed.owner = owner
+        placed.account = account
+        placed.isIsolated = true
+        return placed
     }
 }
 

@@ -162,6 +162,7 @@ extension ClusterState: Codable {
         case users, lastJobNumber, datasets, volumes
         case runNumbers, handledObjects, invitations
         // Stored since state format 11.
+        case addressLeases
         case runHistory
         // Present only after a recovery; the other nodes then reject an agent that is too old to know it.
         case recovery
@@ -203,6 +204,7 @@ extension ClusterState: Codable {
         jobTable.usage = try container.decodeIfPresent(UsageLedger.self, forKey: .usage) ?? UsageLedger()
         jobTable.runNumbers = try container.decodeIfPresent(RunNumbers.self, forKey: .runNumbers) ?? RunNumbers()
         jobTable.runHistory = try container.decodeIfPresent(RunHistory.self, forKey: .runHistory) ?? RunHistory()
+        jobTable.addressLeases = try container.decodeIfPresent([AddressLease].self, forKey: .addressLeases) ?? []
         let handled = try container.decodeIfPresent([String: HandledObjects].self, forKey: .handledObjects)
         for (function, objects) in handled ?? [:] { jobTable.handled[JobID(rawValue: function)] = objects }
         machines = try container.decodeIfPresent(MachineTable.self, forKey: .machines) ?? MachineTable()
@@ -238,6 +240,7 @@ extension ClusterState: Codable {
         if usage != UsageLedger() { try container.encode(usage, forKey: .usage) }
         if jobTable.runNumbers != RunNumbers() { try container.encode(jobTable.runNumbers, forKey: .runNumbers) }
         if jobTable.runHistory.count > 0 { try container.encode(jobTable.runHistory, forKey: .runHistory) }
+        if !addressLeases.isEmpty { try container.encode(addressLeases, forKey: .addressLeases) }
         let handled = Dictionary(uniqueKeysWithValues: jobTable.handled.map { ($0.rawValue, $1) })
         if !handled.isEmpty { try container.encode(handled, forKey: .handledObjects) }
         if machines != MachineTable() { try container.encode(machines, forKey: .machines) }

@@ -2,11 +2,13 @@ package import JobModel
 import StateCore
 
 // Allocating IP addresses to jobs. A job gets the lowest free address of its node's range at its first start, unless it
-// requests one, and keeps it to its end. No two live jobs have or request the same address.
+// requests one, and keeps it to its end. No two live jobs have or request the same address. Tasks in reused
+// containers get an `AddressLease` instead.
 extension JobTable {
-    /// The addresses that live jobs have or have requested.
+    /// The addresses that are leased, or that live jobs have or have requested.
     package var usedAddresses: Set<IPv4Address> {
         Set(jobs(in: .addressed).compactMap { $0.address?.address ?? $0.specification.network?.address })
+            .union(addressLeases.lazy.map(\.address))
     }
 
     /// Why a job cannot get its address on a node with this network; nil if it can, or needs no address.
@@ -42,26 +44,31 @@ extension JobTable {
         }
         let problem = addressObstacle(to: record, on: network)
         let address = record.address?.address ?? requested.address ?? network?.lowestFree(except: usedAddresses)
-        return try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+        let lease =
+            cluster.has(.addressLeases) ? address.flatMap { addressLease(for: record, on: node, freeAddress: $0) } : nil
+        let acceptance = try change(job, at: time, in: cluster) { (change) throws(Refusal) in
             guard problem == nil, let address, let network else {
                 throw change.refuse(
                     problem ?? "no address is free",
                     "Choose another node, or widen its network.range."
                 )
             }
-            change.record.address = IPv4Prefix(address, length: network.isRouted == true ? 32 : network.subnet.length)
+            let length = network.isRouted == true ? 32 : network.subnet.length
+            change.record.address = lease == nil ? IPv4Prefix(address, length: length) : nil
+            change.record.flow?.leasedAddress = lease?.address
             try change.begin(on: node)
         }
+        if let lease { grant(lease) }
+        return acceptance
     }
 
     /// Refuses a submission that names the address of another job.
     func requireFree(_ network: JobSpecification.Network, for user: UserID, in cluster: JobContext) throws(Refusal) {
-        guard let address = network.address,
-            let holder = jobs(in: .addressed).first(where: {
-                ($0.address?.address ?? $0.specification.network?.address) == address
-            })
-        else { return }
-        guard !cluster.isPrivate || holder.submitter == user else {
+        guard let address = network.address, usedAddresses.contains(address) else { return }
+        let holder = jobs(in: .addressed).first {
+            ($0.address?.address ?? $0.specification.network?.address) == address
+        }
+        guard let holder, !cluster.isPrivate || holder.submitter == user else {
             throw Refusal(.conflict, "The address \(address) is in use. Name another, or write `address: automatic`.")
         }
         throw Refusal(

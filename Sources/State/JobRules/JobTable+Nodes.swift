@@ -74,6 +74,7 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
+        for index in addressLeases.indices { addressLeases[index].node = node }
         for job in jobs where job.refersToNode(otherThan: node) {
             var change = JobChange(job, at: time, in: cluster)
             if job.node != nil { change.record.node = node }
@@ -255,6 +256,7 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) {
         revokeTasks(leasedTo: node, at: time, in: cluster, into: &acceptance)
+        addressLeases.removeAll { $0.node == node }
         let others = jobs(in: .checkpointOn(node)).filter { !$0.state.isFinal && !$0.groups.contains(.on(node)) }
         for job in (Array(jobs(in: .on(node))) + others).sorted(by: { $0.sortKey < $1.sortKey }) {
             var change = JobChange(job, at: time, in: cluster)

@@ -53,6 +53,8 @@ package struct JobTable: Sendable, Equatable {
     package var handled: [JobID: HandledObjects] = [:]
     /// The greatest number that a job or task has had.
     package var lastNumber = 0
+    /// The addresses of reused containers, oldest first.
+    package var addressLeases: [AddressLease] = []
     var records = RecordTable()
     /// The number of the newest decision.
     package private(set) var lastDecision: UInt64

@@ -124,6 +124,8 @@ package enum StateFeature: Sendable {
     case publicAddresses
     /// An upload is copied to other voters before its job is submitted.
     case earlyUploadReplicas
+    /// Isolated tasks with `reuse` share the addresses of their containers, and run in blocks.
+    case addressLeases
     /// Whole arrays and workflows, scheduled runs and dependent jobs get admitted deadlines on the existing nodes.
     case sharedDeadlines
     /// Completed runs are remembered, and the work of jobs with a bare deadline is estimated from them.
@@ -147,7 +149,7 @@ package enum StateFeature: Sendable {
             .shutdownExits, .gpuDevices, .idleGPUNotices, .siteOutages, .compressedEntries, .sharedEntries,
             .keptOutputTransfer:
             10
-        case .jobMeasurements: 11
+        case .jobMeasurements, .addressLeases: 11
         case .accessLocks, .credentialOrigins, .limitedReadKeys, .reservedGranteeNames, .grantsAfterRemoval,
             .requestAudit, .exclusiveVolumes, .volumeDepartureCheck, .checkpointAdoption, .restoreAttemptLimit,
             .fileRollback, .lockMigration, .wakeToStop, .detailedServiceEvents, .publicAddresses, .earlyUploadReplicas,

@@ -47,6 +47,7 @@ extension NodeController {
             }
         }
         returnLeasedTasks(state)
+        releaseIdleAddresses(state)
         reportLocallyChosenGPUs(records, state)
         dropEmptyRunners()
         if !pending.isEmpty { await reconcile(pending) }

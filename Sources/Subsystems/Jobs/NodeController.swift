@@ -61,6 +61,7 @@ package import Waiting
     let writer: StateWriter
     let taskReporter: TaskReporter
     var blockSizes = BlockSizes()
+    var isReleasingAddresses = false
     var volumeTasks = VolumeTasks()
     /// When the mounts are next checked; nil during a check.
     var nextMountCheck: ContinuousClock.Instant?
@@ -211,6 +212,7 @@ package import Waiting
         }
         let state = await newestState
         return ([.on(node), .leased(to: node)] + Self.unplacedGroups).allSatisfy { state.count(of: $0) == 0 }
+            && state.idleAddressLeases(on: node).isEmpty
     }
 
     /// Enforces the lease and the time limits.

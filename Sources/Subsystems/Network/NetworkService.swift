@@ -24,7 +24,7 @@ package actor NetworkService: Service {
 
     private var site: SiteInterfaces
     private var failover: GatewayFailover?
-    private var planInputs: (table: NetworkTable, nodes: [NodeRecord])?
+    private var planInputs: (table: NetworkTable, nodes: [NodeRecord], leased: [PlacedAddress])?
     private var jobAddresses: [JobID: PlacedAddress] = [:]
     private var plan: NetworkPlan?
     private var applied: (plan: NetworkPlan, at: ContinuousClock.Instant)?
@@ -108,15 +108,17 @@ package actor NetworkService: Service {
         return true
     }
 
-    /// Updates the plan; it visits all jobs only when nodes or settings have changed.
+    /// Updates the plan; it visits all jobs only when nodes, settings or leased addresses have changed.
     private func replan(_ state: ClusterState, changed: [JobID]) {
-        if planInputs?.table != state.network || planInputs?.nodes != state.members {
-            planInputs = (state.network, state.members)
+        let leased = state.addressLeases.map(\.placedAddress)
+        if planInputs?.table != state.network || planInputs?.nodes != state.members || planInputs?.leased != leased {
+            planInputs = (state.network, state.members, leased)
             plan = state.networkPlan(of: context.own.node)
-            jobAddresses = Dictionary(uniqueKeysWithValues: (plan?.containers ?? []).map { ($0.job, $0) })
+            let placed = state.jobs(in: .addressed).compactMap(\.placedAddress)
+            jobAddresses = Dictionary(uniqueKeysWithValues: placed.map { ($0.job, $0) })
         } else if changed.contains(where: { jobAddresses[$0] != state.job($0)?.placedAddress }) {
             for job in changed { jobAddresses[job] = state.job(job)?.placedAddress }
-            plan?.containers = jobAddresses.values.sorted { $0.address < $1.address }
+            plan?.containers = (leased + jobAddresses.values).sorted { $0.address < $1.address }
         }
     }
 

@@ -310,7 +310,9 @@ package final class ContainerRuntime: Sendable {
         }
         try await deleteRuntimeState(id)
         if let cgroup = group as? Cgroup, cgroup.exists { try await cgroup.remove() }
-        if case .code = folder.readExit()?.cause { await lingerNetwork(of: id) }
+        let hasExited = if case .code = folder.readExit()?.cause { true } else { false }
+        // A reused container is always killed, but its tasks have exited.
+        if hasExited || id.isReused { await lingerNetwork(of: id) }
         try await removeNetwork(of: id)
         // Unmounting and deleting can block, so they run on a separate thread.
         try await onThread { [stage = rootStage(of: id)] in

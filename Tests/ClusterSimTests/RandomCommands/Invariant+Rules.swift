@@ -113,6 +113,19 @@ extension Invariant {
             guard let address = job.address?.address else { return true }
             return state.jobs(in: .addressed).count { $0.address?.address == address } == 1
         },
+        .cluster("a leased address belongs to no job and to no other lease") { step in
+            let leased = step.state.addressLeases.map(\.address)
+            let own = step.state.jobs(in: .addressed).compactMap { $0.address?.address }
+            return Set(leased).subtracting(own).count == leased.count
+        },
+        .cluster("a task's address is leased to its array and node") { step in
+            guard !step.before.addressLeases.isEmpty else { return true }
+            return step.state.jobs(in: .live).allSatisfy { task in
+                guard let address = task.leasedAddress else { return true }
+                let lease = step.state.addressLeases.first { $0.address == address }
+                return lease?.array == task.parent && lease?.node == (task.lease?.node ?? task.node)
+            }
+        },
         .job("a whole GPU belongs to one job") { job, state in
             guard let node = job.assignedNode, job.specification.resources.gpuShare == nil else { return true }
             return (job.gpus(on: node)?.ids ?? []).allSatisfy { id in

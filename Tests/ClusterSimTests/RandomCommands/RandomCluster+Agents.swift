@@ -41,6 +41,10 @@ extension RandomCluster {
             ]
             try propose(.flow(dice.pick(reports)), from: node)
         }
+        // The state must ignore the release of an address that is in use.
+        for lease in state.addressLeases where lease.node == node && dice.oneIn(3) {
+            try propose(.flow(.releaseAddress(lease)), from: node)
+        }
         let report = serviceReport(of: node)
         leader.load.receive(report, from: node, now: now)
     }

@@ -79,6 +79,10 @@ extension RandomCluster {
     ) throws -> Submission {
         var job = try state.shares.admit(written, of: user, isAdministrator: dice.oneIn(2), at: now)
         job = state.estimated(job, of: user, at: now)
+        if job.reusesContainer, state.assignsAddress(to: job, of: user) {
+            job.container.isIsolated = true
+            job.network = JobSpecification.Network()
+        }
         if job.usesDatasets, job.after == nil, job.schedule == nil {
             job.allowedSites = try state.pins(of: job, for: user, at: now).sites
         }

@@ -48,7 +48,8 @@ enum Workload: CaseIterable {
         "objective: {\(deadlineKey)}",
         "objective: {iterations: <3!1|1000000>, iterationTime: <5s!1ms|365d>, startOverhead: <0s!1d>, \(deadlineKey)}",
     ]
-    private static let arrayKey = "array: {indices: '<1-4|1-12!0|1-100000>'<|, atOnce: 2!, atOnce: 1|, atOnce: 100000>}"
+    private static let arrayKey =
+        "array: {indices: '<1-4|1-12!0|1-100000>'<||, reuse: true><|, atOnce: 2!, atOnce: 1|, atOnce: 100000>}"
     private static let scheduleKey =
         "schedule: {when: '<R3//PT20S|* * * * *!R//PT1S|R//P3650D|0 0 29 2 *>', missed: <skip|once|all>, "
         + "overlap: <skip|wait|allow|replace>, missedAfter: <60s!1s|365d>}"

@@ -45,6 +45,7 @@ extension Command {
         // Applying these commands ignores the tasks of other nodes.
         case .flow(.leaseTasks(_, _, let node, _)), .flow(.reportTasks(_, let node, _)): .itself(node)
         case .flow(.returnTasks(_, _, let node, _)): .itself(node)
+        case .flow(.releaseAddress(let lease)): .itself(lease.node)
         case .volume(.useVolumes(let job, _)): .job(job)
         case .volume(.volumeMeasured(_, _, let measurement)): .itself(measurement.node)
         case .volume(.volumeDeleted(_, _, let node)): .itself(node)

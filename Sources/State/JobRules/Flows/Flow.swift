@@ -54,11 +54,13 @@ package struct Flow: Sendable, Codable, Equatable {
     var startedUnguaranteed: Bool?
     /// The moving average of the run times of an array's guaranteed tasks.
     @BoxedOptional package var taskRunTime: Duration?
+    /// The address of the ``AddressLease`` that this task got last.
+    var leasedAddress: IPv4Address?
 
     // A field that is missing here is not stored.
     private enum CodingKeys: String, CodingKey {
         case parent, index, isThrottled, variables, awaited, tasks, block, steps, templates, isTemplate, isSkipped
-        case service, instance, function, call, member, memberNodes
+        case service, instance, function, call, member, memberNodes, leasedAddress
         case sharedVerdict, hasWorkflowDeadline, isGuaranteed, startedUnguaranteed, taskRunTime
         case schedule = "turns"
     }

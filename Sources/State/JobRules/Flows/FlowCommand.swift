@@ -39,6 +39,8 @@ package enum FlowCommand: SubsystemCommand {
     case reportTasks([TaskRun], node: NodeID, time: Timestamp)
     /// Returns leased tasks that the node has not started and will not start; `block` is the block's first task.
     case returnTasks([JobID], block: JobID, node: NodeID, time: Timestamp)
+    /// Frees a leased address for which its node no longer has a container.
+    case releaseAddress(AddressLease)
 
     /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
@@ -47,7 +49,7 @@ package enum FlowCommand: SubsystemCommand {
         case processDueRun = "takeTurn"
         case cancelRange, trigger, raiseVersion, raiseToVersion11, expire
         case warnOfOutput, mirror
-        case leaseTasks, reportTasks, returnTasks
+        case leaseTasks, reportTasks, returnTasks, releaseAddress
     }
 
     package var requiredVersion: Int {
@@ -55,6 +57,7 @@ package enum FlowCommand: SubsystemCommand {
         case .warnOfOutput, .mirror, .cancelRange, .trigger, .raiseVersion, .restartTasks(_, _, _, _, _, .some): 10
         case .leaseTasks, .reportTasks, .returnTasks: 10
         case .expire: 10
+        case .releaseAddress: 11
         case .raiseToVersion11: 11
         case .submitTogether(let first, _) where first.flow?.templates != nil: max(10, first.requiredVersion)
         case .submitTogether(let first, let others): ([first] + others).reduce(9) { max($0, $1.requiredVersion) }
@@ -70,7 +73,7 @@ package enum FlowCommand: SubsystemCommand {
     package var time: Timestamp? {
         switch self {
         case .submitTogether(let first, _): first.time
-        case .raiseVersion, .raiseToVersion11: nil
+        case .raiseVersion, .raiseToVersion11, .releaseAddress: nil
         case .leaseTasks(_, _, _, let time), .reportTasks(_, _, let time), .returnTasks(_, _, _, let time): time
         case .expire(_, let time): time
         case .cancelRange(_, _, _, _, let time), .trigger(_, _, let time), .mirror(_, _, _, let time): time
@@ -123,6 +126,9 @@ extension JobTable {
         case .reportTasks(let runs, let node, let time): return record(runs, on: node, at: time, in: cluster)
         case .returnTasks(let tasks, let block, let node, let time):
             return returnTasks(tasks, of: block, from: node, at: time, in: cluster)
+        case .releaseAddress(let lease):
+            release(lease)
+            return Acceptance()
         case .expire(let job, let time): return try expire(job, at: time, in: cluster)
         case .processDueRun(let job, let due, let next, let time):
             return try processDueRun(of: job, due: due, next: next, at: time, in: cluster)

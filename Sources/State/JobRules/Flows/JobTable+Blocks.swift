@@ -28,7 +28,8 @@ extension JobTable {
         let share = (waitingCount + (array.tasks?.implicitCount ?? 0)) / max(2, placedCount)
         // Half of the limit on live jobs is kept free for new submissions.
         let freeRecords = isFull ? 0 : limits.liveJobs / 2 - liveJobCount
-        let followers = leasableTasks(of: array, limit: max(0, min(count, TaskBlock.followerLimit, share, freeRecords)))
+        let limit = max(0, min(count, TaskBlock.followerLimit, share, freeRecords))
+        let followers = leasableTasks(of: array, after: first, limit: limit)
         var acceptance = Acceptance()
         for task in followers.isEmpty ? [] : [first] + followers {
             var change = JobChange(task, at: time, in: cluster)
@@ -37,6 +38,7 @@ extension JobTable {
             change.record.flow?.block?.gpus = first.assignment?.gpus
             if task.id != id {
                 change.record.flow?.isThrottled = true
+                change.record.flow?.leasedAddress = first.leasedAddress
                 change.record.message = "Waits for the tasks before it on node \(node)."
             }
             store(change, into: &acceptance)
@@ -62,10 +64,12 @@ extension JobTable {
     }
 
     /// The first waiting tasks of an array that are neither placed nor leased, by index.
-    private func leasableTasks(of array: JobRecord, limit: Int) -> [JobRecord] {
+    private func leasableTasks(of array: JobRecord, after first: JobRecord, limit: Int) -> [JobRecord] {
         var candidates: [JobRecord] = []
         visit(.children(of: array.id), beyond: nil, newestFirst: false) { task in
-            if task.flow?.block == nil, task.awaitsFirstPlacement, task.fitsBlock, task.isScheduled(like: array) {
+            if task.awaitsFirstPlacement, task.fitsBlock, task.isScheduled(like: array),
+                task.usesAddressLease == first.usesAddressLease
+            {
                 candidates.append(task)
             }
             return candidates.count < limit

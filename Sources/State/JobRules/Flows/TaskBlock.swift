@@ -69,8 +69,8 @@ extension JobRecord {
     /// addresses are assigned through the log. A task that must never run twice needs its start committed first.
     package var fitsBlock: Bool {
         role == .task && flow?.block == nil && specification.hasContainer && specification.objective == nil
-            && specification.network == nil && specification.checkpoint.recovery != .fail && !isOnHold
-            && specification.notAfter == nil && specification.resources.maxMemory == nil
+            && (specification.network == nil || usesAddressLease) && specification.checkpoint.recovery != .fail
+            && !isOnHold && specification.notAfter == nil && specification.resources.maxMemory == nil
     }
 
     var blockGroups: [JobGroup] {

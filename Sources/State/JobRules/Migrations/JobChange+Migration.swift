@@ -38,6 +38,9 @@ extension JobChange {
             let what = target.state == .active ? (target.isDraining ? "draining" : "cordoned") : target.state.rawValue
             throw refuse("node \(order.to) is \(what) and takes no new jobs", "Choose another node.")
         }
+        guard record.leasedAddress == nil else {
+            throw refuse("it shares its container with other tasks (`array.reuse`)", "Wait for its end.")
+        }
         if let address = record.address, target.network?.subnet != address.network,
             target.network?.keeps(address) != true
         {

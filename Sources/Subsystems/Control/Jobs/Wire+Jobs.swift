@@ -14,7 +14,7 @@ extension JobRecord {
         summary.kind = specification.kind.rawValue
         summary.state = state.rawValue
         summary.node = node?.rawValue ?? ""
-        summary.address = address?.description ?? ""
+        summary.address = containerAddress?.description ?? ""
         summary.policy = specification.policy.rawValue
         summary.submittedUnixSeconds = submitted.seconds
         summary.startedUnixSeconds = firstStarted?.seconds ?? 0

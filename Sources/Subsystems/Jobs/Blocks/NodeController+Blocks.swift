@@ -6,6 +6,7 @@ extension NodeController {
     /// The command that leases more tasks to run after this one; empty unless the array's tasks are known to be short.
     func leaseCommands(after record: JobRecord, _ state: ClusterState) -> [Command] {
         guard record.fitsBlock, record.resumption == nil, let array = record.parent,
+            !record.usesAddressLease || state.has(.addressLeases),
             case let count = blockSizes.followerCount(for: array), count > 0
         else { return [] }
         let command = Command.flow(.leaseTasks(after: record.id, count: count, node: node, time: now()))

@@ -12,6 +12,8 @@ struct BlockRun {
     /// The vCPUs that the policy gave to the block.
     var allocation: VCPUCount?
     var image: PreparedImage?
+    /// The leased address, which stays in use until the task has stopped, even if the state has cancelled it.
+    var address: IPv4Address?
 }
 
 /// Runs a short array task as part of a block, which is a batch of tasks leased to this node.
@@ -35,6 +37,7 @@ struct BlockRun {
         runner.beginTimingTask(record)
         let inherited = previous?.blockRun
         runner.blockRun = BlockRun(key: key, block: block, allocation: inherited?.allocation, image: inherited?.image)
+        runner.blockRun?.address = record.leasedAddress
         runner.operate(.start) { [self] in
             let began = ContinuousClock.now
             if runner.blockRun?.allocation == nil { await controller.allocateCPUsForStart() }

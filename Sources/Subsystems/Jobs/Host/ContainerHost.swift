@@ -42,6 +42,8 @@ package struct ContainerPlan: Sendable {
     var devices: [Int]
     /// The container's own address and gateway; nil if it has none.
     var network: ContainerNetwork?
+    /// Whether the address belongs to an `AddressLease`, and so outlasts this task.
+    var isAddressLeased = false
     /// Whether a restored container's incoming frames stay buffered until ``NetworkHost/unlockNetwork(_:)``.
     var staysLocked = false
     /// Whether the container is frozen when the node's lease expires; see `LeaseFile`.

@@ -1,9 +1,13 @@
+package import JobModel
+
 package import struct Containers.HeldFrames
 
 /// A host that can give containers their own address; for other containers these methods do nothing.
 ///
 /// Each call is safe to repeat. The documentation of `Containers` describes their order in a migration.
 package protocol NetworkHost: ContainerHost {
+    /// The addresses of all containers that have not been removed.
+    func containerAddresses() async throws -> Set<IPv4Address>
     /// Buffers incoming frames until ``unlockNetwork(_:)`` or a thaw; the container keeps running.
     func lockNetwork(_ key: ContainerKey) async throws
     /// Stops serving the container's address on this node, and returns the buffered frames.

@@ -11,7 +11,7 @@ import struct Containers.ContainerIsolation
 extension JobRunner {
     func plan(_ record: JobRecord, _ key: ContainerKey) async -> ContainerPlan {
         let securityContext = record.account == nil ? nil : await newestState.securityContext(of: record)
-        let routed = record.routedAddress == nil ? nil : await newestState.network.settings
+        let routed = record.containerAddress?.isRouted == true ? await newestState.network.settings : nil
         // The leader may have chosen other GPUs since the claim. After an agent restart there may be no claim yet.
         if let gpus = record.gpus(on: node) { self.claim?.devices = gpus.indexes }
         let claim = claim ?? controller.claim(record)
@@ -22,12 +22,13 @@ extension JobRunner {
             cpuLimit: record.cpuLimit,
             memoryLimit: record.memoryLimit,
             devices: claim.devices,
-            network: record.address.map {
+            network: record.containerAddress.map {
                 routed?.network(ofContainer: $0) ?? ContainerNetwork(address: $0, gateway: settings.network?.gateway)
             },
             isFenced: record.specification.onPartition == .stop,
             securityContext: securityContext
         )
+        plan.isAddressLeased = record.leasedAddress != nil
         if record.specification.isIsolated {
             plan.isolation = ContainerIsolation(owner: record.submitter, diskLimit: record.specification.container.disk)
         }

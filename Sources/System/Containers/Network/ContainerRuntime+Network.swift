@@ -1,4 +1,4 @@
-internal import JobModel
+package import JobModel
 internal import LinuxSystem
 internal import Synchronization
 
@@ -133,6 +133,18 @@ extension ContainerRuntime {
         if let (link, _) = try link(of: id) { try await link.cut() }
     }
 
+    /// The address of each container that has one, whether it runs or has ended.
+    package func addresses() async throws -> [ContainerID: IPv4Address] {
+        try await tryOnThread { [self] in
+            var addresses: [ContainerID: IPv4Address] = [:]
+            for id in try FileSystem.list(configuration.containersFolder).map(ContainerID.init(rawValue:))
+            where id.isSafe {
+                addresses[id] = try folder(of: id).readRecord()?.network?.address.address
+            }
+            return addresses
+        }
+    }
+
     /// The prefix of the names of this agent's network namespaces, as ip-netns(8) lists them.
     package var networkPrefix: String { ContainerLink.prefix(configuration.stateFolder) }
 
@@ -179,8 +191,8 @@ extension ContainerRuntime {
 
     /// Waits up to 2 s for the kernel to send an exited container's last data and close its connections.
     ///
-    /// Do not call it for a killed container, whose connections may continue on another node.
-    func lingerNetwork(of id: ContainerID) async {
+    /// Do not call it for a killed container whose connections may continue on another node.
+    package func lingerNetwork(of id: ContainerID) async {
         guard let (link, _) = try? link(of: id) else { return }
         let deadline = ContinuousClock.now + .seconds(2)
         while ContinuousClock.now < deadline {

@@ -18,6 +18,7 @@ struct ContainerPool {
         var files: [ContainerFile]
         var mounts: [JobSpecification.Mount]
         var devices: [Int]
+        var network: ContainerNetwork?
         var cpuLimit: VCPUCount?
         var memoryLimit: ByteCount?
         var scheduling: SchedulingOptions
@@ -32,6 +33,7 @@ struct ContainerPool {
             files = plan.files
             mounts = job.mounts
             devices = plan.devices
+            network = plan.network
             cpuLimit = plan.cpuLimit
             memoryLimit = plan.memoryLimit
             scheduling = job.scheduling

@@ -1,9 +1,11 @@
 package import Containers
-import JobModel
+package import JobModel
 import Logging
 import Tunnels
 
 extension SystemContainerHost: NetworkHost {
+    package func containerAddresses() async throws -> Set<IPv4Address> { Set(try await runtime.addresses().values) }
+
     package func lockNetwork(_ key: ContainerKey) async throws { try await runtime.lockNetwork(of: id(key)) }
 
     package func handOverNetwork(_ key: ContainerKey) async throws -> HeldFrames {

@@ -14,12 +14,29 @@ extension SystemContainerHost {
     /// Starts a task in an idle or new shared container; false if the task needs its own container.
     func startReusing(_ plan: ContainerPlan, image: PreparedImage) async throws -> Bool {
         let job = plan.specification
-        guard job.reusesContainer, plan.network == nil, runtime.hasInit,
-            (job.command + job.arguments).reduce(0, { $0 + $1.utf8.count + 1 }) < TaskChannel.byteLimit / 2
-        else { return false }
+        guard job.reusesContainer else { return false }
+        let commandSize = (job.command + job.arguments).reduce(0) { $0 + $1.utf8.count + 1 }
+        // An address of the task's own is freed at its end, so the container must not outlive it.
+        let hasOwnAddress = plan.network != nil && !plan.isAddressLeased
+        let canShare = runtime.hasInit && commandSize < TaskChannel.byteLimit / 2 && !hasOwnAddress
         let shape = ContainerPool.Shape(plan, image: image.key)
-        if let idle = pool.withLock({ $0.claim(shape, for: plan.key) }), send(plan, to: idle) { return true }
+        if canShare, let idle = pool.withLock({ $0.claim(shape, for: plan.key) }), send(plan, to: idle) { return true }
+        if plan.isAddressLeased, let network = plan.network { try await retireContainers(at: network.address.address) }
+        guard canShare else { return false }
         return send(plan, to: try await makeContainer(for: plan, shape, image: image))
+    }
+
+    /// Takes a leased address away from the containers of earlier tasks, before a new container gets it.
+    private func retireContainers(at address: IPv4Address) async throws {
+        for (id, other) in try await runtime.addresses() where other == address {
+            let isIdle = pool.withLock { pool in
+                pool.containers[id]?.shape = nil
+                return pool.isRetiredAndIdle(id)
+            }
+            if isIdle { await kill(id) }
+            await runtime.lingerNetwork(of: id)
+            await bestEffort("disconnect a container", of: id) { try await runtime.cutNetwork(of: id) }
+        }
     }
 
     private func makeContainer(
