@@ -19,7 +19,7 @@ extension JobKey {
         JobKey("resources.maxMemory", "memory", default: "none").since(11)
             .help("instead of killing the job, raises its limit up to this; `memory` defaults to `256MiB`")
             .optionalField(\.resources.maxMemory, .memory),
-        .check("checkMaxMemory") { $0.checkMaxMemory($1) },
+        JobKey.check("checkMaxMemory") { $0.checkMaxMemory($1) },
         JobKey(
             "resources.sharedMemory",
             "memory, at least `1MiB`",

@@ -89,6 +89,7 @@ extension Command {
         switch self {
         case .job(.prune): false
         case .job, .flow, .checkpoint, .copy, .steer, .migration, .function, .gang, .dataset(.reportImage): true
+        case .memory: true
         case .attributed(.ofUser(_, let command)), .attributed(.ofNode(_, let command)): command.changesOnlyJobs
         default: false
         }

@@ -12,8 +12,11 @@ extension ClusterState {
     /// The highest memory limit that a running job can have beside the other jobs of its account.
     package func memoryQuotaAvailable(to job: JobRecord) -> ByteCount {
         guard let quota = shares.effectiveSettings(of: job.shareAccount).quota.memory else { return .bytes(.max) }
-        let others = usage.held(by: job.shareAccount).memory - job.demand.memory
-        return quota - .bytes(Int64(min(max(0, others), 0x1p62)))
+        // The usage ledger lacks the jobs that are only assigned, and those on owned nodes.
+        return jobs(in: .active).reduce(quota) { free, other in
+            let isCounted = other.id != job.id && other.shareAccount == job.shareAccount && !other.occupiedNodes.isEmpty
+            return isCounted ? free - (other.memoryLimit ?? .zero) : free
+        }
     }
 
     mutating func accept(_ command: MemoryCommand) throws(Refusal) -> Acceptance {

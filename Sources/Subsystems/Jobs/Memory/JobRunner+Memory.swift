@@ -19,7 +19,8 @@ extension JobRunner {
                 logger.warning("memory.hold.failed", metadata: ["container": "\(status.key)", "error": "\(error)"])
             }
         }
-        guard used > record.memoryShortage?.used ?? limit, !status.isReportingMemory else { return }
+        let maximum = record.specification.resources.maxMemory ?? limit
+        guard min(used, maximum) > record.memoryShortage?.used ?? limit, !status.isReportingMemory else { return }
         container?.isReportingMemory = true
         let command = Command.memory(
             .reportMemoryShortage(job: job, incarnation: record.incarnation, used: used, time: now())
