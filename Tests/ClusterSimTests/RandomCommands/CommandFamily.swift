@@ -3,7 +3,7 @@ import ClusterState
 /// The cases of `Command`; a new one does not compile until ``RandomCluster/draw(_:)`` has it.
 enum CommandFamily: CaseIterable {
     case attributed, job, flow, checkpoint, copy, steer, share, machine, migration, node, site, network, networkPolicy
-    case trust, access, sealing, secret, user, invitation, service, function, gang, dataset, volume
+    case trust, access, sealing, secret, user, invitation, service, function, gang, dataset, volume, memory
 
     init(_ command: Command) {
         switch command {
@@ -31,6 +31,7 @@ enum CommandFamily: CaseIterable {
         case .gang: self = .gang
         case .dataset: self = .dataset
         case .volume: self = .volume
+        case .memory: self = .memory
         }
     }
 }
@@ -63,6 +64,7 @@ extension RandomCluster {
         case .gang: gangCommand().map(Command.gang)
         case .dataset: .dataset(datasetCommand())
         case .volume: .volume(volumeCommand())
+        case .memory: memoryCommand().map(Command.memory)
         }
     }
 }

@@ -23,6 +23,7 @@ struct Leader {
 
 /// The cores of the leader's controllers.
 enum Planner: CaseIterable {
+    case memory
     case deadlines, estimates
     case schedules, services, functions, placement, gangStarts, reservations, rescue, drain, copies, scaling, archive
 }
@@ -72,6 +73,7 @@ extension RandomCluster {
         case .drain:
             return MigrationPlan().commands(state, suspects: silent, now: now)
                 + DrainPlan().commands(state, suspects: silent, now: now)
+        case .memory: return MemoryPlan.commands(state, suspects: silent, now: now)
         case .copies: return CopyPlan().commands(state, suspects: silent, now: now)
         case .scaling:
             guard !state.machines.classes.isEmpty, dice.oneIn(2) else { return [] }

@@ -15,6 +15,7 @@ let scenarios: [any Scenario.Type] = [
     EverythingAtOnce.self, LeastRights.self, Scrape.self, RulesNamesGuests.self, OtherSystemsFiles.self,
     DayCommands.self, Permissions.self, AllPermissions.self,
     RegistryRequests.self, TrustedImages.self, PrivateWork.self, MachineShutdown.self,
+    GrowingMemory.self, MemoryBenchmark.self,
     LeaseLoss.self, NodeFaults.self, MembershipIncidents.self,
     AuditAndUsage.self, Leavers.self, RecordBenchmark.self, TriggerFolders.self, TriggerServers.self,
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,

@@ -22,6 +22,38 @@ def limits(setting: Setting) -> None:
     job.expect_accounting()
 
 
+def memory_growth(setting: Setting) -> None:
+    """A job's limit grows for its memory, also after a restore and without an agent, but not for its page cache."""
+    node = setting.cluster()
+    job = setting.submit("growing", resources={"cpus": 0.5, "memory": "32MiB", "maxMemory": "256MiB"})
+
+    def limit() -> int:
+        return int(json.loads(job.command("show", "-o json"))["memoryLimitBytes"])
+
+    count = job.expect_counting()
+    retry(job.expect_running)
+    job.command("exec", "sh -c 'head -c 60000000 /dev/zero >/tmp/cached; sleep 3; rm /tmp/cached'")
+    expect_equal("the limit after writing a file", limit(), 32 << 20)
+    job.checkpoint_and_restore()
+    process = job.process()
+    expect_equal("the kernel's limit", node.run(f"cat {process.cgroup()}/memory.max"), str(256 << 20))
+
+    setting.afterwards(node, "systemctl start godwitd")
+    node.run("systemctl stop godwitd", seconds=180)
+    process.touch("tmp/grow")
+    retry(process.expect_frozen, 25)
+    job.expect_counting(count, seconds=90)
+    node.run("systemctl start godwitd", seconds=180)
+    retry(lambda: expect(limit() > 50_000_000, "the limit has not caught up"), 120)
+
+    for size in (100_000_000, 150_000_000):
+        process.touch("tmp/grow")
+        retry(lambda size=size: node.run(f"test $(stat -c %s {process.root}/dev/shm/ballast) = {size}"), 120)
+    retry(lambda: expect(limit() > 150_000_000, "the limit has not grown"))
+    job.expect_counting(count)
+    expect_equal("the job's process", job.process(), process)
+
+
 def reuse(setting: Setting) -> None:
     """Tasks that share a container have their own exit code, memory limit and time limit, and leave no cgroup."""
     # A task with an address gets a container of its own.

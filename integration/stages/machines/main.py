@@ -35,6 +35,7 @@ ON_BOTH_RELEASES = (
     package_checks.install,
     package_checks.web,
     job_checks.limits,
+    job_checks.memory_growth,
     job_checks.reuse,
     job_checks.deadline,
     job_checks.restore,
