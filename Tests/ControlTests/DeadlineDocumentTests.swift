@@ -5,6 +5,7 @@ import JobModel
 import Methods
 import Testing
 
+@testable import AgentTestSupport
 @testable import Control
 
 /// Deadlines as times of day, for whole workflows, and in updates.

@@ -56,7 +56,8 @@ struct SharedDeadlineTests {
 
     @Test mutating func laterDeadlinesCannotMakeAnArrayLate() {
         submitScans(within: 65)
-        check(node.verdict(on: [node.submission("b", tasks: 8, within: 40)])?.reason, has: "another array")
+        let urgent = node.verdict(on: [node.submission("b", tasks: 8, within: 40)])
+        #expect(urgent?.reason.contains("another array") == true)
         #expect(node.verdict(on: [node.submission("b", tasks: 8, within: 100)])?.verdict == .feasible)
         var single = node.submission("single", within: nil).specification
         single.resources.cpus = 4
@@ -66,7 +67,7 @@ struct SharedDeadlineTests {
         let dryRun = scheduler.dryRun(of: single, by: Bench.user, limit: 100)
         var forecast = SubmissionForecast(AdmissionSummary(verdict: .feasible, reason: ""), dryRun)
         forecast.complete(for: single, by: Bench.user, in: node.state, suspects: [], now: node.time)
-        check(forecast.admission.reason, has: "The admitted deadline of 'scans'")
+        #expect(forecast.admission.reason.contains("The admitted deadline of 'scans'"))
     }
 
     @Test mutating func aBareDeadlineIsAdmittedAfterTheFirstTasks() throws {

@@ -57,6 +57,12 @@ package struct Workflow: Sendable, Equatable {
                 let message = "the workflow has a deadline already; remove one of the two"
                 reader.report(own.place, "\(path).objective.deadline", message)
             }
+            if schedule != nil, let own = node.value(at: "objective")?.value(at: "deadline"),
+                case .scalar(let text, _) = own.content, TimeOfDay(text: text) != nil
+            {
+                let message = "with a schedule, only the whole workflow can have a time of day; write a duration here"
+                reader.report(own.place, "\(path).objective.deadline", message)
+            }
             if deadline != nil, let own = node.value(at: "schedule") {
                 let message = "a job cannot repeat within its workflow's deadline; move schedule to the top level"
                 reader.report(own.place, "\(path).schedule", message)

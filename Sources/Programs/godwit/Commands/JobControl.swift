@@ -4,6 +4,7 @@ import JobModel
 import ControlMessages
 import Methods
 import SwiftProtobuf
+import Transport
 
 /// The jobs that a command acts on.
 struct JobSelection: ParsableArguments {
@@ -203,7 +204,11 @@ struct JobUpdate: GodwitCommand {
         if let cpuTime { request.cpuSeconds = cpuTime.inSeconds }
         if let runTime { request.runSeconds = runTime.inSeconds }
         request.allowInfeasible = allowInfeasible
-        return try await options.controlJobs(request, "updated", in: context)
+        do {
+            return try await options.controlJobs(request, "updated", in: context)
+        } catch let failure as any AgentFailure where failure.rpcFailure.reason.code == .infeasible {
+            throw SubmissionFailure.infeasible(failure.rpcFailure)
+        }
     }
 }
 
