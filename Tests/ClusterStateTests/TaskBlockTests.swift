@@ -51,6 +51,8 @@ struct TaskBlockTests {
         #expect(bench.apply(.attributed(.ofNode(node: Bench.node, command: report)))?.usage.count == 3)
         let tasks = runs.compactMap { bench.state.job($0.job) }
         #expect(tasks.map(\.state) == [.completed, .failed, .completed, .starting, .queued])
+        let remembered = runs.map { bench.state.endedTask($0.job)?.state }
+        #expect(remembered == [.completed, .failed, .completed, nil, nil])
         #expect(tasks[1].lastExit == .exited(code: 3) && tasks[2].runTime(at: Bench.at(9)) == .seconds(1))
         #expect(bench.apply(report)?.changed == [])
         #expect(try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(bench.state)) == bench.state)

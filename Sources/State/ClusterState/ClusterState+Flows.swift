@@ -15,6 +15,14 @@ extension ClusterState {
     /// The array or workflow whose deadline a job shares, or else the job itself.
     package func deadlineOwner(of job: JobRecord) -> JobRecord { jobTable.deadlineOwner(of: job) }
 
+    /// An ended task as its array remembers it, with its state and exit but without its times; nil for any other ID.
+    package func endedTask(_ id: JobID) -> JobRecord? {
+        guard let (parent, index) = id.lineage, let array = job(parent),
+            let task = try? array.task(at: array.position(ofTask: index))
+        else { return nil }
+        return task.id == id && task.state.isFinal ? task : nil
+    }
+
     /// The leader's commands for the schedules that are due.
     ///
     /// `zone` looks up a time zone in the leader's local files.

@@ -121,13 +121,15 @@ import Waiting
         }
         migrator.outgoing.dropUnneededDump(record)
         if preCopy?.migration != record?.migration?.number { preCopy = nil }
-        guard let record else { return forget() }
+        guard let record else { return forget(state) }
         if container == nil, !record.state.mayHaveContainer { claim = nil }
         carryOut(record, state)
     }
 
     /// Releases the resources and stops the container of a job that was archived or deleted.
-    private func forget() {
+    private func forget(_ state: ClusterState) {
+        // Reading the archive forces a write, and is needed for a task only to learn whether it met its deadline.
+        if runtimeStatus != nil, let task = state.endedTask(job), task.deadline == nil { forgetRuntimeStatus(task) }
         if runtimeStatus != nil {
             Task(name: "job.forget") {
                 if let record = try? await controller.replica.job(job) { forgetRuntimeStatus(record) }
