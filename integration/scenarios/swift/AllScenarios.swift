@@ -23,7 +23,7 @@ let scenarios: [any Scenario.Type] = [
     GangIsOneJob.self, GangCombinations.self, GangSites.self, GangAutoscaling.self,
     GangFaults.self, GangManyFaults.self, GangCheckpoints.self,
     DataStaysAtSite.self, ProgressAndUsage.self,
-    SmallTasks.self, SmallTaskFaults.self,
+    SmallTasks.self, SmallTaskFaults.self, SmallTaskAddresses.self, SmallTaskBenchmark.self,
     DatasetAccess.self, DatasetProvenance.self, LineageBenchmark.self,
     GPULimitsAndHealth.self, GPUSharing.self, GPUWorkloads.self, GPUCheckpoints.self, GPUMigrationCrashes.self,
     Volumes.self, WebData.self, RecoveredFiles.self, RecoveredPrograms.self, TrackingBenchmark.self,

@@ -21,3 +21,29 @@ struct SmallTaskFaults: PythonScenario {
     static let settings = [AgentCluster.votesSoon, "cluster.partitionTimeout=20s", "limits.schedulesJobs=true"]
     static let isLong = true
 }
+
+/// Reused containers of ordinary users in the cluster network.
+struct SmallTaskAddresses: PythonScenario {
+    static let name = "SmallTaskAddresses"
+    static let promise = "tasks in reused containers reach only their account, and an address outlasts its container"
+    static let folder = "tasks"
+    static let module = "addresses"
+    static let layout = Isolation.layout
+    static let nodes = IsolatedNetworks.nodes
+    static let settings = IsolatedNetworks.settings
+    static let ownSettings = IsolatedNetworks.ownSettings
+    static let isLong = true
+}
+
+/// The cost of isolation for small tasks.
+struct SmallTaskBenchmark: PythonScenario {
+    static let name = "SmallTaskBenchmark"
+    static let promise = "none; it measures the task rates of a user and of an administrator when it is named"
+    static let folder = "tasks"
+    static let module = "rates"
+    static let layout = Isolation.layout
+    static let nodes = SmallTaskFaults.nodes
+    static let settings = [AgentCluster.votesSoon, "limits.schedulesJobs=true"]
+    static let needsWholeMachine = true
+    static let isBenchmark = true
+}

@@ -8,9 +8,6 @@ from typing import Any
 from cluster import NOBODY, Cluster
 from expectations import Late, eventually, expect, note
 
-# With the cluster network, isolated tasks have neither blocks nor reused containers.
-NETWORK = False
-
 
 class Array:
     """An array of shell scripts; each run adds its index `$i` and a mark of its container to a shared file."""

@@ -9,7 +9,7 @@ from cluster import Cluster
 from expectations import Late, eventually, expect, note
 from tasks.arrays import Array, await_no_containers
 
-# With the cluster network, isolated tasks have neither blocks nor reused containers.
+# With the cluster network, isolated tasks without `reuse` have no blocks. One check enables it.
 NETWORK = False
 
 
@@ -114,14 +114,14 @@ def both_kinds(cluster: Cluster, name: str, size: int) -> list[Array]:
     ]
 
 
-def killed_agents(cluster: Cluster) -> None:
+def killed_agents(cluster: Cluster, name: str = "agents") -> None:
     """Every task runs exactly once while the leader and other agents are killed and restarted."""
     await_cluster(cluster)
-    arrays, chance = both_kinds(cluster, "agents", 150), random.Random(1)
+    arrays, chance = both_kinds(cluster, name, 150), random.Random(1)
     for turn in range(6):
         # The other nodes go on during a restart, so the arrays may have too few tasks left.
         if len(arrays[-2].runs()) > arrays[-2].count - 100:
-            arrays += both_kinds(cluster, f"agents{turn}", 100)
+            arrays += both_kinds(cluster, f"{name}{turn}", 100)
         arrays[-2].await_runs(chance.randint(30, 60))
         node = cluster.leader() if turn % 2 == 0 else chance.choice(list(cluster.nodes.values()))
         log = node.folder / "agent.log"
@@ -156,4 +156,12 @@ def lost_node(cluster: Cluster) -> None:
     expect(counts == [len(array.runs()) for array in arrays], "the node went on with its blocks")
 
 
-CHECKS = (arguments_and_output, isolated, long_task, steering, killed_agents, lost_node)
+def killed_agents_with_addresses(cluster: Cluster) -> None:
+    """Tasks with leased addresses run exactly once too, and the restarted agents free every address."""
+    cluster.admin("network", "enable")
+    killed_agents(cluster, "addressed")
+    # This is refused while an address is in use.
+    eventually("the release of all addresses", lambda: cluster.admin("network", "disable"))
+
+
+CHECKS = (arguments_and_output, isolated, long_task, steering, killed_agents, killed_agents_with_addresses, lost_node)
