@@ -35,6 +35,7 @@ let scenarios: [any Scenario.Type] = [
     ServerImages.self, ServiceGuards.self,
     ServiceLatency.self, ServiceAutoscaling.self, ServiceBenchmark.self, ServiceState.self, DatabaseFaults.self,
     EverydayFeatures.self, FunctionModel.self, FunctionBenchmark.self, PageCostBenchmark.self, PageScaleBenchmark.self,
+    IsolatedPostCopy.self, MigrationPauseBenchmark.self,
     Isolation.self, IsolatedNetworks.self, IsolatedWork.self, SharedDisk.self, IsolationBenchmark.self,
     SingleSignOn.self, SingleSignOnPage.self, LoginBenchmark.self,
     WebPage.self, WebTabs.self, WebViews.self, WebButtons.self, WebRequests.self, WebSchema.self,

@@ -83,12 +83,11 @@ def bytes_sent(cluster: Cluster) -> None:
             if source := trial.migration.get("from"):
                 sent[trial] = transmitted(cluster.nodes[source]) - before[source]
 
-    # A job with a user namespace has no post-copy.
-    trials = inflict(cluster, one_by_one, plans("migration", ("joblib", "r-cluster", "make"), ["mount"]))
+    trials = inflict(cluster, one_by_one, plans("migration", ("joblib", "r-cluster", "make")))
     expect_all(trials, is_identical)
     for trial in trials:
         memory = int(trial.migration["rawBytes"])
-        text = f"{trial.plan.case.name}: {memory / 2**20:.0f} MiB were sent as {sent[trial] / 2**20:.0f} MiB"
+        text = f"{trial.plan}: {memory / 2**20:.0f} MiB were sent as {sent[trial] / 2**20:.0f} MiB"
         expect(sent[trial] <= 1.2 * memory, text)
         note(text)
 
