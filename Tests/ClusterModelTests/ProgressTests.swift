@@ -43,7 +43,9 @@ struct ProgressTests {
 
     @Test(arguments: [2, 4], [false, true])
     func innerBarsAreIgnored(innerTotal: Int, areLeft: Bool) throws {
-        func bar(_ done: Int, _ total: Int) -> String { "\r\(100 * done / total)%|#  | \(done)/\(total) [00:00<?, ?it/s]" }
+        func bar(_ done: Int, _ total: Int) -> String {
+            "\r\(100 * done / total)%|#  | \(done)/\(total) [00:00<?, ?it/s]"
+        }
         var output = ""
         for step in 0..<4 {
             output += bar(step, 4)
@@ -59,7 +61,10 @@ struct ProgressTests {
     @Test(arguments: ["(a+)+b", "(a|aa)*b", "(a*)*b", "(.*).*.*.*b"])
     func aSearchIsLinearInTheText(pattern: String) throws {
         var budget = 50 * 1000
-        let groups = try BoundedRegex(pattern).groups(in: Array(repeating: UInt8(ascii: "a"), count: 1000), budget: &budget)
+        let groups = try BoundedRegex(pattern).groups(
+            in: Array(repeating: UInt8(ascii: "a"), count: 1000),
+            budget: &budget
+        )
         #expect(groups == nil)
         #expect(budget > 0)
     }
@@ -71,7 +76,8 @@ struct ProgressTests {
     }
 
     @Test(arguments: [
-        "", "(a", "(a))", "([a)", "(*)", "(a)\\1", "(?=a)(b)", "(a){3,2}", "([9-0])", "(a)(b)(c)", "(a{100}){100}", "(a)\\",
+        "", "(a", "(a))", "([a)", "(*)", "(a)\\1", "(?=a)(b)", "(a){3,2}", "([9-0])", "(a)(b)(c)", "(a{100}){100}",
+        "(a)\\",
     ])
     func aBadPatternIsRefused(pattern: String) {
         #expect(throws: PatternError.self) { try ProgressFormat(pattern: pattern) }

@@ -57,7 +57,10 @@ struct MeasuringTests {
     }
 
     @Test func thePeakHasShortSpikesButNoFileCache() {
-        var status = ContainerStatus(key: ContainerKey(job: JobID(rawValue: "a"), incarnation: .init(rawValue: 1)), allocation: 1)
+        var status = ContainerStatus(
+            key: ContainerKey(job: JobID(rawValue: "a"), incarnation: .init(rawValue: 1)),
+            allocation: 1
+        )
         status.take(sample(at: 0, memory: 900, cache: 850, peak: 900))
         status.take(sample(at: 1, memory: 40, peak: 900))
         status.take(sample(at: 2, memory: 40, peak: 900))

@@ -15,7 +15,9 @@ package struct SbatchCall: Sendable {
     }
 
     /// The commands that `godwit slurm install` links.
-    package static let commands = ["sbatch", "squeue", "sacct", "scancel", "sinfo", "srun", "scontrol", "sacctmgr", "seff"]
+    package static let commands = [
+        "sbatch", "squeue", "sacct", "scancel", "sinfo", "srun", "scontrol", "sacctmgr", "seff",
+    ]
 
     /// The options that have an effect.
     package static var supportedOptions: [String] { (SlurmScript.supportedNames + SlurmScript.clusterOptions).sorted() }

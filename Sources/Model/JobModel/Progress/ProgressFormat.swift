@@ -37,7 +37,10 @@ package enum ProgressFormat: Sendable {
         switch self {
         case .plain(let total):
             if line.last == UInt8(ascii: "%") { return Self.fraction([line.dropLast()], total: 100) }
-            return Self.fraction(line.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false), total: total)
+            return Self.fraction(
+                line.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false),
+                total: total
+            )
         case .pattern(let regex, let total):
             guard let groups = regex.groups(in: line, budget: &budget), groups.count == regex.groupCount else {
                 return nil

@@ -44,7 +44,9 @@ struct RegexParser {
 
     mutating func parse() throws(PatternError) -> Node {
         guard rest.count <= Self.lengthLimit else {
-            throw PatternError("the pattern has more than \(Self.lengthLimit) characters; match only a part of the line")
+            throw PatternError(
+                "the pattern has more than \(Self.lengthLimit) characters; match only a part of the line"
+            )
         }
         let node = try alternatives(depth: 0)
         if take(")") { throw error(#"no group is open; write \) for a parenthesis"#) }
@@ -133,7 +135,9 @@ struct RegexParser {
 
     private mutating func classMember() throws(PatternError) -> Set<UInt8> {
         if take("[:") { throw error(#"named classes are not supported; write \d, \s, \w or a range"#) }
-        guard let next = rest.popFirst() else { throw error(#"a class is not closed; add ], or write \[ for a bracket"#) }
+        guard let next = rest.popFirst() else {
+            throw error(#"a class is not closed; add ], or write \[ for a bracket"#)
+        }
         guard next.isASCII else { throw error("a class has only ASCII characters; write others as (?:a|b)") }
         return next == "\\" ? try escape() : [UInt8(ascii: next)]
     }

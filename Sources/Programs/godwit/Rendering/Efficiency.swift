@@ -5,7 +5,8 @@ extension Presentation {
     /// What an ended job has used, and the values that would fit it.
     func usedResourceFields(_ reply: WireJobShowReply) -> FieldList {
         let used = reply.used
-        let scope = reply.job.hasCounts ? " in the largest task" : reply.job.memberCount > 0 ? " in the largest member" : ""
+        let scope =
+            reply.job.hasCounts ? " in the largest task" : reply.job.memberCount > 0 ? " in the largest member" : ""
         var fields = FieldList()
         if used.peakMemoryBytes > 0 {
             let limit = reply.memoryLimitBytes / UInt64(max(1, reply.job.memberCount))
@@ -13,7 +14,10 @@ extension Presentation {
         }
         if used.peakVcpus > 0 {
             let mean = used.meanVcpus > 0 ? ", \(vcpus(used.meanVcpus)) on average" : ""
-            fields.add("parallelism", "up to \(vcpus(used.peakVcpus)) of \(vcpus(used.requestedVcpus)) vCPUs\(scope)\(mean)")
+            fields.add(
+                "parallelism",
+                "up to \(vcpus(used.peakVcpus)) of \(vcpus(used.requestedVcpus)) vCPUs\(scope)\(mean)"
+            )
         }
         fields.add("suggested", printable(used.suggestion))
         return fields

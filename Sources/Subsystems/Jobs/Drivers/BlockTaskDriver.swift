@@ -87,7 +87,9 @@ struct BlockRun {
 
     func finish(_ key: ContainerKey, _ end: ContainerEnd) async {
         if !end.hookCommands.isEmpty { await report(end.hookCommands) }
-        guard await reportEnd(key, TaskRun.End(end.exit, at: end.time, consumed: end.cpuTime, peak: end.peak)) else { return }
+        guard await reportEnd(key, TaskRun.End(end.exit, at: end.time, consumed: end.cpuTime, peak: end.peak)) else {
+            return
+        }
         await runner.cleanUp(key)
         await runner.discard(key)
         await controller.reconcile([job])
