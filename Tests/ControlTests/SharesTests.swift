@@ -15,7 +15,7 @@ import Transport
 
 extension ControlBench {
     /// Asks in protobuf's text format, and expects some words of the answer or refusal; `root` is an administrator.
-    fileprivate func say<Request, Reply>(
+    func say<Request, Reply>(
         _ user: String,
         _ method: Method<Request, Reply>,
         _ text: String,

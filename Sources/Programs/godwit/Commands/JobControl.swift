@@ -207,7 +207,9 @@ struct JobUpdate: GodwitCommand {
         do {
             return try await options.controlJobs(request, "updated", in: context)
         } catch let failure as any AgentFailure where failure.rpcFailure.reason.code == .infeasible {
-            throw SubmissionFailure.infeasible(failure.rpcFailure)
+            var refused = CommandFailure(failure.rpcFailure.wire)
+            refused.status = .refused
+            throw refused
         }
     }
 }
