@@ -87,7 +87,6 @@ package struct MemoryPlan {
         among views: [NodeView],
         because reason: String
     ) -> MemoryGrowth? {
-        guard state.keepsCopies else { return nil }
         let sites = SiteRanking(for: job, in: state, now: now)
         for limit in [limits.upperBound, limits.lowerBound] where limit <= state.memoryQuotaAvailable(to: job) {
             let grown = job.withMemoryLimit(limit)

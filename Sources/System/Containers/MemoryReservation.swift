@@ -1,7 +1,7 @@
 internal import CLinux
 package import JobModel
 internal import Glibc
-internal import LinuxSystem
+package import LinuxSystem
 
 /// The memory that is reserved for a container whose limit can grow.
 ///

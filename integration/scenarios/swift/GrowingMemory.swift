@@ -15,7 +15,8 @@ struct GrowingMemory: PythonScenario {
 /// The work that growing jobs lose, with `maxMemory` and with retries.
 struct MemoryBenchmark: PythonScenario {
     static let name = "MemoryBenchmark"
-    static let promise = "none; it measures the CPU time that twenty jobs lose by outgrowing their memory, when it is named"
+    static let promise =
+        "none; it measures the CPU time that twenty jobs lose by outgrowing their memory, when it is named"
     static let folder = GrowingMemory.folder
     static let module = "lost_work"
     static let layout = GrowingMemory.layout

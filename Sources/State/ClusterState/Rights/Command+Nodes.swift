@@ -66,7 +66,7 @@ extension JobCommand {
     fileprivate var claim: NodeClaim? {
         switch self {
         case .waiting(let job, _, _, _), .started(let job, _, _), .adopted(let job, _, _),
-            .exited(let job, _, _, _, _, _):
+            .exited(let job, _, _, _, _, _, _):
             .job(job)
         case .begin(let job, let node, _, _): .jobOn(job, node)
         // The node applies a resize, and reverts it if the kernel refuses.

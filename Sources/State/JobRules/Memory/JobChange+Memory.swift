@@ -55,12 +55,12 @@ extension JobChange {
     ///
     /// A restart with more memory uses no retry. `maxMemory` bounds the number of such restarts.
     mutating func endedForMemory(_ exit: ContainerExit) -> Bool {
-        guard let shortage = record.memoryShortage, let reason = shortage.killReason, case .move = record.request else {
-            return false
-        }
+        guard let shortage = record.memoryShortage, let reason = shortage.killReason,
+            case .move(_, let requested, _) = record.request
+        else { return false }
         record.request = nil
-        // The program may have completed just before.
-        guard !exit.isSuccess || record.role.runsUntilStopped else { return false }
+        // A later success may be only the program's answer to the stop signal.
+        if exit.isSuccess, time < requested { return false }
         let kill = ContainerExit.signalled(number: SignalName.kill, isOutOfMemory: true)
         let why = "It was killed (OOM). \(reason)"
         let began = record.incarnationStarted

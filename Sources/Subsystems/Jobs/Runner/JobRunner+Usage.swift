@@ -54,7 +54,8 @@ extension JobRunner {
             if let first = status.recent.first, status.recent.count >= 2 {
                 current.usage = last.usage(since: first) ?? .zero
             }
-            current.memory = last.memory
+            // The page cache of a job that can grow does not count toward its limit.
+            current.memory = record.specification.resources.maxMemory == nil ? last.memory : last.residentMemory
             current.memoryPeak = last.memoryPeak ?? last.memory
             current.throttled = last.throttledTime
             current.cpuPressure = last.cpuPressure.map { $0.some.tenSeconds / 100 }
