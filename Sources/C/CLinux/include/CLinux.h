@@ -92,7 +92,7 @@ int godwit_set_file_rights(uid_t user, gid_t group, const gid_t *_Nullable group
 /// Takes all capabilities from the calling thread alone, for good; -1 with errno on failure.
 int godwit_clear_thread_capabilities(void);
 /// An O_PATH descriptor for a path that is resolved as if the folder `root` were `/`; -1 with errno on failure.
-int godwit_find_in_root(int root, const char *path);
+int godwit_find_in_root(int root, const char *_Nonnull path);
 
 // ---- descriptors
 
