@@ -107,8 +107,8 @@ extension RunHistory {
         guard job.state == .completed, let ended = job.ended, role.isRunnable, role.countsAsJob, !role.runsUntilStopped,
             job.specification.kind == .batch, job.specification.hasContainer, job.ledger.total > .zero
         else { return }
-        // Contention lowers the measured peak, so it is rounded up to whole threads.
-        let threads = job.peakUsage?.vcpus.map { VCPUCount(max(1, ($0.rawValue - 0.2).rounded(.up))) }
+        // Threads that sometimes wait lower the measured peak, so it is rounded up to whole threads.
+        let threads = job.peakUsage?.parallelism.map { VCPUCount(max(1, ($0.rawValue - 0.2).rounded(.up))) }
         let run = RunSample(cpuTime: job.ledger.total, runTime: job.runTime(at: ended), parallelism: threads)
         add(run, of: job.specification, by: job.submitter, parent: job.sharesParentsEstimate ? job.parent : nil)
     }
