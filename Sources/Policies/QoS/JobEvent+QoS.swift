@@ -36,18 +36,24 @@ extension JobEvent {
     static func deadlineAtRisk(
         _ job: JobView,
         _ work: RemainingWork,
+        _ forecast: Forecast,
+        in context: QoSController.Context,
         predicted: Double,
         isDeadlineDropped: Bool,
         withheld: Duration
     ) -> Self {
-        let remaining = work.work(quantile: 0.5)
-        let fastest = remaining / work.limit(quantile: 0.5)
+        let remaining = forecast.work
+        let fastest = forecast.seconds
         let isOutOfReach = fastest > work.secondsLeft
         let overrun = Overrun(needed: isOutOfReach ? fastest : predicted, left: work.secondsLeft)
         let sentence: String
-        if isOutOfReach {
+        let isBoundByCPU = forecast.bottleneck == nil && !forecast.isMeasured && job.declaredRunTime == nil
+        if isOutOfReach, !isBoundByCPU {
             sentence =
-                "It will miss its deadline\(overrun.amount("at least")): even on the \(VCPUCount(work.limit(quantile: 0.5))) vCPUs that it"
+                "It will probably miss its deadline\(overrun.amount("about")): at its measured speed, \(overrun.comparison)."
+        } else if isOutOfReach {
+            sentence =
+                "It will miss its deadline\(overrun.amount("at least")): even on the \(VCPUCount(forecast.rate)) vCPUs that it"
                 + " can use, \(overrun.comparison)."
         } else if isDeadlineDropped, job.isUnadmitted == true {
             sentence = "It will probably miss its deadline\(overrun.amount("about")); that deadline was not admitted."
@@ -59,14 +65,42 @@ extension JobEvent {
             sentence = "It may miss its deadline\(overrun.amount("about")): at its current pace, \(overrun.comparison)."
         }
         let late = max(0, (isOutOfReach ? fastest : predicted) - work.secondsLeft)
+        let cause = forecast.bottleneck.map { " " + text(of: $0, job, context) } ?? ""
         return Self(
             .deadlineAtRisk,
-            sentence + outsideText(withheld),
+            sentence + cause + outsideText(withheld),
             [
                 "remainingCPUSeconds": remaining, "deadlineSeconds": work.secondsLeft, "lateSeconds": late,
                 "weight": job.weight,
             ]
         )
+    }
+
+    static func limited(_ job: JobView, by bottleneck: Forecast.Bottleneck, in context: QoSController.Context) -> Self {
+        var sentence = text(of: bottleneck, job, context) + " Other jobs get the CPU that it leaves."
+        if case .waiting = bottleneck, case .cpuTime = job.objective, job.progress == nil, job.estimate == nil {
+            sentence += " `objective.runTime` or `progress` predicts such a job better than its CPU time does."
+        }
+        return Self(.warned, sentence, ["consumedCPUSeconds": job.consumed.inSeconds])
+    }
+
+    private static func text(
+        of bottleneck: Forecast.Bottleneck,
+        _ job: JobView,
+        _ context: QoSController.Context
+    ) -> String {
+        func uses(_ usage: Double, _ cause: String) -> String {
+            // Without PSI, waiting for CPU looks like any other waiting.
+            let isAmbiguous = job.cpuPressure == nil && context.outside >= 0.25
+            return "It uses only \(VCPUCount(usage)) of its \(VCPUCount(job.limit(capacity: context.capacity))) vCPUs: "
+                + cause + (isAmbiguous ? ", or programs outside Godwit slow it down." : ".")
+        }
+        switch bottleneck {
+        case .stalled(let seconds): return "It has made no progress for \(Duration.seconds(saturating: seconds).text)."
+        case .waiting(let usage): return uses(usage, "it waits, for example for I/O")
+        case .threads(let usage) where usage <= 1.1: return uses(usage, "it seems to run one thread")
+        case .threads(let usage): return uses(usage, "it has too few busy threads")
+        }
     }
 
     static func deadlineSafe(_ work: RemainingWork, predicted: Double) -> Self {
@@ -88,11 +122,12 @@ extension JobEvent {
 
     private static func consumedText(_ job: JobView) -> String {
         switch job.objective {
+        case .cpuTime where job.declaredRunTime != nil: "it has run for \((job.runTime ?? .zero).text)"
         case .cpuTime(let amount, _):
-            "it has used \(job.consumed.text) of the declared \(amount.text) of CPU time"
+            "it has used \(job.consumed.text) of the \(job.estimate == nil ? "declared" : "estimated") \(amount.text) of CPU time"
         case .iterations(let count, _, _, _):
             "\(job.completedIterations) of \(count) iterations are done"
-        case nil: "it has used \(job.consumed.text) of CPU time"
+        case .deadline, nil: "it has used \(job.consumed.text) of CPU time"
         }
     }
 }
@@ -151,6 +186,8 @@ extension JobEvent {
         case .dropped where job.isUnadmitted == true:
             return "its deadline was not admitted, so it gets only idle CPU"
         case .dropped: return "its deadline cannot be met together with the others, so it gets only idle CPU"
+        case .unestimated:
+            return "its work is not known yet, so it gets its fair share and idle CPU, without a guarantee"
         case .overdue: return "its deadline has passed, so it gets only idle CPU"
         case .kept(let needed, let quantile):
             guard let work = outcome.work else { return "its deadline is kept" }

@@ -9,6 +9,16 @@ package struct JobView: Sendable, Codable, Equatable {
     package var objective: JobSpecification.Objective?
     /// The estimate from which the objective has its CPU time; nil if the user declared the work.
     package var estimate: WorkEstimate?
+    /// The time to a deadline whose work is not known yet, in which case `objective` is nil.
+    package var unestimatedFrame: Duration?
+    /// The run time that the user declared in place of CPU time.
+    package var declaredRunTime: Duration?
+    /// Whether the job's progress is read; set only with `unestimatedFrame`.
+    package var reportsProgress: Bool?
+    /// The progress that the job has reported, if any.
+    package var progress: ReportedProgress?
+    /// The time for which the job has run, without pauses and lost work.
+    package var runTime: Duration?
     package var policy: JobSpecification.Policy
     /// Fraction that a job may be ahead of its plan before that counts as overprogress.
     package var maxOverprogress: Double
@@ -22,7 +32,7 @@ package struct JobView: Sendable, Codable, Equatable {
     package var pinnedAllocation: VCPUCount?
     /// Whether the pinned allocation serves an array's admitted deadline, rather than being set by a user.
     package var isHeldForArray: Bool?
-    /// Whether the allocation is fixed because the job is a gang member, or a GPU job with a declared run time.
+    /// Whether the allocation is fixed because the job is a gang member, or has a declared run time.
     package var isMember: Bool?
     /// The vCPUs that a service instance gets, after admitted deadlines and before all other jobs; nil for other jobs.
     package var guarantee: VCPUCount?
@@ -78,6 +88,11 @@ package struct JobView: Sendable, Codable, Equatable {
     package init(id: JobID, specification: JobSpecification, submitted: Timestamp) {
         self.init(id: id, objective: specification.plannedObjective, submitted: submitted)
         if specification.hasBareDeadline { estimate = specification.estimate }
+        if specification.awaitsEstimate {
+            unestimatedFrame = specification.objective?.frame
+            reportsProgress = specification.reportsProgress
+        }
+        declaredRunTime = specification.resources.gpuOptions.runTime
         policy = specification.policy
         maxOverprogress = specification.maxOverprogress
         weight = specification.weight
@@ -110,6 +125,9 @@ extension JobView {
     func limit(capacity: Double) -> Double {
         max(0.01, min(parallelism.rawValue, cpuLimit?.rawValue ?? .infinity, capacity))
     }
+
+    /// The seconds from the submission to the deadline, whether or not the work is known.
+    var frame: Double? { (objective?.frame ?? unestimatedFrame)?.inSeconds }
 
     /// When the objective must be reached; nil for best effort.
     package var deadline: Timestamp? { objective.map { submitted + $0.frame } }

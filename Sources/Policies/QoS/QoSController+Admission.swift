@@ -16,7 +16,7 @@ extension QoSController {
         guard let deadline = candidate.deadline,
             let work = RemainingWork(
                 candidate,
-                width: candidate.limit(capacity: total),
+                width: candidate.initialParallelism(capacity: total),
                 now: now,
                 configuration: configuration
             )
@@ -44,9 +44,10 @@ extension QoSController {
         let required = demand.work / demand.deadline
         let isFeasible = headroom.fits(demand)
         let length = isFeasible ? headroom.predictedEnd(demand) : end + configuration.deadlineGuard.inSeconds
+        let reason = message(candidate, work, demand, end: end, available: available, headroom, isFeasible: isFeasible)
         return Admission(
             verdict: isFeasible ? .feasible : .infeasible,
-            reason: message(work, demand, end: end, available: available, headroom, isFeasible: isFeasible, now: now),
+            reason: reason,
             predictedEnd: end.isFinite && length.isFinite ? now + .seconds(saturating: length) : nil,
             deadline: deadline,
             required: VCPUCount(required),
@@ -66,17 +67,19 @@ extension QoSController {
     }
 
     private func message(
+        _ job: JobView,
         _ work: RemainingWork,
         _ demand: FluidDemand,
         end: Double,
         available: Double,
         _ headroom: Headroom,
-        isFeasible: Bool,
-        now: Timestamp
+        isFeasible: Bool
     ) -> String {
         let needs = "the job needs \(VCPUCount(demand.work / demand.deadline)) vCPUs on average"
         if isFeasible {
-            let more = "\((configuration.workUncertainty * 100).text(decimals: 0)) % more work than declared"
+            let more =
+                job.estimate.map { "the estimate's upper bound of \($0.cpuTime.high.text)" }
+                ?? "\((configuration.workUncertainty * 100).text(decimals: 0)) % more work than declared"
             let reserve = headroom.fits(work.demand(quantile: 1)) ? "even with" : "but not with"
             return "The deadline can be kept, \(reserve) \(more): \(needs), and \(VCPUCount(available)) are free."
         }

@@ -15,7 +15,7 @@ extension QoSController {
     /// 2. Find the largest quantile of remaining work at which the others fit. Every job then has the same reserve
     ///    against underestimated work, and the largest that the node can afford.
     /// 3. Give each job the rate that it needs now if all work is done as late as possible.
-    /// 4. Give service instances their guarantees.
+    /// 4. Give service instances their guarantees, and deadlines without an estimate their fair share.
     /// 5. Give the rest to admitted deadlines that were given up, then earliest deadline first, then to overdue and
     ///    unadmitted deadlines, and finally to best-effort jobs by weight.
     ///
@@ -26,16 +26,7 @@ extension QoSController {
         var overdue: [Int] = []
         var bestEffort: [Int] = []
         for index in indices {
-            guard let state = jobStates[jobs[index].id] else { continue }
-            let work = RemainingWork(
-                jobs[index],
-                width: state.width,
-                now: context.now,
-                startingSince: state.startingSince,
-                configuration: configuration
-            )
-            outcomes[index].work = work
-            guard let work else {
+            guard let work = outcomes[index].work else {
                 bestEffort.append(index)
                 continue
             }
@@ -98,12 +89,40 @@ extension QoSController {
         for index in dropped.map(\.index) where jobs[index].isRunning && !isUnadmitted(index) {
             allocate(usable(index) - allocations[index], to: index)
         }
+        // A deadline without an estimate does not wait for jobs that only run ahead. It is limited to its share by
+        // weight, so that adding a deadline takes nothing from a best-effort job's share.
+        let allRunning = indices.filter { jobs[$0].isRunning }
+        let unestimated = bestEffort.filter { index in
+            jobs[index].unestimatedFrame.map { jobs[index].submitted + $0 > context.now } ?? false
+        }
+        func raiseToFairShare(_ receivers: [Int]) {
+            guard !unestimated.isEmpty else { return }
+            let weights = allRunning.map { jobs[$0].weight }
+            let shares = FluidSchedule.share(free, weights: weights, limits: allRunning.map(usable))
+            let fair = Dictionary(uniqueKeysWithValues: zip(allRunning, shares))
+            let missing = receivers.map { fair[$0, default: 0] - allocations[$0] }
+            let raises = FluidSchedule.share(unallocated, weights: receivers.map { jobs[$0].weight }, limits: missing)
+            for (index, raise) in zip(receivers, raises) { allocate(raise, to: index) }
+        }
+        raiseToFairShare(unestimated)
+        // A job that alternates between computing and waiting needs more than its mean rate while it computes.
+        for position in running {
+            let candidate = kept[position]
+            guard let rate = candidate.work.sustainedRate else { continue }
+            let wanted = min(usable(candidate.index), needed[position] * candidate.work.width / rate)
+            allocate(wanted - allocations[candidate.index], to: candidate.index)
+        }
+        // A job whose progress will give an estimate runs at full speed until then, but only for a short time.
+        for index in unestimated where jobs[index].isRunning && jobs[index].reportsProgress == true {
+            guard (jobs[index].runTime ?? .zero).inSeconds < min(300, (jobs[index].frame ?? 0) / 4) else { continue }
+            allocate(usable(index) - allocations[index], to: index)
+        }
         let sharing = quantile >= 1 && bestEffort.contains { jobs[$0].isRunning }
         var ahead: [Int] = []
         for position in running {
             let index = kept[position].index
             let wasAhead = jobStates[jobs[index].id]?.isAhead ?? false
-            let isAhead = sharing && isAhead(jobs[index], kept[position].work, wasAhead: wasAhead)
+            let isAhead = sharing && isAhead(jobs[index], outcomes[index], wasAhead: wasAhead)
             jobStates[jobs[index].id]?.isAhead = isAhead
             if isAhead {
                 ahead.append(index)
@@ -115,6 +134,7 @@ extension QoSController {
             allocate(usable(index) - allocations[index], to: index)
         }
         let sharers = (ahead + bestEffort).filter { jobs[$0].isRunning }
+        raiseToFairShare(sharers)
         share(
             unallocated,
             among: sharers,
@@ -124,7 +144,6 @@ extension QoSController {
             &unallocated
         )
         // Also hand out the CPU that no job appears able to use, since usage may rise in the next second.
-        let allRunning = indices.filter { jobs[$0].isRunning }
         share(
             unallocated,
             among: allRunning,
@@ -144,7 +163,10 @@ extension QoSController {
         for candidate in dropped { outcomes[candidate.index].cause = .dropped }
         for index in overdue { outcomes[index].cause = .overdue }
         let held = (candidates.map(\.index) + services).reduce(0) { $0 + outcomes[$1].allocation }
-        for index in bestEffort { outcomes[index].cause = .bestEffort(held: held) }
+        for index in bestEffort {
+            outcomes[index].cause = jobs[index].unestimatedFrame == nil ? .bestEffort(held: held) : .overdue
+        }
+        for index in unestimated { outcomes[index].cause = .unestimated }
         for index in services { outcomes[index].cause = .service }
         predict(candidates.map { ($0.index, $0.work, $0.isKept) }, overdue, capacity: capacity, context, outcomes)
     }
@@ -169,8 +191,9 @@ extension QoSController {
     ///
     /// The measure is the time left divided by the worst-case run time, which works for every kind of job. The
     /// threshold is well above 1, because an unexpected arrival can make earlier sharing costly.
-    private func isAhead(_ job: JobView, _ work: RemainingWork, wasAhead: Bool) -> Bool {
-        let ratio = work.secondsLeft * work.limit(quantile: 1) / work.work(quantile: 1)
+    private func isAhead(_ job: JobView, _ outcome: Outcome, wasAhead: Bool) -> Bool {
+        guard let work = outcome.work, let forecast = outcome.forecast else { return false }
+        let ratio = work.secondsLeft / max(forecast.seconds, work.work(quantile: 1) / work.limit(quantile: 1))
         let bound = configuration.aheadFactor * (1 + job.maxOverprogress)
         return ratio > (wasAhead ? 0.7 * bound : bound)
     }
@@ -279,15 +302,14 @@ extension QoSController {
             keeping: all.filter(\.isKept).map { $0.work.demand(quantile: 0.5) },
             total: context.capacity
         )
-        let ends = FluidSchedule.ends(
-            all.map { candidate in
-                var demand = candidate.work.demand(quantile: 0.5)
-                demand.limit = min(demand.limit, jobStates[jobs[candidate.index].id]?.pace ?? demand.limit)
-                return demand
-            },
-            last: all.map { !$0.isKept },
-            capacity: unallocated
-        )
+        let demands = all.map { candidate in
+            outcomes[candidate.index].forecast.map {
+                FluidDemand(work: $0.work, deadline: candidate.work.due, limit: $0.rate)
+            } ?? candidate.work.demand(quantile: 0.5)
+        }
+        // Work far beyond the plan has no guarantee, so it does not make other jobs late.
+        let isLast = zip(all, demands).map { !$0.isKept || $1.work > 1.5 * $0.work.work(quantile: 1) }
+        let ends = FluidSchedule.ends(demands, last: isLast, capacity: unallocated)
         for (candidate, end) in zip(all, ends) {
             jobStates[jobs[candidate.index].id]?.predictedEnd =
                 end.isFinite ? context.now + .seconds(saturating: end) : nil

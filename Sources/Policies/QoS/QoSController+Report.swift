@@ -5,22 +5,17 @@ extension QoSController {
     mutating func report(_ context: Context, _ outcomes: inout [Outcome], isOutsidePlan: [Bool]) {
         for index in context.jobs.indices {
             let job = context.jobs[index]
-            if outcomes[index].work == nil, job.objective != nil {
-                let width = jobStates[job.id]?.width ?? job.initialParallelism(capacity: context.capacity)
-                outcomes[index].work = RemainingWork(
-                    job,
-                    width: width,
-                    now: context.now,
-                    startingSince: jobStates[job.id]?.startingSince,
-                    configuration: configuration
-                )
-            }
             guard var state = jobStates[job.id] else { continue }
             outcomes[index].desired = desired(job, outcomes[index].work, context.now)
             if isOutsidePlan[index] { state.predictedEnd = prediction(job, outcomes[index], context) }
+            if job.objective == nil { state.predictedEnd = nil }
             outcomes[index].predictedEnd = state.predictedEnd
-            if let work = outcomes[index].work {
-                updateCondition(job, work, context, &state, &outcomes[index])
+            if let frame = job.objective?.frame ?? job.unestimatedFrame, job.submitted + frame <= context.now {
+                reportMiss(job, context, &state, &outcomes[index])
+            } else {
+                // The user may have moved the deadline.
+                state.isMissReported = false
+                updateCondition(job, context, &state, &outcomes[index])
             }
             reportAllocation(job, context, &state, &outcomes[index])
             jobStates[job.id] = state
@@ -55,6 +50,7 @@ extension QoSController {
 
     private func desired(_ job: JobView, _ work: RemainingWork?, _ now: Timestamp) -> Duration? {
         switch job.objective {
+        case .cpuTime where job.declaredRunTime != nil: nil
         case .cpuTime(let amount, let frame):
             PaperPolicy.desired(now: now, start: job.submitted, amount: amount, frame: frame)
         case .iterations(let count, _, _, let deadline):
@@ -64,7 +60,7 @@ extension QoSController {
                 amount: .seconds(saturating: Double(count) * (work?.speed?.cpu ?? 0)),
                 frame: deadline
             )
-        case nil: nil
+        case .deadline, nil: nil
         }
     }
 
@@ -78,27 +74,28 @@ extension QoSController {
                 startOverhead: startOverhead
             )
         }
-        guard let work = outcome.work, job.isRunning else { return nil }
-        let rate = min(work.width, max(job.recentUsage?.rawValue ?? 0, outcome.allocation))
-        return rate > 0.001 ? context.now + .seconds(saturating: work.work(quantile: 0.5) / rate) : nil
+        guard let forecast = outcome.forecast, job.isRunning else { return nil }
+        let rate = min(forecast.rate, max(job.recentUsage?.rawValue ?? 0, outcome.allocation))
+        return rate > 0 ? context.now + .seconds(saturating: forecast.work / rate) : nil
     }
 
-    /// Sets the condition, and reports when a deadline becomes at risk, is safe again, or has passed.
-    private func updateCondition(
-        _ job: JobView,
-        _ work: RemainingWork,
-        _ context: Context,
-        _ state: inout JobState,
-        _ outcome: inout Outcome
-    ) {
+    private func reportMiss(_ job: JobView, _ context: Context, _ state: inout JobState, _ outcome: inout Outcome) {
+        outcome.condition = .missed
+        guard !state.isMissReported else { return }
+        state.isMissReported = true
+        let event = JobEvent.deadlinePassed(job, withheld: withheld(from: job.id))
+        outcome.decisions.append(event.decision(for: job.id, at: context.now))
+    }
+
+    /// Sets the condition before the deadline, and reports when the deadline becomes at risk or is safe again.
+    private func updateCondition(_ job: JobView, _ context: Context, _ state: inout JobState, _ outcome: inout Outcome)
+    {
+        guard let work = outcome.work, let forecast = outcome.forecast else { return }
         let now = context.now
         func note(_ event: JobEvent) { outcome.decisions.append(event.decision(for: job.id, at: now)) }
-        if work.secondsLeft <= 0 {
-            outcome.condition = .missed
-            guard !state.isMissReported else { return }
-            state.isMissReported = true
-            note(.deadlinePassed(job, withheld: withheld(from: job.id)))
-            return
+        if let bottleneck = forecast.bottleneck, !forecast.isStalled, state.isBottleneckReported == nil {
+            state.isBottleneckReported = true
+            note(.limited(job, by: bottleneck, in: context))
         }
         if work.overrun > 0, !state.isOverrunReported, job.policy == .deadline {
             state.isOverrunReported = true
@@ -106,17 +103,24 @@ extension QoSController {
         }
         let late = (state.predictedEnd ?? now) - now > .seconds(saturating: work.secondsLeft)
         let predicted = state.predictedEnd.map { ($0 - now).inSeconds } ?? work.secondsLeft
-        let looksLate = state.isDeadlineDropped || (late && job.isRunning)
+        // Measurements can show that a job will be in time even without its guarantee.
+        let isGivenUp = state.isDeadlineDropped && (late || !forecast.isMeasured)
+        let isWithinError = forecast.isMeasured && predicted - work.secondsLeft < 0.04 * forecast.seconds
+        let looksLate = (isGivenUp || (late && job.isRunning)) && !isWithinError
+        // A long job's speed varies for longer.
+        let settling = Duration.seconds(isGivenUp && !forecast.isMeasured ? 0 : min(60, (job.frame ?? 0) / 30))
         if looksLate {
             state.safeSince = nil
             let since = state.riskSince ?? now
             state.riskSince = since
-            if !state.isAtRisk, now - since >= configuration.riskDelay {
+            if !state.isAtRisk, now - since >= max(configuration.riskDelay, settling) {
                 state.isAtRisk = true
                 note(
                     .deadlineAtRisk(
                         job,
                         work,
+                        forecast,
+                        in: context,
                         predicted: predicted,
                         isDeadlineDropped: state.isDeadlineDropped,
                         withheld: withheld(from: job.id)
@@ -135,7 +139,7 @@ extension QoSController {
         if state.isAtRisk {
             outcome.condition = .atRisk
         } else if job.policy == .deadline {
-            outcome.condition = pace(job, work, state, now)
+            outcome.condition = forecast.isStalled ? .underprogress : pace(job, work, state, now)
         }
     }
 

@@ -14,6 +14,30 @@ extension JobView {
     /// The initial estimate of the job's sustained parallelism on a node with `capacity` vCPUs.
     func initialParallelism(capacity: Double) -> Double {
         let limit = limit(capacity: capacity)
-        return min(limit, width?.rawValue ?? limit)
+        return min(limit, max(0.05, (width ?? estimate?.parallelism)?.rawValue ?? limit))
+    }
+}
+
+extension QoSController.JobState {
+    /// Adds the latest sample to the speed of a job with a deadline.
+    mutating func measureSpeed(of job: JobView, limit: Double, elapsed: Double) {
+        guard let frame = job.frame, job.isRunning, let usage = job.recentUsage?.rawValue,
+            let allocation = job.allocation?.rawValue
+        else { return }
+        if case .iterations = job.objective, job.iterationStarted == nil { return }
+        var measured = speed ?? MeasuredSpeed()
+        let usesAllocation = measured.exhausts(allocation, usage: usage) && allocation < 0.95 * limit
+        // Pressure is an average, which stays high for some seconds after a job has begun to wait for I/O.
+        let isStarved = job.cpuPressure ?? 0 > 0.3 && usage > 0.02 * allocation
+        // A learned width includes a tenth of headroom.
+        let peak = width < limit ? width / 1.1 : limit
+        measured.add(
+            usage: usage,
+            shortOf: usesAllocation || isStarved ? peak : nil,
+            elapsed: elapsed,
+            frame: frame
+        )
+        measured.note(job.progress?.latest)
+        speed = measured
     }
 }

@@ -37,9 +37,9 @@ package struct QoSController: Sendable, Codable, Equatable {
         /// `width` is the long-term estimate.
         var usable: Double
         var width: Double
-        /// Like `width`, but adapting faster for short deadlines, so that predictions are timely; nil means equal to
-        /// `width`.
-        var pace: Double?
+        /// Nil for a job without a deadline.
+        var speed: MeasuredSpeed?
+        var isBottleneckReported: Bool?
         /// The job's limit at the last call; an increase resets what was learned.
         var limit: Double?
         /// The factor by which the allocation is raised so that the job really gets the intended CPU.
@@ -61,8 +61,8 @@ package struct QoSController: Sendable, Codable, Equatable {
 
         // The keys of the saved state. A property that is missing here is not saved.
         private enum CodingKeys: String, CodingKey {
-            case paperEvaluated, paperCompleted, paperCondition, usable, width, pace, limit, boost, startingSince
-            case predictedEnd, isAhead, isAtRisk, riskSince, safeSince, withheld
+            case paperEvaluated, paperCompleted, paperCondition, usable, width, speed, limit, boost, startingSince
+            case predictedEnd, isAhead, isAtRisk, riskSince, safeSince, withheld, isBottleneckReported
             case isDeadlineDropped = "isSurrendered"
             case isMissReported = "isMissTold"
             case isOverrunReported = "isOverrunTold"
@@ -78,6 +78,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         var guarantee: VCPUCount?
         var isRunning: Bool
         var isOverdue: Bool
+        var deadline: Timestamp?
     }
 
     /// The inputs of one call.
@@ -110,6 +111,7 @@ package struct QoSController: Sendable, Codable, Equatable {
     ) -> [JobAllocation] {
         let context = prepare(jobs, capacity: max(0.01, capacity.rawValue), outside: outside.rawValue, now: now)
         var outcomes = jobs.map { Outcome(allocation: $0.allocation?.rawValue ?? 0, job: $0.id) }
+        for index in jobs.indices { assess(jobs[index], context, &outcomes[index]) }
         let isOutsidePlan = jobs.map { $0.pinnedAllocation != nil || ($0.policy == .paper && $0.objective != nil) }
         for (index, job) in jobs.enumerated() where isOutsidePlan[index] {
             if let pinned = job.pinnedAllocation {
@@ -144,7 +146,25 @@ package struct QoSController: Sendable, Codable, Equatable {
         var desired: Duration?
         var predictedEnd: Timestamp?
         var work: RemainingWork?
+        var forecast: Forecast?
         var decisions: [Decision] = []
+    }
+
+    /// Sets the planned and the expected work of a job with an objective.
+    private func assess(_ job: JobView, _ context: Context, _ outcome: inout Outcome) {
+        guard job.objective != nil, let state = jobStates[job.id],
+            var work = RemainingWork(
+                job,
+                width: state.width,
+                now: context.now,
+                startingSince: state.startingSince,
+                configuration: configuration
+            )
+        else { return }
+        let forecast = Forecast(job, planned: work, speed: state.speed ?? MeasuredSpeed(), capacity: context.capacity)
+        if work.speed == nil { work.sustainedRate = forecast.rate }
+        outcome.work = work
+        outcome.forecast = forecast
     }
 
     /// The reason for a job's allocation.
@@ -156,6 +176,8 @@ package struct QoSController: Sendable, Codable, Equatable {
         case kept(needed: Double, quantile: Double)
         case dropped
         case overdue
+        /// The job has a deadline, but its work is not known yet.
+        case unestimated
         case service
         /// Jobs with deadlines and services hold this many vCPUs.
         case bestEffort(held: Double)
@@ -182,7 +204,8 @@ package struct QoSController: Sendable, Codable, Equatable {
                 pinned: $0.pinnedAllocation,
                 guarantee: $0.guarantee,
                 isRunning: $0.isRunning,
-                isOverdue: $0.deadline.map { $0 <= now } ?? false
+                isOverdue: $0.deadline.map { $0 <= now } ?? false,
+                deadline: $0.deadline
             )
         }
         let isChanged = newSignature != signature
@@ -220,12 +243,13 @@ package struct QoSController: Sendable, Codable, Equatable {
         if let before = state.limit, limit > before {
             state.usable = limit
             state.width = limit
-            state.pace = nil
+            state.speed = nil
         }
         state.limit = limit
         state.usable = min(state.usable, limit)
         state.width = min(state.width, limit)
         defer { jobStates[job.id] = state }
+        state.measureSpeed(of: job, limit: limit, elapsed: context.elapsed)
         guard job.isRunning, let usage = job.recentUsage?.rawValue, let allocation = job.allocation?.rawValue,
             allocation >= 0.05
         else { return }
@@ -233,7 +257,6 @@ package struct QoSController: Sendable, Codable, Equatable {
         if usage >= 0.85 * offered {
             state.usable = min(limit, max(state.usable, 2 * usage + 0.2))
             state.width = min(limit, max(state.width, 1.1 * usage))
-            state.pace = state.pace.map { min(limit, max($0, 1.1 * usage)) }
             state.boost = max(1, state.boost * (usage >= 0.98 * min(allocation, limit) ? 0.98 : 1))
             return
         }
@@ -251,16 +274,11 @@ package struct QoSController: Sendable, Codable, Equatable {
         state.usable = max(0.05, min(state.usable, max(1.2 * usage, decayFactor * state.usable)))
         // For iterative jobs, the speed model estimates parallelism better than one sample can.
         if case .iterations = job.objective { return }
-        /// The width after one second of decay; 0.69 is ln 2.
-        func decayed(_ width: Double, halfLife: Double) -> Double {
-            max(0.05, min(width, max(1.1 * usage, width * (1 - 0.69 / halfLife))))
-        }
-        // Decay slowly, so that a deadline is not given up because its job starts by reading input.
+        // Decay slowly, so that a deadline is not given up while its job reads input; 0.69 is ln 2.
         let halfLife = 46.0
-        if case .cpuTime(_, let frame) = job.objective {
-            state.pace = decayed(state.pace ?? state.width, halfLife: min(halfLife, max(3, frame.inSeconds / 10)))
-        }
-        state.width = decayed(state.width, halfLife: halfLife)
+        let assumed = job.initialParallelism(capacity: context.capacity)
+        let sustained = state.speed?.rate(assuming: assumed, frame: job.frame ?? 0) ?? 0
+        state.width = max(0.05, min(state.width, max(1.1 * usage, sustained, state.width * (1 - 0.69 / halfLife))))
     }
 
     /// Caps the `paper` policy's allocations, which ignore other jobs, at the CPU that admitted deadlines leave free.
@@ -312,6 +330,7 @@ package struct QoSController: Sendable, Codable, Equatable {
             outcome.decisions.append(event.decision(for: job.id, at: now))
         }
         switch objective {
+        case .deadline: break
         case .cpuTime(let amount, let frame):
             let desired = PaperPolicy.desired(now: now, start: start, amount: amount, frame: frame)
             let evaluated = state.paperEvaluated ?? start

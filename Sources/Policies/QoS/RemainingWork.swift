@@ -5,14 +5,19 @@ import JobModel
 /// A batch job that declares `D` CPU seconds with uncertainty `u`, and has consumed `x`, is assumed to need between
 /// `max(x, (1 - u) D)` and `(1 + u) D` in total. Quantiles interpolate between those bounds. A job that exceeds the
 /// upper bound is always assumed to need a little more. For an iterative job the uncertainty is that of its speed
-/// model, which shrinks with each iteration.
+/// model, which shrinks with each iteration. Estimated work has the estimate's range, with its expected value as the
+/// median.
 struct RemainingWork {
     /// CPU seconds at quantile 0.
     let minimumWork: Double
     /// CPU seconds at quantile 1.
     let maximumWork: Double
+    /// CPU seconds at quantile 0.5, if that is not the middle of the range.
+    private var medianWork: Double?
     /// vCPUs that the job can use at once.
     let width: Double
+    /// The mean vCPUs that a batch job was measured to use, including its waits.
+    var sustainedRate: Double?
     /// Seconds until the deadline, less the safety margin.
     let due: Double
     /// Seconds from now to the deadline itself.
@@ -48,16 +53,19 @@ struct RemainingWork {
         due = max(secondsLeft - configuration.deadlineGuard.inSeconds, secondsLeft / 2)
         switch view.objective {
         case .cpuTime(let amount, _):
-            let declared = amount.inSeconds
+            let expected = amount.inSeconds
             let used = view.consumed.inSeconds
-            let low = max(used, (1 - configuration.workUncertainty) * declared)
+            // A gang's objective is the vCPUs that it holds, and not its estimated CPU time.
+            let range = view.estimate.flatMap { $0.cpuTime.expected == amount ? $0.cpuTime : nil }
+            let low = max(used, range?.low.inSeconds ?? (1 - configuration.workUncertainty) * expected)
             let high = max(
-                (1 + configuration.workUncertainty) * declared,
-                used + configuration.overrunReserve * declared
+                range?.high.inSeconds ?? (1 + configuration.workUncertainty) * expected,
+                used + configuration.overrunReserve * expected
             )
             minimumWork = low - used
             maximumWork = high - used
-            overrun = max(0, used - declared)
+            if range != nil { medianWork = max(expected - used, (high - used) / 4) }
+            overrun = view.estimate == nil && view.declaredRunTime == nil ? max(0, used - expected) : 0
             speed = nil
             iterations = nil
         case .iterations(let count, let expected, let startOverhead, _):
@@ -93,16 +101,30 @@ struct RemainingWork {
                 overhead: startOverhead.inSeconds,
                 serialUncertainty: model.uncertainty
             )
-        case nil:
+        case .deadline, nil:
             return nil
         }
     }
 
     /// The CPU seconds at a quantile in 0...1; always positive, since the job has not ended.
-    func work(quantile: Double) -> Double { max(0.25, minimumWork + quantile * (maximumWork - minimumWork)) }
+    func work(quantile: Double) -> Double {
+        guard let medianWork else { return max(0.25, minimumWork + quantile * (maximumWork - minimumWork)) }
+        let span = quantile < 0.5 ? medianWork - minimumWork : maximumWork - medianWork
+        return max(0.25, medianWork + (2 * quantile - 1) * span)
+    }
 
     func demand(quantile: Double) -> FluidDemand {
-        FluidDemand(work: work(quantile: quantile), deadline: due, limit: limit(quantile: quantile))
+        var demand = FluidDemand(work: work(quantile: quantile), deadline: due, limit: limit(quantile: quantile))
+        // A job that waits cannot catch up later, so it is served earlier. That alone never costs it its guarantee.
+        if let sustainedRate, due > 0 { demand.limit = min(demand.limit, max(sustainedRate, demand.work / due)) }
+        return demand
+    }
+
+    /// The seconds that the expected work takes at full width, including the waits within measured iterations.
+    var shortestRunTime: Double {
+        let computing = work(quantile: 0.5) / limit(quantile: 0.5)
+        guard let iterations, let speed, speed.observations > 0 else { return computing }
+        return max(computing, iterations.count * speed.seconds(on: width))
     }
 
     /// The highest mean rate, which start overheads and serial work keep below `width` for an iterative job.

@@ -1,0 +1,97 @@
+import JobModel
+
+/// The work that a job is expected to have left, and the time that this takes on an idle node.
+///
+/// Predictions use this, whereas guarantees use `RemainingWork`. A job's own output therefore cannot take CPU from
+/// another job's admitted deadline.
+struct Forecast {
+    /// Why more CPU would not make a job faster.
+    enum Bottleneck: Equatable {
+        case stalled(seconds: Double)
+        /// It mostly waits for something other than CPU.
+        case waiting(usage: Double)
+        /// It has fewer busy threads than vCPUs.
+        case threads(usage: Double)
+    }
+
+    /// The remaining CPU seconds; positive.
+    private(set) var work: Double
+    /// The remaining run time with all the CPU that the job can use; positive.
+    private(set) var seconds: Double
+    /// Whether the amount of work was measured, rather than declared.
+    private(set) var isMeasured: Bool
+    private(set) var bottleneck: Bottleneck?
+
+    /// The highest mean vCPUs that the job can use.
+    var rate: Double { work / seconds }
+
+    var isStalled: Bool {
+        if case .stalled = bottleneck { true } else { false }
+    }
+
+    /// Below this many vCPUs, a job's CPU time says little about its progress.
+    private static let negligibleUsage = 0.1
+
+    init(_ job: JobView, planned: RemainingWork, speed: MeasuredSpeed, capacity: Double) {
+        let frame = job.frame ?? 0
+        let limit = job.limit(capacity: capacity)
+        let isConfident = speed.confidence(frame: frame) >= 1
+        work = planned.work(quantile: 0.5)
+        seconds = planned.shortestRunTime
+        isMeasured = job.estimate != nil
+        var stall = speed.stall(frame: frame)
+        if let model = planned.speed {
+            if stall ?? 0 < 2 * model.seconds(on: 1) { stall = nil }
+        } else {
+            if let reported = job.progress?.remainder {
+                work = max(0.001, reported.cpuTime.inSeconds)
+                isMeasured = true
+            }
+            if let reported = speed.progress?.remainder?.runTime.inSeconds {
+                // The job is at most one step beyond its last report.
+                seconds = max(0.25, reported - min(speed.sinceReport, speed.longestStep))
+                work *= seconds / max(seconds, reported)
+            } else if let known = Self.knownRunTimeLeft(job, usage: speed.mean) {
+                seconds = max(0.25, known)
+                work = min(work, seconds * limit)
+                stall = nil
+            } else {
+                let rate = speed.rate(assuming: job.initialParallelism(capacity: capacity), frame: frame)
+                // The bound gives a job that uses no CPU an end that can be shown.
+                seconds = max(work / limit, min(work / max(rate, 1e-9), 10 * frame))
+            }
+        }
+        if let stall {
+            bottleneck = .stalled(seconds: stall)
+            // The longer a stall has lasted, the longer it is expected to go on.
+            if isConfident { seconds += 2 * stall }
+        } else if isConfident, job.declaredRunTime == nil, speed.mean < 0.6 * limit {
+            bottleneck = speed.mean < 0.8 ? .waiting(usage: speed.mean) : .threads(usage: speed.mean)
+        }
+    }
+
+    /// The rest of a declared run time, or of the usual run time of a job that always waits.
+    private static func knownRunTimeLeft(_ job: JobView, usage: Double) -> Double? {
+        let spent = (job.runTime ?? .zero).inSeconds
+        // A job that has overrun is expected to need as long again as its overrun.
+        if let declared = job.declaredRunTime { return abs(declared.inSeconds - spent) }
+        guard let estimate = job.estimate, estimate.source != .progress, let usual = estimate.runTime,
+            usage < negligibleUsage,
+            estimate.cpuTime.expected.inSeconds < negligibleUsage * usual.expected.inSeconds,
+            spent < usual.high.inSeconds
+        else { return nil }
+        return abs(usual.expected.inSeconds - spent)
+    }
+}
+
+extension ReportedProgress {
+    /// What the job is expected to need after its latest report; nil while it has reported too little.
+    fileprivate var remainder: RunSample? {
+        // Reports are read once a second, so a shorter span is mostly rounding.
+        guard latest.runTime - first.runTime >= .seconds(3) else { return nil }
+        var estimator = WorkEstimator()
+        estimator.use(self)
+        guard let total = estimator.estimate, let runTime = total.runTime else { return nil }
+        return RunSample(cpuTime: total.cpuTime.expected - latest.cpuTime, runTime: runTime.expected - latest.runTime)
+    }
+}
