@@ -144,7 +144,7 @@ package struct JobMix: Sendable {
     }
 
     /// When each job ends under strict random priorities.
-    private static func witness(
+    static func witness(
         _ jobs: [SimulatedJob],
         capacity: Double,
         _ generator: inout SeededGenerator
@@ -183,6 +183,7 @@ extension JobSpecification.Objective {
     func within(_ time: Duration) -> Self {
         switch self {
         case .cpuTime(let amount, _): .cpuTime(amount: amount, frame: time)
+        case .deadline: .deadline(frame: time)
         case .iterations(let count, let expected, let startOverhead, _):
             .iterations(count: count, expected: expected, startOverhead: startOverhead, deadline: time)
         }

@@ -162,7 +162,7 @@ package struct MixRun: Sendable {
                 startOverhead: startOverhead,
                 deadline: deadline
             )
-        case nil: break
+        case .deadline, nil: break
         }
         return job
     }
@@ -174,7 +174,7 @@ extension JobView {
         switch objective {
         case .cpuTime(let amount, _): amount.inSeconds
         case .iterations(let count, let expected, _, _): Double(count) * expected.inSeconds
-        case nil: 0
+        case .deadline, nil: 0
         }
     }
 }

@@ -15,7 +15,7 @@ struct GodwitSim: ParsableCommand {
             """,
         subcommands: [
             ClusterCommand.self, GossipCommand.self, LeaderCommand.self, PathsCommand.self, QoSCommand.self,
-            LinpackCommand.self, GangsCommand.self, GPUsCommand.self,
+            LinpackCommand.self, GangsCommand.self, GPUsCommand.self, EstimatesCommand.self,
             PassCommand.self, QueueCommand.self, ReplayCommand.self, IdleTrafficCommand.self, TraceCommand.self,
         ]
     )

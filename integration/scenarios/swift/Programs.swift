@@ -26,6 +26,17 @@ struct RecoveredPrograms: ProgramScenario {
     static let timeLimit = Duration.seconds(3600)
 }
 
+/// Confirms `godwit-sim estimates` with real programs.
+struct PredictedDeadlines: ProgramScenario {
+    static let name = "PredictedDeadlines"
+    static let promise = "deadlines without declared work are met, and a late job is told why before half of its time"
+    static let module = "predictions"
+    static let nodes = ["north3"]
+    static let needsWholeMachine = true
+    static let isLong = true
+    static let timeLimit = Duration.seconds(900)
+}
+
 /// The cost of tracking the files that a job writes.
 struct TrackingBenchmark: ProgramScenario {
     static let name = "TrackingBenchmark"

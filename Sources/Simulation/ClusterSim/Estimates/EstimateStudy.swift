@@ -1,0 +1,114 @@
+import JobModel
+import QoS
+
+/// Measures deadlines without declared work: how many are missed, what is reserved, and when a late job is reported.
+package struct EstimateStudy: Sendable, Encodable, Equatable {
+    /// What the estimator knows about the jobs.
+    package enum Evidence: String, Sendable, Encodable, CaseIterable {
+        /// Two or more earlier runs.
+        case history
+        /// The progress of a first run.
+        case progress
+    }
+
+    /// What goes wrong in a run after its deadline was chosen.
+    package enum Fault: String, Sendable, CaseIterable {
+        case slowInput, oneThread, hang, moreWork
+    }
+
+    /// How often something happened.
+    package struct Tally: Sendable, Encodable, Equatable {
+        package private(set) var count = 0
+        package private(set) var total = 0
+
+        /// The fraction of all cases; 0 without any.
+        package var rate: Double { Double(count) / Double(max(1, total)) }
+
+        mutating func add(_ hasHappened: Bool) {
+            count += hasHappened ? 1 : 0
+            total += 1
+        }
+    }
+
+    /// The largest deviation from the mean run time in the shipped traces, whose audio tasks take 15 to 20 s.
+    package static let variationOfTraces = 2.5 / 17.5
+
+    package let evidence: Evidence
+    /// Missed deadlines in the mixes without a fault, including those that were not admitted.
+    package private(set) var missed = Tally()
+    /// The CPU seconds that the jobs of those mixes used.
+    package private(set) var used = 0.0
+    /// The vCPU seconds that were allocated to them.
+    package private(set) var reserved = 0.0
+    /// The CPU seconds of their first estimates, which admission counts.
+    package private(set) var booked = 0.0
+    /// Late jobs of all mixes that were at risk before half of their time had passed.
+    package private(set) var warned = Tally()
+    /// The same by the name of the job's fault, or `none`.
+    package private(set) var warnedByFault: [String: Tally] = [:]
+    /// Punctual jobs of all mixes that were ever at risk.
+    package private(set) var falseAlarms = Tally()
+
+    /// Runs six programs for each seed: in four mixes that can be finished in time, and again with one fault in each.
+    ///
+    /// A run takes the program's usual time multiplied by `1 - variation ... 1 + variation`.
+    package init(evidence: Evidence, seeds: Range<UInt64>, variation: Double = variationOfTraces) {
+        self.evidence = evidence
+        for seed in seeds { add(seed: seed, variation: variation) }
+    }
+
+    private mutating func add(seed: UInt64, variation: Double) {
+        var random = SeededGenerator(seed: seed)
+        var programs = (0..<6).map { RepeatedProgram(name: "program-\($0)", &random) }
+        let node = EstimatedMixRun(readsProgress: evidence == .progress, reportsPressure: seed.isMultiple(of: 2))
+        let learning: [Fault?] = evidence == .history ? [nil, nil] : []
+        for fault in learning + Fault.allCases.map(Optional.some) {
+            var jobs = Self.feasibleMix(of: programs, variation: variation, &random)
+            let results = node.run(jobs, of: programs)
+            if let fault {
+                for result in results {
+                    missed.add(result.isLate)
+                    used += result.used.cpuTime.inSeconds
+                    reserved += result.reserved
+                    booked += result.booked
+                    countAlarm(result, fault: nil)
+                }
+                let victim = Int(random.unit() * Double(jobs.count))
+                let seconds = results[victim].frame.inSeconds * random.between(1.1...2)
+                jobs[victim] = programs[victim].disturbed(jobs[victim], by: fault, seconds: seconds)
+                for (index, result) in node.run(jobs, of: programs).enumerated() {
+                    countAlarm(result, fault: index == victim ? fault : nil)
+                }
+            }
+            guard evidence == .history else { continue }
+            for index in programs.indices { programs[index].earlierRuns.append(results[index].used) }
+        }
+    }
+
+    private mutating func countAlarm(_ result: EstimatedMixRun.Job, fault: Fault?) {
+        guard result.isLate else { return falseAlarms.add(result.firstAlarm != nil) }
+        let isEarly = result.firstAlarm.map { $0 < result.frame / 2 } ?? false
+        warned.add(isEarly)
+        warnedByFault[fault?.rawValue ?? "none", default: Tally()].add(isEarly)
+    }
+
+    /// One run of each program, with deadlines that are set as in ``JobMix``.
+    private static func feasibleMix(
+        of programs: [RepeatedProgram],
+        variation: Double,
+        _ random: inout SeededGenerator
+    ) -> [SimulatedJob] {
+        var jobs = programs.map {
+            let factor = 1 + random.between(-variation...variation)
+            return $0.run(factor: factor, arrival: random.unit() < 0.5 ? 0 : random.between(0...400).rounded())
+        }
+        let ends = JobMix.witness(jobs, capacity: EstimatedMixRun.capacity, &random)
+        let meanSlack = random.between(JobMix.Shape().slack)
+        for index in jobs.indices {
+            let needed = ends[index] - jobs[index].declared.submitted.seconds
+            let slack = meanSlack * (0.5 + random.unit())
+            jobs[index].declared.unestimatedFrame = .seconds((needed * (1 + slack)).rounded(.up) + 5)
+        }
+        return jobs
+    }
+}
