@@ -222,9 +222,13 @@ struct CheckpointTests {
         }
     }
 
-    @Test func `An aborted lazy dump leaves no connection locked on the node`() async throws {
+    @Test(arguments: [false, true])
+    func `An aborted lazy dump leaves no connection locked`(isIsolated: Bool) async throws {
         try await TestNode.run { node in
-            let id = try await node.runtime.start(node.request("a-1", ["/probe", "tcp", "both"])).id
+            let start = node.request("a-1", ["/probe", "tcp", "both"]) {
+                if isIsolated { $0.isolation = .init(owner: UserID(rawValue: "ada"), diskLimit: nil) }
+            }
+            let id = try await node.runtime.start(start).id
             _ = try await node.line(of: id) { $0 == "flows" }
             try await node.runtime.dumpLazily(id, folder: node.memoryFolder()).memory.abort()
             try await node.runtime.thaw(id)

@@ -30,13 +30,16 @@ extension ContainerRuntime {
 
     /// Deletes the rules with which CRIU drops all packets of a container; an aborted lazy dump leaves them.
     func removeLazyDumpRules(of id: ContainerID) async throws {
-        guard try FileSystem.readText(folder(of: id).criuOptions, limit: 64 << 20).contains(FrozenMemory.criuOption)
-        else { return }
-        guard let (link, _) = try link(of: id) else { return await unlock(tcpSockets(of: id)) }
+        let folder = try folder(of: id)
+        let options = try FileSystem.readText(folder.criuOptions, limit: 64 << 20)
+        guard options.contains(FrozenMemory.criuOption) else { return }
+        guard try folder.readSpecification().hasOwnNetwork else { return await unlock(tcpSockets(of: id)) }
+        // The namespace is entered through a process, because it has no name if the container has no address.
+        guard let process = folder.readProcess()?.identity, process.isAlive else { return }
         for program in ["iptables-restore", "ip6tables-restore"] {
             // It fails and changes nothing if the rules are not there.
-            _ = try await Tool("ip", package: "iproute2").run(
-                ["netns", "exec", link.namespace, program, "--wait", "--noflush"],
+            _ = try await Tool("nsenter", package: "util-linux").run(
+                ["--net=/proc/\(process.pid)/ns/net", program, "--wait", "--noflush"],
                 environment: criuEnvironment,
                 input: "*filter\n-D INPUT -j CRIU\n-D OUTPUT -j CRIU\n-F CRIU\n-X CRIU\nCOMMIT\n",
                 timeout: .seconds(10)
