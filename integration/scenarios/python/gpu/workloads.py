@@ -10,7 +10,7 @@ from gpu.sharing import end, expect_on, expect_waiting
 from gpu.stand_in import Driver
 from services.autoscaling import add_machine_class, route_to_machines
 
-# It is enabled after `arrays`, whose isolated tasks would have neither blocks nor reused containers.
+# It is enabled after `arrays`, whose isolated tasks would have blocks only with `reuse`.
 NETWORK = False
 USR = [{"source": "/usr", "target": "/usr", "readOnly": True}]
 SHOW_DEVICES = ["/bin/sh", "-c", "echo /dev/nvidia[0-9]*"]

@@ -1,5 +1,6 @@
 """IsolatedPostCopy: a job with a user namespace resumes before its memory has arrived, and gains no privilege."""
 
+import re
 from pathlib import Path
 
 from cluster import USER, Cluster
@@ -58,7 +59,8 @@ def pre_copy(cluster: Cluster) -> None:
     job = Resident(cluster, USER, size >> 20)
     before = privileges(job)
     sent = int(cluster.ask("job", "migrate", job.id)["sentBytes"])
-    pages = int(job.logged("migration.precopy.arrived").partition("pages=")[2] or 0)
+    arrived = re.search(r"pages=(\d+)", job.logged("migration.precopy.arrived"))
+    pages = int(arrived[1]) if arrived else 0
     expect(pages * 4096 >= size, f"only {pages} pages were sent before the freeze")
     expect(size <= sent <= 1.1 * size, f"{size} bytes of memory were sent as {sent}")
     expect_unchanged(job, before)
