@@ -224,7 +224,7 @@ extension JobTable {
                 )
             }
             if let existingID = job(submittedBy: submission.submitter, withKey: key), let record = records[existingID] {
-                guard record.isRepeated(by: submission) else {
+                guard record.isRepeated(by: submission, in: cluster) else {
                     throw Refusal(
                         .conflict,
                         "The idempotency key '\(key)' was used for job '\(record.specification.name)' with another "

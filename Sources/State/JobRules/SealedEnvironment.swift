@@ -39,12 +39,14 @@ extension JobRecord {
     package var hasSealedParts: Bool { sealedEnvironment?.hasParts == true }
 
     /// Whether a submission has this job's specification; the leader compares the encrypted values itself.
-    func isRepeated(by submission: Submission) -> Bool {
-        // Scheduling options, sites and the estimate are not compared, because admission and updates change them.
+    func isRepeated(by submission: Submission, in cluster: JobContext) -> Bool {
+        // Scheduling options, sites and the objective are not compared, because admission and updates change them.
         var specification = specification
         specification.scheduling = submission.specification.scheduling
         specification.allowedSites = submission.specification.allowedSites
-        specification.estimate = submission.specification.estimate
+        if cluster.has(.sharedDeadlines), specification.objective != nil {
+            specification.copyDeadlineAndWork(from: submission.specification)
+        }
         let parts = hasSealedParts || submission.sealedEnvironment?.hasParts == true
         return sealedEnvironment == nil && submission.sealedEnvironment == nil
             ? specification == submission.specification

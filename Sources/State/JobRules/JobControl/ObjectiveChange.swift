@@ -72,6 +72,18 @@ package struct ObjectiveChange: Sendable, Codable, Equatable {
     }
 }
 
+extension JobSpecification {
+    /// Copies all that an ``ObjectiveChange`` or an estimate can change; the iterations of a job are kept.
+    package mutating func copyDeadlineAndWork(from other: JobSpecification) {
+        guard let new = other.objective else { return }
+        if case .iterations = objective { setDeadline(frame: new.frame) } else { objective = new }
+        dailyDeadline = other.dailyDeadline
+        estimate = other.estimate
+        gang?.runTime = other.gang?.runTime
+        resources.gpuOptions.runTime = other.resources.gpuOptions.runTime
+    }
+}
+
 extension JobRecord {
     /// Whether it is a workflow, with or without a schedule.
     var hasSteps: Bool { flow?.steps != nil || flow?.templates != nil }
@@ -127,10 +139,7 @@ extension JobTable {
             if parent.hasSteps {
                 change.record.takeDeadline(ofWorkflow: parent)
             } else {
-                change.record.specification.objective = parent.specification.objective
-                change.record.specification.estimate = parent.specification.estimate
-                change.record.specification.gang = parent.specification.gang
-                change.record.specification.resources.gpuOptions = parent.specification.resources.gpuOptions
+                change.record.specification.copyDeadlineAndWork(from: parent.specification)
             }
             change.record.forgetVerdict()
             store(change, into: &acceptance)

@@ -10,7 +10,8 @@ extension JobSpecification {
         var job = withoutValues()
         job.scheduling = stored.scheduling
         job.allowedSites = stored.allowedSites
-        job.estimate = stored.estimate
+        // A deadline that is a date or a time of day is also closer at each attempt.
+        job.copyDeadlineAndWork(from: stored)
         job.array?.atOnce = stored.array?.atOnce
         job.resources.memory = resources.memory ?? stored.resources.memory
         job.container.isIsolated = stored.container.isIsolated

@@ -182,13 +182,14 @@ struct SubmitHandler: Sendable {
         await paths.missingPath(of: specification, on: place)?.message(for: "the job")
     }
 
-    /// The reply to a retried submission whose job has ended, and may already be archived.
+    /// The reply to a retried submission whose job may already be archived, or must not pass admission again.
     func replyToRetry(
         of specification: JobSpecification,
         key: String,
         by user: UserID
     ) async throws -> WireJobSubmitReply? {
-        guard !key.isEmpty, let record = try await replica.job(submittedBy: user, withKey: key), record.state.isFinal
+        guard !key.isEmpty, let record = try await replica.job(submittedBy: user, withKey: key),
+            record.state.isFinal || record.specification.objective != nil
         else { return nil }
         guard specification.isRetry(of: record.specification) else {
             throw Refusal(
@@ -201,7 +202,11 @@ struct SubmitHandler: Sendable {
         return .with { reply in
             reply.id = record.id.rawValue
             reply.name = specification.name
-            reply.node = record.node?.rawValue ?? ""
+            reply.node = (record.assignedNode ?? record.node)?.rawValue ?? ""
+            if reply.node.isEmpty, !record.state.isFinal {
+                reply.waitsFor = record.message
+                if let reason = record.waitReason { reply.waitReason = reason.wire }
+            }
             reply.number = UInt64(record.number ?? 0)
             if let admission = record.admission { reply.admission = admission.wire }
         }
