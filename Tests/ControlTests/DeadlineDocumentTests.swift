@@ -1,9 +1,11 @@
 import ClusterState
+import ControlAPI
 import ControlMessages
 import JobFile
 import JobModel
 import Methods
 import Testing
+import Transport
 
 @testable import AgentTestSupport
 @testable import Control
@@ -59,6 +61,39 @@ struct DeadlineDocumentTests {
             ] {
                 try await control.say("ada", .jobSteer, "verb: 'update' jobs: 'a' \(fields)", answer)
             }
+        }
+    }
+
+    @Test(arguments: ["", "array: 2", "schedule: '0 1 * * *'"])
+    func `A retry is recognised with a time of day, and after an update`(key: String) async throws {
+        try await ControlBench.with { control in
+            let text = ControlBench.job("a", "objective: {deadline: '07:00Z'}\n\(key)\n")
+            let request = WireJobSubmitRequest.document(text, key: "k")
+            let first = try await control.ask { try await $0.call(.jobSubmit, request) }
+            let second = try await control.ask { try await $0.call(.jobSubmit, request) }
+            #expect(second.id == first.id)
+            let update = "verb: 'update' jobs: 'a' deadline: '2d' cpu_seconds: 60"
+            try await control.say("ada", .jobSteer, update, "changed_count: 1")
+            let third = try await control.ask { try await $0.call(.jobSubmit, request) }
+            #expect(third.id == first.id)
+            let other = await control.failure {
+                _ = try await $0.call(.jobSubmit, .document(text + "weight: 2", key: "k"))
+            }
+            #expect(other?.message.contains("another specification") == true)
+        }
+    }
+
+    @Test func `A late array is accepted with a warning`() async throws {
+        try await ControlBench.with { control in
+            let text = ControlBench.job("a", "array: 100\nobjective: {cpuTime: 50s, deadline: 1m}")
+            var request = WireJobPlanRequest()
+            request.document = .text(text)
+            let plan = try await control.ask { try await $0.call(.jobPlan, request) }
+            #expect(plan.admission.verdict == .bestEffort)
+            let reply = try await control.ask { try await $0.call(.jobSubmit, .document(text)) }
+            #expect(reply.admission.verdict == .bestEffort)
+            #expect(reply.sizeWarning.contains("may miss its deadline"))
+            #expect(plan.warnings == [reply.sizeWarning])
         }
     }
 }

@@ -2466,7 +2466,7 @@ package nonisolated struct WireJobSubmitReply: @unchecked Sendable {
   /// Clears the value of `estimate`. Subsequent reads from it will return its default value.
   package mutating func clearEstimate() {_uniqueStorage()._estimate = nil}
 
-  /// one sentence when every node that may run it has fewer vCPUs than it asks for
+  /// one sentence when every node that may run it has fewer vCPUs than it asks for, or an array or workflow does not fit before its deadline
   package var sizeWarning: String {
     get {_storage._sizeWarning}
     set {_uniqueStorage()._sizeWarning = newValue}

@@ -40,15 +40,14 @@ extension SubmitHandler {
         }
         guard let record else { throw Refusal(.conflict, "Not accepted.") }
         // Report the admission result of the array's deadline, since the array's own message only counts its tasks.
-        let deadlineMessage =
-            record.sharedDeadline != nil ? record.admission?.reason : nil
-        let warning = await sizeWarning(work)
+        let deadlineMessage = record.sharedDeadline != nil ? record.admission?.reason : nil
+        let warning = await warnings(about: work, verdict: record.sharedVerdict)
         return .with {
             $0.sizeWarning = warning
             $0.id = record.id.rawValue
             $0.name = record.specification.name
             $0.number = UInt64(record.number ?? 0)
-            if let admission = record.shownAdmission { $0.admission = admission.wire }
+            if let admission = record.shownAdmission { $0.admission = admission.asAccepted.wire }
             if let estimate = dryRun?.estimate { $0.estimate = estimate.wire }
             if let reason = record.waitReason ?? dryRun?.reason?.reason { $0.waitReason = reason.wire }
             let wait = dryRun?.reason.map { " \($0.message)" } ?? ""
@@ -68,9 +67,6 @@ extension SubmitHandler {
         {
             throw RPCFailure.infeasible(nil, cause: Reason(cause, node: node.node), message)
         }
-        if !request.allowInfeasible, let verdict = newJobs[0].flow?.sharedVerdict, verdict.verdict == .infeasible {
-            throw RPCFailure.infeasible(nil, cause: Reason(.deadlineTooEarly), verdict.reason)
-        }
         newJobs[0].idempotencyKey = request.idempotencyKey.isEmpty ? nil : request.idempotencyKey
         newJobs[0].token = try await checks.token(hash: request.tokenHash, call)
         let dryRun = await forecaster.dryRun(ofArray: newJobs[0])
@@ -83,7 +79,7 @@ extension SubmitHandler {
         let maySubmit = (try? call.require(.submit)) != nil
         let newJobs = try await submissions(of: work, maySubmit ? .submission : .preview, call)
         let remark = try await checks.dryRun(newJobs, mayBeSubmitted: maySubmit)
-        var admission = newJobs[0].flow?.sharedVerdict ?? newJobs[0].admission
+        var admission = newJobs[0].flow?.sharedVerdict?.asAccepted ?? newJobs[0].admission
         admission?.reason = newJobs[0].admission?.reason ?? ""
         let dryRun = await forecaster.dryRun(ofArray: newJobs[0], isThorough: true)
         if newJobs[0].specification.objective == nil, let wait = dryRun?.reason {
@@ -93,13 +89,22 @@ extension SubmitHandler {
         if let reason = await infeasibility(to: newJobs, checksPaths: maySubmit)?.message {
             admission = AdmissionSummary(verdict: .infeasible, reason: reason)
         }
-        let warning = await sizeWarning(work)
+        let warning = await warnings(about: work, verdict: newJobs[0].flow?.sharedVerdict)
         return .with {
             $0.sizeWarning = warning
             $0.name = newJobs[0].specification.name
             $0.admission = admission?.wire ?? WireAdmission()
             if let estimate = dryRun?.estimate { $0.estimate = estimate.wire }
         }
+    }
+
+    /// The warnings about the size and the deadline, as one text for the field that clients of all releases show.
+    private func warnings(about work: JobFileContents, verdict: AdmissionSummary?) async -> String {
+        let size = await sizeWarning(work)
+        guard verdict?.verdict == .infeasible else { return size }
+        let name = work.workflow ?? work.jobs[0].name
+        let late = "'\(name)' may miss its deadline, which is not guaranteed; allow more time"
+        return size.isEmpty ? late : "\(late); \(size)"
     }
 
     /// A warning about the first job that is larger than every node; empty if there is none.
@@ -148,5 +153,14 @@ extension SubmitHandler {
             }
         }
         return nil
+    }
+}
+
+extension AdmissionSummary {
+    /// The verdict for a job that is accepted even if it is late; clients take `infeasible` for a refusal.
+    fileprivate var asAccepted: AdmissionSummary {
+        var result = self
+        if verdict == .infeasible { result.verdict = .bestEffort }
+        return result
     }
 }

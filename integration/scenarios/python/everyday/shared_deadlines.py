@@ -15,8 +15,8 @@ def burner(cluster: Cluster, name: str, **keys: Any) -> dict[str, Any]:
     return {"name": name, "image": cluster.image(), "command": ["/web", "burn", "1", "2"]} | keys
 
 
-def submit(cluster: Cluster, document: dict[str, Any], status: int = 0) -> str:
-    return " ".join(cluster.godwit("job", "submit", "-", text=json.dumps(document), status=status).split())
+def submit(cluster: Cluster, document: dict[str, Any]) -> None:
+    cluster.godwit("job", "submit", "-", text=json.dumps(document))
 
 
 def show(cluster: Cluster, name: str) -> dict[str, Any]:
@@ -47,10 +47,14 @@ def full_node(cluster: Cluster) -> Iterator[None]:
 
 
 def array(cluster: Cluster) -> None:
-    """An array is refused or on time as a whole, also if its agent restarts."""
+    """A late array gets a warning, and an admitted one is on time as a whole, also if its agent restarts."""
     with full_node(cluster):
-        refusal = submit(cluster, burner(cluster, "scans", array=8, objective={"cpuTime": "2s", "deadline": "10s"}), 4)
-        expect("whole array" in refusal, refusal)
+        late = burner(cluster, "late", array=8, objective={"cpuTime": "2s", "deadline": "10s"})
+        for verb in ("plan", "submit"):
+            result = cluster.attempt("job", verb, "-", text=json.dumps(late))
+            expect_equal(f"the status of {verb}", result.returncode, 0)
+            expect("may miss its deadline" in result.stderr, result.stderr)
+        cluster.godwit("job", "cancel", "late")
         submit(cluster, burner(cluster, "scans", array=8, objective={"cpuTime": "2s", "deadline": "60s"}))
         deadline = time.time() + 60
         cluster.ingress.kill()
