@@ -135,4 +135,11 @@ struct SharedDeadlineTests {
         #expect(try update("one", frame: 80, cpuTime: 100).verdict?.verdict == .infeasible)
         #expect(throws: Refusal.self) { try update("one", cpuTime: 20) }
     }
+
+    @Test mutating func aDeadlineThatHasPassedIsNotAdmitted() throws {
+        let job = node.submission("one", within: 5)
+        node.submit([job])
+        node.run(5)
+        #expect(try update("one", cpuTime: 20).verdict?.reason == "Its deadline has passed.")
+    }
 }

@@ -41,17 +41,6 @@ struct PlacementController: LeaderController {
     }
 }
 
-/// Admits and withdraws deadlines after their submission, as decided by `DeadlineReview`.
-struct DeadlineReviewController: LeaderController {
-    let name = "deadline.review"
-    let period = Duration.seconds(1)
-    var review = DeadlineReview()
-
-    mutating func steps(_ view: LeaderView) -> [LeaderStep] {
-        review.commands(view.state, suspects: view.unresponsiveNodes, now: view.now).map { .propose($0) }
-    }
-}
-
 /// Clears jobs from reserved capacity, as decided by `ReservationPlan`.
 struct ReservationController: LeaderController {
     let name = "reservation.clear"

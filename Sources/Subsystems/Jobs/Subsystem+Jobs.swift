@@ -8,8 +8,7 @@ extension Subsystem {
             "jobs",
             controllers: [
                 PlacementController(controller: controller), ReservationController(), GangStartController(),
-                DeadlineReviewController(),
-                EstimateController(submissions: controller.submissions),
+                DeadlineReviewController(submissions: controller.submissions),
             ],
             services: [ControllerService(controller: controller), controller.estimator]
         )

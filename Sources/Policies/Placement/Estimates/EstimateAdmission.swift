@@ -38,6 +38,9 @@ struct EstimateAdmission: Sendable {
         guard let job = after.job(id), let deadline = job.deadline else {
             return AdmissionSummary(verdict: .infeasible, reason: "It has no deadline.")
         }
+        guard deadline > now else {
+            return AdmissionSummary(verdict: .infeasible, reason: "Its deadline has passed.", deadline: deadline)
+        }
         var summary: AdmissionSummary
         if job.state == .queued, job.assignment == nil {
             summary = verdict(onWaiting: job, within: deadline - now, in: state, suspects: suspects, now: now)
