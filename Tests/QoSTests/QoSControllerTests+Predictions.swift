@@ -153,4 +153,16 @@ extension QoSControllerTests {
         }
         #expect(sentences(.deadlineMissed, in: run).count == 2)
     }
+
+    @Test("A job that is expected to wait takes no CPU that an earlier deadline needs")
+    func waitingIsNoClaim() {
+        var waiting = estimated(cpuSeconds: 90, runTime: 1000, within: 200)
+        waiting.weight = 100
+        let urgent = estimated(cpuSeconds: 180, runTime: 90, within: 100)
+        waiting.id = JobID(rawValue: "waiting")
+        var controller = QoSController()
+        #expect(controller.admit(urgent, among: [waiting], capacity: 2, now: start).verdict == .feasible)
+        let decided = controller.decide(jobs: [waiting, urgent], capacity: 2, now: start)
+        #expect(decided[1].allocation > 1.85)
+    }
 }

@@ -5,7 +5,7 @@ extension QoSController {
     private struct Candidate {
         /// An index into `Context.jobs`.
         let index: Int
-        let work: RemainingWork
+        var work: RemainingWork
         var isKept: Bool
     }
 
@@ -41,6 +41,7 @@ extension QoSController {
         let minimum = configuration.minimumAllocation
         let unguaranteedCount = (bestEffort + overdue).filter { jobs[$0].isRunning }.count
         var capacity = max(free - minimum * Double(unguaranteedCount), 0.5 * free)
+        ignoreWaitsIfOverloaded(&candidates, capacity: capacity, jobs)
         select(&candidates, capacity: capacity, context)
         let dropped = candidates.filter { !$0.isKept }
         capacity = max(capacity - minimum * Double(dropped.filter { jobs[$0.index].isRunning }.count), 0.5 * free)
@@ -169,6 +170,16 @@ extension QoSController {
         for index in unestimated { outcomes[index].cause = .unestimated }
         for index in services { outcomes[index].cause = .service }
         predict(candidates.map { ($0.index, $0.work, $0.isKept) }, overdue, capacity: capacity, context, outcomes)
+    }
+
+    /// Plans without the measured waits if they do not fit, because admission has not counted them.
+    ///
+    /// Otherwise a job that waits, or prints slow progress, could cost another job its guarantee.
+    private func ignoreWaitsIfOverloaded(_ candidates: inout [Candidate], capacity: Double, _ jobs: [JobView]) {
+        let kept = candidates.filter { jobStates[jobs[$0.index].id]?.isDeadlineDropped != true }
+        let demands = kept.map { $0.work.demand(quantile: 0.5) }
+        guard kept.count > 1, !FluidSchedule.latest(demands, capacity: capacity).isFeasible else { return }
+        for position in candidates.indices { candidates[position].work.sustainedRate = nil }
     }
 
     private func share(
