@@ -152,9 +152,15 @@ struct NodeControllerTests {
         await bench.stop()
     }
 
-    @Test func aJobWithoutALimitThatFillsItsNodeIsNotStartedForEver() async throws {
+    @Test(arguments: [false, true])
+    func aJobWithoutAFixedLimitThatFillsItsNodeIsNotStartedForEver(grows: Bool) async throws {
         let bench = try await Bench.started()
-        let id = try await bench.running(Bench.specification { $0.resources.memory = nil })
+        let id = try await bench.running(
+            Bench.specification {
+                $0.resources.memory = grows ? .gibibytes(3) : nil
+                $0.resources.maxMemory = grows ? .gibibytes(64) : nil
+            }
+        )
         bench.host.change(bench.key(id)) {
             $0.memory = .gibibytes(3)
             $0.memoryKills = 1
@@ -162,7 +168,8 @@ struct NodeControllerTests {
         }
         bench.host.end(bench.key(id), .signalled(number: 9, isOutOfMemory: false))
         let record = try await bench.until(id, "it failed") { $0.state == .failed }
-        #expect(record.message.contains("because it needed more than the memory of the node"))
+        let cause = grows ? "more than its node had" : "because it needed more than the memory of the node"
+        #expect(record.message.contains(cause))
         await bench.stop()
     }
 

@@ -108,6 +108,13 @@ struct MemoryPlanTests {
         #expect(job?.request?.isEviction == true)
     }
 
+    @Test mutating func aJobMigratesBeforeItsNodeRunsOutOfMemory() {
+        start(gibibytes: 7)
+        bench.node(2) { $0.memory = .gibibytes(32) }
+        exceed(mebibytes: 7200)
+        #expect(job?.migration?.destination == Bench.node(2))
+    }
+
     @Test mutating func oneJobWaitsWithACheckpointAndTheOtherGetsItsMemory() {
         start()
         start(2, gibibytes: 6)
@@ -119,7 +126,7 @@ struct MemoryPlanTests {
         #expect(job?.resumption != nil)
         #expect(job?.memoryLimit == .mebibytes(3150))
         grow(at: 12)
-        #expect(bench.state.job(Bench.id(2))?.memoryLimit == .gibibytes(8))
+        #expect(bench.state.job(Bench.id(2))?.memoryLimit == .mebibytes(8192 - 819))
     }
 
     @Test mutating func aJobWithoutCheckpointsWaitsAndThenRestartsWithoutUsingARetry() {

@@ -51,7 +51,8 @@ package struct MemoryPlan {
         else { return nil }
 
         let views = NodeView.all(of: state, suspects: suspects, now: now)
-        let (ceiling, explanation) = ceiling(of: job, on: node, among: views)
+        let nodes = [node] + eligibleNodes(for: job, among: views)
+        let (ceiling, explanation) = ceiling(of: job, on: nodes)
         guard ceiling >= shortage.used else {
             return MemoryGrowth(of: job, .deny, to: shortage.limit, because: explanation, time: now)
         }
@@ -63,16 +64,24 @@ package struct MemoryPlan {
         let hasFailedToMigrate = job.failedMigrations.map { $0.last >= shortage.since } ?? false
         if !hasFailedToMigrate, let growth = migration(of: job, limits, among: views, because: reason) { return growth }
 
+        // A queued job must not wait for memory that a service holds, if less is enough.
+        let obtainable = nodes.reduce(limits.lowerBound) { max($0, memoryBesideServices(for: job, on: $1)) }
         let isOverdue = now - shortage.since >= Self.restartDelay
         let hasFailedToCheckpoint = job.failedCheckpoints != nil && job.lastCheckpointAttempt ?? now >= shortage.since
         if canCheckpoint(job, on: node), !(isOverdue && hasFailedToCheckpoint) {
-            return MemoryGrowth(of: job, .checkpoint, to: limits.upperBound, because: reason, time: now)
+            return MemoryGrowth(
+                of: job,
+                .checkpoint,
+                to: min(limits.upperBound, obtainable),
+                because: reason,
+                time: now
+            )
         }
         // A frozen instance answers no requests, and has no work to lose.
         guard isOverdue || job.isReplaceable else { return nil }
         let limit = max(limits.upperBound, min(shortage.limit + shortage.limit, maximum, ceiling))
         let why = "\(reason) It could not migrate or stop with a checkpoint."
-        return MemoryGrowth(of: job, .restart, to: limit, because: why, time: now)
+        return MemoryGrowth(of: job, .restart, to: min(limit, obtainable), because: why, time: now)
     }
 
     private func inPlace(_ job: JobRecord, on node: NodeID, _ limits: ClosedRange<ByteCount>) -> MemoryGrowth? {
@@ -124,7 +133,7 @@ package struct MemoryPlan {
 
     /// The highest limit that the job can have on a node, within its own reservation and outside those of others.
     private func unreservedMemory(for job: JobRecord, on node: NodeID) -> ByteCount {
-        var available = state.memoryAvailable(to: job, on: node)
+        var available = state.memoryAvailable(to: job, on: node) - (state.node(node)?.memoryMargin ?? .zero)
         var own = ByteCount.bytes(.max)
         for reservation in state.shares.reservations
         where reservation.end > now && reservation.start - now <= ReservationPlan.horizon {
@@ -143,14 +152,27 @@ package struct MemoryPlan {
         return min(available, own)
     }
 
-    /// The most memory that the job could get by waiting, and the sentences that say what limits it.
-    private func ceiling(of job: JobRecord, on node: NodeRecord, among views: [NodeView]) -> (ByteCount, String) {
+    /// The memory of a node that is free once its batch jobs have ended.
+    private func memoryBesideServices(for job: JobRecord, on node: NodeRecord) -> ByteCount {
+        let instances = state.activeJobs(on: node.node).filter {
+            $0.id != job.id && $0.role.runsUntilStopped && $0.occupiedNodes.contains(node.node)
+        }
+        return instances.reduce(node.memory - node.memoryMargin) { $0 - ($1.memoryLimit ?? .zero) }
+    }
+
+    /// The nodes that may run the job when they are empty, including those that autoscaling can start.
+    private func eligibleNodes(for job: JobRecord, among views: [NodeView]) -> [NodeRecord] {
         let candidate = PlacementCandidate(job, now: now)
         let eligible = (views.map(\.withoutJobs) + InactiveMachines(in: state, now: now).views).filter {
             UnschedulableReason.first(to: candidate, on: $0)?.isTransient != false
         }
-        let largest = eligible.reduce(node.memory) { max($0, $1.record.memory) }
-        var ceiling = (largest, "The largest node that may run it has \(largest). Make the program use less.")
+        return eligible.map(\.record)
+    }
+
+    /// The most memory that the job could get by waiting, and the sentences that say what limits it.
+    private func ceiling(of job: JobRecord, on nodes: [NodeRecord]) -> (ByteCount, String) {
+        let largest = nodes.reduce(ByteCount.zero) { max($0, $1.memory - $1.memoryMargin) }
+        var ceiling = (largest, "The largest node that may run it can give it \(largest). Make the program use less.")
         if let quota = state.shares.effectiveSettings(of: job.shareAccount).quota.memory, quota < ceiling.0 {
             ceiling = (quota, "The quota of account '\(job.shareAccount)' is \(quota). Have an administrator raise it.")
         }
@@ -161,6 +183,13 @@ package struct MemoryPlan {
         }
         return ceiling
     }
+}
+
+extension NodeRecord {
+    /// The memory that growth leaves to the system, in whole MiB.
+    ///
+    /// A node offers all of its memory by default, so it would run out before a job reached such a limit.
+    fileprivate var memoryMargin: ByteCount { .mebibytes(min(1024, (memory.rawValue >> 20) / 10)) }
 }
 
 extension Reservation {

@@ -32,8 +32,8 @@ package struct ExitDiagnosis: Sendable, Equatable {
         case .signalled(let number, true) where specification.resources.maxMemory != nil:
             let limit = specification.resources.hardMemoryLimit(for: memoryLimit) ?? .zero
             sentence =
-                "The kernel killed it with \(Self.name(ofSignal: number)) (OOM) because it needed more than \(limit). "
-                + "Raise `resources.maxMemory`, or make the program use less."
+                "The kernel killed it with \(Self.name(ofSignal: number)) (OOM) because it needed more than \(limit), "
+                + "or more than its node had. Raise `resources.maxMemory`, use a larger node, or make the program use less."
         case .signalled(let number, true):
             let limit = memoryLimit.map { "its memory limit of \($0)" } ?? "the memory of the node that is not reserved"
             let remedy =

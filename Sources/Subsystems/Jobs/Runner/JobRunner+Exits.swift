@@ -9,7 +9,7 @@ extension JobRunner {
     ///
     /// When the whole node runs out of memory, a killed job normally counts as lost and uses no retry. A job without a
     /// limit that held at least half of the memory counts as out of memory instead. Otherwise it would fill the node
-    /// again and again.
+    /// again and again. So does a job with `maxMemory`, unless it was above its limit and so restarts with more.
     func exitCause(_ exit: ContainerExit, _ last: CgroupSample?) async -> ContainerExit {
         if let cause = await gpuCause(of: exit) { return cause }
         if let cause = container?.killCause,
@@ -20,8 +20,13 @@ extension JobRunner {
         let exit = applyingOOMKills(exit, last, container)
         guard exit == .killed, let last, last.isMachineOutOfMemory,
             filledNode(last, before: container?.recent.last),
-            let record = await newestState.job(job), record.memoryLimit == nil, record.openCheckpoint?.stops != true
+            let record = await newestState.job(job), record.openCheckpoint?.stops != true
         else { return exit }
+        if record.memoryLimit != nil {
+            guard record.specification.resources.maxMemory != nil, let key = container?.key,
+                (host as? any MemoryGrowthHost)?.excessiveMemoryUse(of: key) == nil
+            else { return exit }
+        }
         return .signalled(number: SIGKILL, isOutOfMemory: true)
     }
 
