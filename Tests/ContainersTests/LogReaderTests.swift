@@ -49,6 +49,16 @@ import Testing
         #expect(last(1, of: "") == "")
     }
 
+    @Test func `A progress bar does not hide the lines before it`() throws {
+        let folder = "/tmp/godwit-log-test-\(UInt64.random(in: 0 ... .max))"
+        try FileSystem.createFolder(folder, mode: 0o700)
+        defer { try? FileSystem.removeAll(folder) }
+        let log = "1 stdout F started\n" + String(repeating: "2 stderr P \r50%\n", count: 5000)
+        try FileSystem.writeAtomically(log, to: "\(folder)/\(LogReader.fileName(1))")
+        let lines = try LogReader(folder: folder) { false }.tail(2).lines
+        #expect(lines.first?.text == "started")
+    }
+
     @Test func `A line longer than the limit is kept in parts that say so`() async throws {
         try await TestNode.run { node in
             let running = try await node.runtime.start(node.request("a-1", ["/probe", "long", "40000"]))

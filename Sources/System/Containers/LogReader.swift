@@ -62,6 +62,9 @@ package struct LogReader: Sendable {
     /// The maximum number of bytes that ``tail(_:)`` returns, so that long lines cannot exhaust the agent's memory.
     static let tailBytes = 16 << 20
 
+    /// The most partial lines that ``tail(_:)`` keeps of one file; a progress bar has one for each redraw.
+    private static let tailParts = 50_000
+
     /// Returns the last `count` lines, or fewer if they are very long, and the position after them.
     package func tail(_ count: Int) throws -> (lines: [LogLine], end: LogPosition) {
         var lines: [LogLine] = []
@@ -77,13 +80,17 @@ package struct LogReader: Sendable {
                 fileLines += parsed.lines
                 position.offset += Int64(parsed.consumed)
                 // Drop lines that cannot be in the result, so that memory does not grow with the file.
-                if fileLines.count > 2 * count + 2000 { fileLines.removeFirst(fileLines.count - count - 1000) }
+                if fileLines.count > 2 * count + 2000 {
+                    let needed = fileLines.suffix(wholeLines: count + 1, isPartial: \.isPartial).count
+                    fileLines.removeFirst(fileLines.count - min(needed, count + Self.tailParts))
+                }
                 Self.trim(&fileLines, to: Self.tailBytes - bytes)
             }
             if number == files.last { end = position }
             lines = fileLines + lines
             bytes += fileLines.reduce(0) { $0 + $1.bytes.count }
             if lines.count(where: { !$0.isPartial }) > count || bytes >= Self.tailBytes / 2 { break }
+            if lines.count >= count + Self.tailParts { break }
         }
         return (Array(lines.suffix(wholeLines: count, isPartial: \.isPartial)), end)
     }
