@@ -76,7 +76,7 @@ struct ServiceHandler: Sendable {
         }
         let projectWarning = try existing.flatMap { try Self.checkProject(of: parsedFile, replacing: $0) }
         try requireAllowedRoutes(parsedFile.service?.routes ?? [], of: owner, call, state)
-        var (specification, account) = try await jobs.checks.admit(parsedFile, .submission, call)
+        var (specification, account) = try await jobs.checks.admit(parsedFile, isPlan ? .plan : .submission, call)
         try await requireCertificates(of: specification, owner: owner)
         var reply = WireServiceApplyReply()
         if let projectWarning { reply.warnings.append(projectWarning) }

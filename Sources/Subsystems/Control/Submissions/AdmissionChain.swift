@@ -31,12 +31,17 @@ package struct AdmissionChain: Sendable {
         let checks: [Check]
         /// The job's owner; nil if that is the caller.
         var owner: UserID?
+        /// Whether nothing is submitted.
+        var isPlan = false
 
-        /// `job submit`, `plan` and `edit`, also for each job of a workflow.
+        /// `job submit` and `edit`, also for each job of a workflow.
         static let submission = Entry(checks: Check.allCases)
 
+        /// A plan by a user who may submit.
+        static let plan = Entry(checks: Check.allCases, isPlan: true)
+
         /// A plan by a user who may not submit, and so must learn nothing about secrets or paths.
-        static let preview = Entry(checks: [.shares])
+        static let preview = Entry(checks: [.shares], isPlan: true)
 
         /// An imported checkpoint, which brings no attachments or `notify`.
         static let checkpoint = Entry(checks: [.shares, .secrets, .capabilities, .image, .access, .datasets, .volumes])
@@ -85,8 +90,10 @@ package struct AdmissionChain: Sendable {
         var job = specification
         var account = UnixUser?.none
         // A new cluster keeps an old state format so that older agents can join. Raise it now, because that format
-        // neither keeps jobs private nor records what they use.
-        if let formatUpgrade = await replica.state.versionRaise(for: .jobMeasurements) {
+        // neither keeps jobs private nor records what they use. A plan needs only the rules of privacy.
+        var feature: StateFeature? = .jobMeasurements
+        if entry.isPlan { feature = await replica.visibility.isRestricted ? .privacy : nil }
+        if let feature, let formatUpgrade = await replica.state.versionRaise(for: feature) {
             _ = try await replica.commit(formatUpgrade)
         }
         for check in entry.checks {

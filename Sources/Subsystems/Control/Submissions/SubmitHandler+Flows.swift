@@ -77,7 +77,7 @@ extension SubmitHandler {
 
     func plan(_ work: JobFileContents, _ call: RPCCall) async throws -> WireJobPlanReply {
         let maySubmit = (try? call.require(.submit)) != nil
-        let newJobs = try await submissions(of: work, maySubmit ? .submission : .preview, call)
+        let newJobs = try await submissions(of: work, maySubmit ? .plan : .preview, call)
         let remark = try await checks.dryRun(newJobs, mayBeSubmitted: maySubmit)
         var admission = newJobs[0].flow?.sharedVerdict?.asAccepted ?? newJobs[0].admission
         admission?.reason = newJobs[0].admission?.reason ?? ""

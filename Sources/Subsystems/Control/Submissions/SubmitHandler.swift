@@ -148,7 +148,7 @@ struct SubmitHandler: Sendable {
 
     private func plan(_ job: JobSpecification, _ call: RPCCall) async throws -> WireJobPlanReply {
         let maySubmit = (try? call.require(.submit)) != nil
-        let (specification, account) = try await checks.admit(job, maySubmit ? .submission : .preview, call)
+        let (specification, account) = try await checks.admit(job, maySubmit ? .plan : .preview, call)
         let moment = now()
         var trial = submitter.submission(of: specification, by: call.user)
         trial.flow = nil
