@@ -16,6 +16,10 @@ extension JobKey {
         JobKey("resources.memory", "memory, at least `1MiB`", default: "no limit")
             .help("the memory limit; a container that exceeds it is killed (OOM)")
             .optionalField(\.resources.memory, .memory),
+        JobKey("resources.maxMemory", "memory", default: "none").since(11)
+            .help("instead of killing the job, raises its limit up to this; `memory` defaults to `256MiB`")
+            .optionalField(\.resources.maxMemory, .memory),
+        JobKey.check("checkMaxMemory") { $0.checkMaxMemory($1) },
         JobKey(
             "resources.sharedMemory",
             "memory, at least `1MiB`",
@@ -80,10 +84,10 @@ extension JobKey {
         JobKey("objective.startOverhead", "duration, at most `1d`", default: "`0s`")
             .help("the maximum overhead of starting each iteration"),
         JobKey("objective.runTime", "duration, `1s` to `365d`").since(10)
-            .help("for a job with `nodes` or GPUs: how long it runs, since CPU time does not show its progress"),
-        JobKey("objective.deadline", "duration from the submission, or a point in time: `2027-12-19 18:00`")
+            .help("how long the job runs on its `resources.cpus`, which it then holds; in place of `cpuTime`"),
+        JobKey("objective.deadline", "duration from the submission, or a point in time: `07:00`, `2027-12-19 18:00`")
             .help(
-                "when the CPU time or the iterations must be complete, at most 10 years ahead; a time without a "
+                "when the job must be done (alone: its work is estimated), at most 10 years ahead; a time without a "
                     + "zone is in the user's time zone"
             ),
         JobKey("objective.latency", "duration, `1ms` to `10m`").since(10)

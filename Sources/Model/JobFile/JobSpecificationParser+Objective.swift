@@ -2,18 +2,24 @@ import JobModel
 
 // The key `objective`: a job's work and its deadline.
 extension JobSpecificationParser {
+    /// The keys of `objective` that declare work; without them the cluster estimates it.
+    private static let workKeys = ["cpuTime", "runTime", "iterations", "iterationTime", "startOverhead"]
+
     mutating func objective(in root: DocumentMapping) {
         guard let node = root["objective"], let mapping = reader.mapping(node, path: "objective") else { return }
-        let isGPUJob = job.resources.gpus > 0 && job.service == nil
-        let hasRunTime = job.gang != nil || isGPUJob && mapping["runTime"] != nil
-        if !hasRunTime { refuse(mapping, keys: ["runTime"], "belongs to a job with `nodes` or GPUs") }
         guard job.service == nil else {
+            refuse(mapping, keys: ["runTime"], "belongs to a job; a service runs until it is removed")
             let target = scalingTarget(mapping)
             job.service?.target = target
             return
         }
         refuse(mapping, keys: Self.targetKeys, "belongs to a service; a job has cpuTime and deadline")
-        guard !hasRunTime else { return runTimeObjective(mapping) }
+        if let node = mapping["deadline"], Self.workKeys.allSatisfy({ mapping[$0] == nil }) {
+            let frame = deadline(node)
+            job.objective = frame.map { .deadline(frame: $0) }
+            return
+        }
+        guard job.gang == nil, mapping["runTime"] == nil else { return runTimeObjective(mapping) }
         job.objective = objective(node, mapping)
     }
 
@@ -40,7 +46,7 @@ extension JobSpecificationParser {
                 node.place,
                 "objective",
                 "write \(job.resources.gpus > 0 ? "runTime" : "cpuTime") and deadline, or iterations, iterationTime and deadline; "
-                    + "leave objective out for best effort"
+                    + "a deadline alone is enough too"
             )
         }
         return nil
@@ -50,8 +56,6 @@ extension JobSpecificationParser {
     static func companion(of path: String, _ value: String) -> String? {
         let length = try? Duration(text: value)
         switch path {
-        case "objective.deadline":
-            return length.map { $0 < .seconds(20) } ?? false ? "cpuTime: 1s" : "cpuTime: 10s"
         case "objective.cpuTime": return "deadline: \(exampleDeadline(for: length ?? .seconds(60), on: 1))"
         case "objective.iterations":
             let all = Duration.seconds(Int64(value) ?? 10)
@@ -156,9 +160,12 @@ extension JobSpecificationParser {
             "the time of '\(text)' cannot be read; write it like 18:00, and a time zone like +01:00 directly after it"
     }
 
-    /// Reads a deadline, given as a duration or a future time, and returns its distance from the submission.
+    /// Reads a deadline, given as a duration, a time of day or a date, and returns its distance from the submission.
     mutating func deadline(_ node: DocumentNode) -> Duration? {
         let path = "objective.deadline"
+        if case .scalar(let text, _) = node.content, let time = TimeOfDay(text: text) {
+            return deadline(at: time, place: node.place)
+        }
         guard case .scalar(let text, _) = node.content, let written = ParsedDateTime(text: text) else {
             if case .scalar(let text, _) = node.content, text.contains(where: { "-/.:".contains($0) }),
                 (try? Duration(text: text)) == nil

@@ -31,6 +31,10 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     ///
     /// A job without them is best-effort, and gets the CPU that deadline jobs leave unused.
     package var objective: Objective?
+    /// The cluster's estimate of the job's work, if it has a bare deadline; not a key of the job file.
+    ///
+    /// Stored since state format 11.
+    @BoxedOptional package var estimate: WorkEstimate?
     package var policy: Policy
     /// How far the job may get ahead of its planned progress before it counts as overprogress; 0.2 is 20 %.
     package var maxOverprogress: Double
@@ -91,7 +95,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
         case givenSpread = "spread"
         case givenScheduling = "terms"
         case array, schedule, after, ifNever, notify, service, function, gang
-        case datasets, allowedSites
+        case datasets, allowedSites, estimate
         case givenArguments = "arguments"
         case givenContainer = "container"
         case givenFiles = "files"
@@ -173,6 +177,10 @@ extension JobSpecification {
         ///
         /// The kernel kills a container that exceeds the limit.
         package var memory: ByteCount?
+        /// The most to which the memory limit is raised when the job needs more; nil means that it is never raised.
+        ///
+        /// Stored since state format 11.
+        package var maxMemory: ByteCount?
         /// GPU devices, whole or shared.
         package var gpus: Int = 0
         /// The required model and memory of each GPU; nil means any.
@@ -181,6 +189,9 @@ extension JobSpecification {
         /// The maximum number of processes and threads.
         package var processLimit: Int = 4096
         package init() {}
+
+        /// The memory at which the kernel kills a job that currently has this limit.
+        package func hardMemoryLimit(for limit: ByteCount?) -> ByteCount? { limit.map { max($0, maxMemory ?? $0) } }
     }
 
     /// An amount of work with its deadline.
@@ -192,6 +203,10 @@ extension JobSpecification {
         /// `expected` is the user's estimate for one iteration on one vCPU. `startOverhead` bounds the extra time that
         /// each start takes.
         case iterations(count: Int, expected: Duration, startOverhead: Duration, deadline: Duration)
+        /// Complete within `frame` of the submission; the cluster estimates the work.
+        ///
+        /// Stored since state format 11.
+        case deadline(frame: Duration)
     }
 
     /// The algorithm that sets the job's CPU allocation.

@@ -36,14 +36,15 @@ package enum JobCommand: SubsystemCommand {
     /// The container has ended.
     ///
     /// `consumed` is the last reading of its CPU time, if there is one. `vcpus` is the mean of the vCPUs that it could
-    /// use; if that was not measured, its mean usage is taken.
+    /// use; if that was not measured, its mean usage is taken. `peak` is ignored before state format 11.
     case exited(
         job: JobID,
         incarnation: Incarnation,
         exit: ContainerExit,
         consumed: Duration?,
         time: Timestamp,
-        vcpus: VCPUCount? = nil
+        vcpus: VCPUCount? = nil,
+        peak: PeakUsage? = nil
     )
     /// The node cannot start or restore the job through a fault of its own, so the job is placed again.
     ///
@@ -53,6 +54,10 @@ package enum JobCommand: SubsystemCommand {
     ///
     /// Its container on that node is gone. Needs state format 11.
     case quarantine(job: JobID, node: NodeID, time: Timestamp)
+    /// Sets the estimate of a job with a bare deadline, and possibly its admission.
+    ///
+    /// Needs state format 11.
+    indirect case estimate(EstimateUpdate)
     /// Readings of CPU time counters.
     case ledger(readings: [LedgerReading], time: Timestamp)
     case allocate(changes: [AllocationChange], time: Timestamp)
@@ -68,21 +73,20 @@ package enum JobCommand: SubsystemCommand {
     /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case configure, submit, requestResize, requestCancel, waiting, assign, unassign, begin, started, adopted
-        case exited, ledger, allocate, note, prune, archive, reportGPUs, startDeclined, quarantine
+        case exited, ledger, allocate, note, prune, archive, reportGPUs, startDeclined, quarantine, estimate
     }
 
     package var requiredVersion: Int {
         switch self {
-        case .exited(_, _, .shutdown, _, _, _), .exited(_, _, .outOfDisk, _, _, _), .exited(_, _, .volumeFull, _, _, _):
-            10
-        case .exited(_, _, .outOfGPUMemory, _, _, _): 10
+        case .exited(_, _, .shutdown, _, _, _, _), .exited(_, _, .outOfDisk, _, _, _, _): 10
+        case .exited(_, _, .volumeFull, _, _, _, _), .exited(_, _, .outOfGPUMemory, _, _, _, _): 10
         case .submit(let submission): max(submission.requiredVersion, submission.account == nil ? 0 : 8)
         case .requestCancel(_, nil, _, _): 9
         case .requestResize(let resize) where resize.memory == .zero: 7
         case .begin(_, _, _, .some): 5
         case .configure(let limits) where limits.liveJobs > 100_000: 9
         case .archive: 9
-        case .startDeclined, .quarantine: 11
+        case .estimate, .startDeclined, .quarantine: 11
         case .assign(_, _, _, _, .some), .reportGPUs: 10
         case .configure, .requestResize, .requestCancel, .waiting, .assign, .unassign, .begin, .started,
             .adopted, .exited, .ledger, .allocate, .note, .prune:
@@ -100,10 +104,11 @@ package enum JobCommand: SubsystemCommand {
         case .requestCancel(_, _, _, let time), .waiting(_, _, let time, _), .assign(_, _, _, let time, _),
             .reportGPUs(_, _, let time), .startDeclined(_, _, _, _, let time), .quarantine(_, _, let time),
             .unassign(_, _, let time, _), .begin(_, _, let time, _), .started(_, _, let time), .adopted(_, _, let time),
-            .exited(_, _, _, _, let time, _), .ledger(_, let time), .allocate(_, let time), .prune(let time):
+            .exited(_, _, _, _, let time, _, _), .ledger(_, let time), .allocate(_, let time), .prune(let time):
             time
         case .submit(let submission): submission.time
         case .requestResize(let resize): resize.time
+        case .estimate(let update): update.time
         case .configure, .note, .archive: nil
         }
     }
@@ -137,9 +142,9 @@ extension JobTable {
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.started(incarnation) }
         case .adopted(let job, let incarnation, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.adopted(incarnation) }
-        case .exited(let job, let incarnation, let exit, let consumed, let time, let vcpus):
+        case .exited(let job, let incarnation, let exit, let consumed, let time, let vcpus, let peak):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
-                try change.exited(incarnation, exit: exit, consumed: consumed, vcpus: vcpus)
+                try change.exited(incarnation, exit: exit, consumed: consumed, vcpus: vcpus, peak: peak)
             }
         case .startDeclined(let job, let incarnation, let reason, let code, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
@@ -148,6 +153,7 @@ extension JobTable {
         case .quarantine(let job, let node, let time): try quarantine(job, by: node, at: time, in: cluster)
         case .ledger(let readings, let time): record(readings, at: time, in: cluster)
         case .allocate(let changes, let time): try allocate(changes, at: time, in: cluster)
+        case .estimate(let update): try setEstimate(update, in: cluster)
         case .note(let decisions): note(decisions, in: cluster)
         case .prune(let time): prune(at: time, in: cluster)
         case .archive: archiveSurplus()
@@ -245,11 +251,23 @@ package struct LedgerReading: Sendable, Codable, Equatable {
     package var job: JobID
     package var incarnation: Incarnation
     package var consumed: Duration
+    /// The job's progress if it has changed; ignored before state format 11.
+    package var progress: ReportedProgress?
+    /// The container's peaks if they have risen; ignored before state format 11.
+    package var peak: PeakUsage?
 
-    package init(job: JobID, incarnation: Incarnation, consumed: Duration) {
+    package init(
+        job: JobID,
+        incarnation: Incarnation,
+        consumed: Duration,
+        progress: ReportedProgress? = nil,
+        peak: PeakUsage? = nil
+    ) {
         self.job = job
         self.incarnation = incarnation
         self.consumed = consumed
+        self.progress = progress
+        self.peak = peak
     }
 }
 

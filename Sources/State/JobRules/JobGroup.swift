@@ -12,12 +12,22 @@ package enum JobGroup: Sendable, Comparable {
     case waiting
     /// Waiting jobs that have an objective and are not gated.
     case waitingDeadline
-    /// Live arrays whose deadlines were admitted.
+    /// Live records whose work the leader estimates; tasks and calls have the estimate of their parent.
+    case bareDeadlines
+    /// Live arrays whose deadlines were admitted with new machines.
     case admittedArrays
+    /// Live arrays and workflows with a ``JobRecord/sharedDeadline``.
+    case sharedDeadlines
+    /// The jobs of ``sharedDeadlines`` that are admitted on the existing nodes.
+    case admittedSharedDeadlines
+    /// Scheduled runs, dependent jobs and restarted jobs that are ready, and whose deadlines have no verdict.
+    case undecidedDeadlines
     /// Active jobs that are back in the queue without a node.
     case interrupted
     /// Live jobs that are held because an agent crashed on them.
     case quarantined
+    /// Jobs whose containers wait for more memory.
+    case shortOfMemory
     /// Live jobs that run or last ran on a node, are assigned to it, or migrate to or from it.
     case on(NodeID)
     /// Live and ended jobs with checkpoint files; a gang's files belong to its members.
@@ -124,9 +134,12 @@ extension JobRecord {
         groups += [.live, awaitsFirstPlacement ? .waiting : .active]
         groups += flowGroups
         groups += volumeGroups
-        if awaitsFirstPlacement, !isGated, specification.objective != nil { groups.append(.waitingDeadline) }
+        groups += deadlineGroups
+        if awaitsFirstPlacement, !isGated, specification.plannedObjective != nil { groups.append(.waitingDeadline) }
+        if specification.hasBareDeadline, !sharesParentsEstimate { groups.append(.bareDeadlines) }
         if role == .array, hasAdmittedDeadline { groups.append(.admittedArrays) }
         if isQuarantined { groups.append(.quarantined) }
+        if memoryShortage != nil { groups.append(.shortOfMemory) }
         if latestStart != nil { groups.append(.expiring) }
         if needsFiles { groups.append(.needingFiles) }
         if specification.usesDatasets { groups.append(.usingDatasets) }

@@ -65,12 +65,24 @@ package struct JobRecord: Sendable, Codable, Equatable {
     package internal(set) var ledger = CPULedger()
     /// CPU time that was used but whose work was lost when the job fell back to a checkpoint or to its beginning.
     package internal(set) var lost: Duration = .zero
+    /// The progress that the job has reported; nil before its first report, and after that work was lost.
+    ///
+    /// Stored since state format 11.
+    @BoxedOptional package internal(set) var reportedProgress: ReportedProgress?
+    /// The peaks over all of the job's containers; an array or a gang has those of its largest task or member.
+    ///
+    /// Stored since state format 11.
+    @BoxedOptional package internal(set) var peakUsage: PeakUsage?
     /// The vCPUs that the job is guaranteed under contention.
     package internal(set) var allocation: VCPUCount = .zero
     /// The allocation that `job resize` has set, which overrides the policy until it is released.
     package internal(set) var pinnedAllocation: VCPUCount?
-    /// Set by `job resize`: overrides the specification's limits.
+    /// Set by `job resize` and by memory growth: overrides the specification's limits.
     package internal(set) var limits = LimitOverride()
+    /// Set while the job's container waits for more memory.
+    ///
+    /// Stored since state format 11.
+    @BoxedOptional package internal(set) var memoryShortage: MemoryShortage?
 
     /// The number of iterations that an iterative job has completed.
     package internal(set) var completedIterations = 0
@@ -197,13 +209,7 @@ extension JobRecord {
     /// When the job must be done; nil without an objective.
     package var deadline: Timestamp? { specification.objective != nil && role.isRunnable ? objectiveDeadline : nil }
 
-    var objectiveDeadline: Timestamp? {
-        switch specification.objective {
-        case .cpuTime(_, let frame): submitted + frame
-        case .iterations(_, _, _, let deadline): submitted + deadline
-        case nil: nil
-        }
-    }
+    var objectiveDeadline: Timestamp? { specification.objective.map { submitted + $0.frame } }
 
     /// Whether the job met its deadline.
     ///

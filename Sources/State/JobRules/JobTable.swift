@@ -47,10 +47,14 @@ package struct JobTable: Sendable, Equatable {
     package var usage = UsageLedger()
     /// The run numbers that output destinations have had.
     package var runNumbers = RunNumbers()
+    /// What the users' completed runs have used.
+    package var runHistory = RunHistory()
     /// The objects that each function's trigger has made calls for.
     package var handled: [JobID: HandledObjects] = [:]
     /// The greatest number that a job or task has had.
     package var lastNumber = 0
+    /// The addresses of reused containers, oldest first.
+    package var addressLeases: [AddressLease] = []
     var records = RecordTable()
     /// The number of the newest decision.
     package private(set) var lastDecision: UInt64
@@ -166,6 +170,9 @@ extension JobTable {
         let id = change.record.id
         let old = records[id]
         account(for: &change, after: old, into: &acceptance)
+        if change.record.state == .completed, old?.state != .completed, change.has(.workEstimates) {
+            runHistory.add(change.record)
+        }
         if old != change.record {
             acceptance.changed.append(id)
             records[id] = change.record
@@ -176,6 +183,7 @@ extension JobTable {
     mutating func account(for change: inout JobChange, after old: JobRecord?, into acceptance: inout Acceptance) {
         change.stopIfGPUFailed()
         change.reconcileInstance()
+        change.reconcileMemoryShortage()
         change.count(in: &usage)
         if change.has(.jobNumbers) { assignNumber(to: &change.record, after: old) }
         if let used = change.takeUsage(after: old) { acceptance.usage.append(used) }
@@ -216,7 +224,7 @@ extension JobTable {
                 )
             }
             if let existingID = job(submittedBy: submission.submitter, withKey: key), let record = records[existingID] {
-                guard record.isRepeated(by: submission) else {
+                guard record.isRepeated(by: submission, in: cluster) else {
                     throw Refusal(
                         .conflict,
                         "The idempotency key '\(key)' was used for job '\(record.specification.name)' with another "
@@ -276,6 +284,7 @@ extension JobTable {
             else { continue }
             var change = JobChange(record, at: time, in: cluster)
             change.record.ledger.record(reading.consumed)
+            if cluster.has(.jobMeasurements) { change.record.addMeasurements(of: reading) }
             change.checkObjective()
             store(change, into: &acceptance)
         }

@@ -30,6 +30,7 @@ extension ContainerRuntime {
         if case .restore = operation, case let variables = jobUserVariables(of: id), !variables.isEmpty {
             command = ["/usr/bin/env"] + variables + command
         }
+        if let fetch { command = fetch.commandPrefix + command }
         var lines = (apptainer.map { [$0.program] + verb } ?? command).map { "command \($0)" }
         lines.append("search-path \(searchPath)")
         if apptainer == nil { lines.append("process-file init.pid") }
@@ -41,6 +42,7 @@ extension ContainerRuntime {
         if let events = cgroup.flatMap(memoryEvents) { lines.append("memory-events \(events)") }
         if let list = cgroup?.processList { lines.append("processes \(list)") }
         if isFenced { lines += leaseLines(of: id, cgroup) }
+        lines += memoryGuardLines(of: id, cgroup)
         if id.isReused { lines.append("tasks yes") }
         lines += fetch?.lines ?? []
         guard !lines.contains(where: { $0.utf8.contains(UInt8(ascii: "\n")) }) else {

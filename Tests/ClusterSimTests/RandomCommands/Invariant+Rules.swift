@@ -4,7 +4,7 @@ import JobModel
 extension Invariant {
     static let all: [Self] = [
         ofCluster, ofJobs, ofChanges, ofPlacement, ofCheckpoints, ofParents, ofData, ofUnknownData, ofVolumeWriters,
-        ofUsers,
+        ofUsers, ofMemory, ofEstimates,
     ]
     .flatMap(
         \.self
@@ -51,6 +51,12 @@ extension Invariant {
         .job("a start needs a container") { job, _ in job.state.mayHaveContainer || job.incarnationStarted == nil },
         .job("retries are limited") { job, _ in job.retriesUsed <= job.specification.retries.limit },
         .job("iterations are limited") { job, _ in job.completedIterations <= job.totalIterations },
+        .job("measurements are in range") { job, _ in
+            job.reportedProgress?.isValid != false && job.peakUsage?.isValid != false
+        },
+        .job("reported progress is not lost work") { job, _ in
+            !job.role.runsOnNode || job.reportedProgress?.latest.cpuTime ?? .zero <= job.ledger.total
+        },
         .job("CPU time is not negative") { job, _ in job.ledger.total >= .zero && job.lost >= .zero },
     ]
 
@@ -106,6 +112,19 @@ extension Invariant {
         .job("an address belongs to one job") { job, state in
             guard let address = job.address?.address else { return true }
             return state.jobs(in: .addressed).count { $0.address?.address == address } == 1
+        },
+        .cluster("a leased address belongs to no job and to no other lease") { step in
+            let leased = step.state.addressLeases.map(\.address)
+            let own = step.state.jobs(in: .addressed).compactMap { $0.address?.address }
+            return Set(leased).subtracting(own).count == leased.count
+        },
+        .cluster("a task's address is leased to its array and node") { step in
+            guard !step.before.addressLeases.isEmpty else { return true }
+            return step.state.jobs(in: .live).allSatisfy { task in
+                guard let address = task.leasedAddress else { return true }
+                let lease = step.state.addressLeases.first { $0.address == address }
+                return lease?.array == task.parent && lease?.node == (task.lease?.node ?? task.node)
+            }
         },
         .job("a whole GPU belongs to one job") { job, state in
             guard let node = job.assignedNode, job.specification.resources.gpuShare == nil else { return true }

@@ -1,5 +1,6 @@
 import ClusterState
 import JobModel
+import Placement
 
 // Requests about existing jobs, and reports of failures, whether or not they fit the job's state.
 extension RandomCluster {
@@ -33,6 +34,19 @@ extension RandomCluster {
         return limits
     }
 
+    /// Some of its measurements are out of range.
+    private func reading(of job: JobRecord) -> LedgerReading {
+        var reading = LedgerReading(job: job.id, incarnation: job.incarnation, consumed: consumed(by: job))
+        let point = ReportedProgress.Point(
+            fraction: dice.pick([0, 0.1, 0.5, 1, 7]),
+            cpuTime: job.ledger.endedContainersTime + reading.consumed,
+            runTime: job.runTime(at: now)
+        )
+        reading.progress = job.reportedProgress?.adding(point) ?? ReportedProgress(point)
+        reading.peak = PeakUsage(memory: dice.bytes, vcpus: dice.vcpus)
+        return reading
+    }
+
     func jobCommand() -> JobCommand? {
         if dice.oneIn(6), let job = placedJob(preferring: { $0.state == .starting || $0.state == .restoring }) {
             return .startDeclined(
@@ -43,6 +57,12 @@ extension RandomCluster {
                 time: now
             )
         }
+        if dice.oneIn(8), let job = dice.pickIfAny(Array(state.jobs(in: .bareDeadlines))) {
+            var estimator = WorkEstimator()
+            let time = Duration.seconds(dice.pick([0, 30, 9_000_000_000] as [Int]))
+            estimator.earlierRuns = dice.oneIn(4) ? [] : [RunSample(cpuTime: time, runTime: time)]
+            return .estimate(EstimateUpdate(job: job.id, estimate: estimator.estimate, time: now))
+        }
         if dice.oneIn(12), let job = anyJob() { return .quarantine(job: job.id, node: job.node ?? anyNode, time: now) }
         if dice.oneIn(2), let job = placedJob() {
             // There is no container to adopt before its volumes are ready.
@@ -50,10 +70,7 @@ extension RandomCluster {
             return dice.pick([
                 exit(of: job, anyExit), exit(of: job, anyExit),
                 mayExist ? .adopted(job: job.id, incarnation: job.incarnation, time: now) : nil,
-                .ledger(
-                    readings: [LedgerReading(job: job.id, incarnation: job.incarnation, consumed: consumed(by: job))],
-                    time: now
-                ),
+                .ledger(readings: [reading(of: job)], time: now),
                 .allocate(changes: [AllocationChange(job: job.id, allocation: dice.vcpus)], time: now),
             ])
         }
@@ -96,7 +113,22 @@ extension RandomCluster {
         ])
     }
 
+    private func objectiveCommand() -> JobControlCommand? {
+        guard let job = anyJob(preferring: { $0.counts != nil || $0.deadline != nil }) else { return nil }
+        var change = ObjectiveChange(job: job.id, by: admin, time: now)
+        let length = min(max(.seconds(1), dice.duration), .seconds(3650 * 86400))
+        switch dice.below(4) {
+        case 0: change.cpuTime = length
+        case 1: change.runTime = length
+        default: change.frame = max(.zero, now - job.submitted) + length
+        }
+        if dice.oneIn(2) { change.timeOfDay = "07:00" }
+        change.verdict = try? change.admission(in: state, suspects: silent)
+        return .changeObjective(change)
+    }
+
     func steerCommand() -> JobControlCommand? {
+        if dice.oneIn(4) { return objectiveCommand() }
         var control = JobControl(
             dice.pick(JobControl.Verb.allCases + [.release, .resume]),
             by: admin,

@@ -9,6 +9,8 @@ import ServicePlanning
 struct Leader {
     var scheduler = Scheduler()
     var rescue = RescuePlan(gracePeriod: .zero, minimumRunTime: .seconds(5))
+    var estimates = EstimatePlan()
+    var deadlines = DeadlineReview()
     var scaling = ScalingPlan()
     var machines = MachineObservation()
     var services = ServicePlanner()
@@ -21,6 +23,8 @@ struct Leader {
 
 /// The cores of the leader's controllers.
 enum Planner: CaseIterable {
+    case memory
+    case deadlines, estimates
     case schedules, services, functions, placement, gangStarts, reservations, rescue, drain, copies, scaling, archive
 }
 
@@ -61,12 +65,15 @@ extension RandomCluster {
             guard state.jobCount(in: .queued) > 0 else { return [] }
             leader.scheduler.sync(to: state, suspects: silent, now: now)
             return leader.scheduler.plan()
+        case .estimates: return leader.estimates.commands(state, suspects: silent, now: now)
+        case .deadlines: return leader.deadlines.commands(state, suspects: silent, now: now)
         case .gangStarts: return state.expiredStarts(at: now)
         case .reservations: return ReservationPlan.commands(state, suspects: silent, now: now)
         case .rescue: return RescuePlan.commands(leader.rescue.steps(state, suspects: silent, now: now), now: now)
         case .drain:
             return MigrationPlan().commands(state, suspects: silent, now: now)
                 + DrainPlan().commands(state, suspects: silent, now: now)
+        case .memory: return MemoryPlan.commands(state, suspects: silent, now: now)
         case .copies: return CopyPlan().commands(state, suspects: silent, now: now)
         case .scaling:
             guard !state.machines.classes.isEmpty, dice.oneIn(2) else { return [] }

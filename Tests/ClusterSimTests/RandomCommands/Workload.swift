@@ -21,6 +21,7 @@ enum Workload: CaseIterable {
     private static let resources = [
         "cpus: <0.5|1|2!0.01|4096><!|, cpuLimit: 0.01>, memory: <64MiB|2GiB!1MiB|1048576TiB>",
         "cpus: <1|4!0.01|4096><!|, disk: 1MiB|, disk: 1048576TiB>", "cpus: 1",
+        "memory: <64MiB|2GiB!1MiB>, maxMemory: <16GiB!2GiB|1048576TiB>",
         "gpus: <1|{shared: true, memory: 4GiB}!64|{shared: true, memory: 1024TiB}>",
     ]
     private static let commonKeys = [
@@ -44,9 +45,12 @@ enum Workload: CaseIterable {
     private static let deadlineKey = "deadline: <90s|1h!1s|3650d>"
     private static let objectives = [
         "", "", "objective: {cpuTime: <40s|85s|170s!1ms|900d|36500d>, \(deadlineKey)}<|\npolicy: paper>",
+        "objective: {runTime: <30s!1s|365d>, \(deadlineKey)}",
+        "objective: {\(deadlineKey)}",
         "objective: {iterations: <3!1|1000000>, iterationTime: <5s!1ms|365d>, startOverhead: <0s!1d>, \(deadlineKey)}",
     ]
-    private static let arrayKey = "array: {indices: '<1-4|1-12!0|1-100000>'<|, atOnce: 2!, atOnce: 1|, atOnce: 100000>}"
+    private static let arrayKey =
+        "array: {indices: '<1-4|1-12!0|1-100000>'<||, reuse: true><|, atOnce: 2!, atOnce: 1|, atOnce: 100000>}"
     private static let scheduleKey =
         "schedule: {when: '<R3//PT20S|* * * * *!R//PT1S|R//P3650D|0 0 29 2 *>', missed: <skip|once|all>, "
         + "overlap: <skip|wait|allow|replace>, missedAfter: <60s!1s|365d>}"
@@ -87,7 +91,12 @@ enum Workload: CaseIterable {
             keys += ["name: \(name)", Self.scheduleKey, dice.pick(Self.objectives + [Self.arrayKey, Self.gangKey])]
         case .gang:
             keys += ["name: \(name)", Self.gangKey]
-            keys.append(dice.pick(["", "", Self.arrayKey, "objective: {runTime: <30s!1s|365d>, \(Self.deadlineKey)}"]))
+            keys.append(
+                dice.pick([
+                    "", "", Self.arrayKey,
+                    "objective: {<runTime: 30s, |!runTime: 1s, |runTime: 365d, >\(Self.deadlineKey)}",
+                ])
+            )
             optional += Self.startKeys
         case .service where dice.oneIn(3):
             keys = ["service: \(name)", "image: /i", "port: 80", "route: {host: \(name).example.org}"]

@@ -167,7 +167,13 @@ package struct Scheduler: Sendable {
             unreportedJobs.insert(id)
         }
         if let moment = earliestStart(of: record) { return setTimer(id, at: moment) }
-        queue.add(makeEntry(for: record), like: before)
+        var entry = makeEntry(for: record)
+        // Like a single job with a deadline, a guaranteed task takes its vCPUs from best-effort jobs. It must still
+        // respect the booking of an admitted gang.
+        if record.isGuaranteed, !record.needsFreeCPUs, !waitingGangs.values.contains(true) { entry.holdsCPU = false }
+        // Admission counted on its planned run time, which may fit before a reservation or a booking.
+        if record.isGuaranteed { entry.duration = entry.expectedDuration }
+        queue.add(entry, like: before)
         noteIfUnschedulable(record)
     }
 
@@ -257,7 +263,9 @@ package struct Scheduler: Sendable {
         }
         if let gang = record.specification.gang { return gangEntry(entry, for: record, gang) }
         if record.specification.hasFixedCPUs { return withDeclaredRunTime(entry, for: record) }
-        guard let deadline = record.deadline ?? record.deadlineOfTasks else { return entry }
+        guard let deadline = record.deadline ?? record.deadlineOfTasks, !record.specification.awaitsEstimate else {
+            return entry
+        }
         entry.deadline = deadline.seconds
         guard !record.isPaused, let demand = PlacementCandidate(record, now: now).work else { return entry }
         let usableVCPUs = min(demand.limit, record.fixedAllocation?.rawValue ?? .infinity, nodeCache.largestVCPUs)
@@ -279,14 +287,18 @@ package struct Scheduler: Sendable {
             return entry
         }
         var held = entry
-        let milliCPUs = ResourceVector(Amounts(vcpus: PlacementCandidate(record, in: state, now: now).rate)).milliCPUs
-        // Charge the whole request if the account has a quota.
-        held.guaranteedMilliCPUs = takesCPUOrQuota(record) ? max(entry.size.milliCPUs, milliCPUs) : milliCPUs
+        held.guaranteedMilliCPUs = guaranteedMilliCPUs(of: record, entry)
         guard guaranteesHoldCPUs else { return held }
         held.size.milliCPUs = held.guaranteedMilliCPUs
         held.holdsCPU = true
         held.expectedDuration = entry.duration
         return held
+    }
+
+    /// The CPU that a job's deadline or service is guaranteed, or its whole request if its account has a quota.
+    func guaranteedMilliCPUs(of record: JobRecord, _ entry: QueueEntry) -> Int64 {
+        let milliCPUs = ResourceVector(Amounts(vcpus: PlacementCandidate(record, in: state, now: now).rate)).milliCPUs
+        return takesCPUOrQuota(record) ? max(entry.size.milliCPUs, milliCPUs) : milliCPUs
     }
 
     private mutating func number(of account: AccountID) -> Int {
@@ -332,7 +344,7 @@ extension JobRecord {
         guard !role.hasCPUGuarantee else { return specification.requiredCPUs != nil }
         return role.isTask || specification.array != nil || specification.function != nil
             || specification.hasFixedCPUs || specification.isExclusive
-            || specification.objective == nil
+            || specification.plannedObjective == nil
                 && (specification.scheduling != SchedulingOptions() || specification.requiredCPUs != nil)
     }
 }

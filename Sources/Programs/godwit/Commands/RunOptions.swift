@@ -49,6 +49,12 @@ struct RunOptions: ParsableArguments {
     )
     var memory: ByteCount?
 
+    @Option(
+        help: ArgumentHelp("Raise the memory limit up to this, as needed.", valueName: "amount"),
+        transform: parseDockerMemory
+    )
+    var maxMemory: ByteCount?
+
     @Option(help: ArgumentHelp("The maximum number of vCPUs.", valueName: "vcpus"), transform: parseVCPUs)
     var cpus: Double?
 
@@ -93,7 +99,7 @@ struct RunOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "The deadline: 1h, '2027-12-19 18:00'. Requires --cpu-time or --run-time.",
+            "The deadline: 1h, '2027-12-19 18:00'. Alone, the work is estimated.",
             valueName: "when"
         )
     )
@@ -102,7 +108,7 @@ struct RunOptions: ParsableArguments {
     @Option(help: ArgumentHelp("The CPU time that the job needs by its deadline.", valueName: "duration"))
     var cpuTime: String?
 
-    @Option(help: ArgumentHelp("How long a job with a deadline holds its GPUs.", valueName: "duration"))
+    @Option(help: ArgumentHelp("How long a job with a deadline runs.", valueName: "duration"))
     var runTime: String?
 
     func validate() throws {
@@ -115,9 +121,7 @@ struct RunOptions: ParsableArguments {
         if runTime != nil, deadline == nil || cpuTime != nil {
             throw ValidationError("Give --run-time with --deadline, and without --cpu-time")
         }
-        if runTime == nil, (deadline == nil) != (cpuTime == nil) {
-            throw ValidationError("A deadline needs an estimate of the work; give both --deadline and --cpu-time")
-        }
+        if cpuTime != nil, deadline == nil { throw ValidationError("Give --cpu-time with --deadline") }
     }
 
     /// Generates a job document from the options, which the agent validates like any job file.
@@ -149,6 +153,7 @@ struct RunOptions: ParsableArguments {
         if gpus != nil || gpuMemory != nil {
             job.resources.gpus = Job.GPUs(count: gpus ?? 1, share: gpuMemory?.rawValue, checkpoint: gpuCheckpoint)
         }
+        job.resources.maxMemory = maxMemory?.rawValue
         job.resources.sharedMemory = shmSize?.rawValue
         job.hostname = hostname
         job.attended = isInteractive ? true : nil
@@ -171,6 +176,7 @@ struct RunOptions: ParsableArguments {
             limits[key] = String(text.dropFirst(key.count + 1))
         }
         job.ulimits = limits.isEmpty ? nil : limits
+        if let deadline { job.objective = ["deadline": deadline] }
         if let deadline, let cpuTime { job.objective = ["deadline": deadline, "cpuTime": cpuTime] }
         if let deadline, let runTime { job.objective = ["deadline": deadline, "runTime": runTime] }
         let encoder = JSONEncoder()
@@ -255,6 +261,7 @@ private struct Job: Encodable {
         var cpuLimit: Double?
         var memory: Int64?
         var gpus: GPUs?
+        var maxMemory: Int64?
         var sharedMemory: Int64?
     }
 

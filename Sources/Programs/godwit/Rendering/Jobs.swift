@@ -130,10 +130,10 @@ extension Presentation {
             progress.add("condition", job.conditionText, job.conditionTone)
         }
         if reply.hasAdmission {
-            progress.add("admission", admissionWord(reply.admission.verdict) + ": " + message(reply.admission.reason))
+            progress.add("admission", admissionWord(reply.admission) + ": " + message(reply.admission.reason))
         }
         lines += [""] + progress.lines(self)
-        let resources = job.hasCounts ? [] : resourceFields(reply).lines(self)
+        let resources = job.hasCounts && !reply.hasUsed ? [] : resourceFields(reply).lines(self)
         if !resources.isEmpty { lines += [""] + resources }
         if !reply.members.isEmpty { lines += ["", paint("members", .strong)] + memberTable(reply.members) }
         if !reply.checkpoints.isEmpty {
@@ -174,6 +174,7 @@ extension Presentation {
     }
 
     private func resourceFields(_ reply: WireJobShowReply) -> FieldList {
+        if reply.hasUsed { return usedResourceFields(reply) }
         let job = reply.job
         var fields = FieldList()
         if JobState(rawValue: job.state)?.mayHaveContainer ?? false, job.usesClusterResources {
@@ -184,7 +185,7 @@ extension Presentation {
             let peak = reply.memoryPeakBytes > 0 ? ", at most \(bytes(reply.memoryPeakBytes)) so far" : ""
             fields.add("memory", "\(bytes(job.memoryBytes))\(limit)\(peak)")
         } else if reply.memoryLimitBytes > 0 {
-            fields.add("memory", "at most \(bytes(reply.memoryLimitBytes))")
+            fields.add("memory", "limited to \(bytes(reply.memoryLimitBytes))")
         }
         addGPUUse(of: job, to: &fields)
         if reply.cpuPressure > 0 {
@@ -262,6 +263,7 @@ extension Presentation {
         let place = reply.node.isEmpty ? "was submitted" : "starts on \(printable(reply.node))"
         let admission = reply.admission
         guard admission.deadlineUnixSeconds > 0 else { return "\(name) \(place); it has no deadline and uses idle CPU" }
+        if admission.verdict == .bestEffort { return "\(name) \(place). \(message(admission.reason))" }
         let deadlineText =
             "its deadline, \(clock(admission.deadlineUnixSeconds)) \(calendar.date(admission.deadlineUnixSeconds).zone)"
         let slack = admission.deadlineUnixSeconds - admission.predictedEndUnixSeconds
@@ -311,7 +313,7 @@ extension Presentation {
         let isWaiting =
             admission.verdict == .feasible && admission.deadlineUnixSeconds > 0
             && admission.predictedEndUnixSeconds == 0
-        let verdictText = isWaiting ? "cannot start yet" : admissionWord(admission.verdict)
+        let verdictText = isWaiting ? "cannot start yet" : admissionWord(admission)
         return [paint(printable(name), .strong) + dot + paint(verdictText, isWaiting ? .warning : tone)]
             + fields.lines(self)
     }

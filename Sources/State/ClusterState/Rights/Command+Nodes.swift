@@ -38,12 +38,14 @@ extension Command {
         case .flow(.warnOfOutput(let job, _, _, _)), .flow(.mirror(let job, _, _, _)): .job(job)
         case .service(.reportHealth(let job, _, _, _)): .job(job)
         case .gang(.memberReady(let job, _, _, _)): .job(job)
+        case .memory(.reportMemoryShortage(let job, _, _, _)): .job(job)
         case .migration(let command): command.claim
         case .dataset(.addDatasetOutput(_, let job, _, _)), .dataset(.reportImage(let job, _)): .job(job)
         case .dataset(.holdDataset(_, let node, _)): .itself(node)
         // Applying these commands ignores the tasks of other nodes.
         case .flow(.leaseTasks(_, _, let node, _)), .flow(.reportTasks(_, let node, _)): .itself(node)
         case .flow(.returnTasks(_, _, let node, _)): .itself(node)
+        case .flow(.releaseAddress(let lease)): .itself(lease.node)
         case .volume(.useVolumes(let job, _)): .job(job)
         case .volume(.volumeMeasured(_, _, let measurement)): .itself(measurement.node)
         case .volume(.volumeDeleted(_, _, let node)): .itself(node)
@@ -64,7 +66,7 @@ extension JobCommand {
     fileprivate var claim: NodeClaim? {
         switch self {
         case .waiting(let job, _, _, _), .started(let job, _, _), .adopted(let job, _, _),
-            .exited(let job, _, _, _, _, _):
+            .exited(let job, _, _, _, _, _, _):
             .job(job)
         case .begin(let job, let node, _, _): .jobOn(job, node)
         // The node applies a resize, and reverts it if the kernel refuses.

@@ -23,7 +23,7 @@ extension Command {
         case .flow(.restartTasks(let job, _, _, _, _, _)): .onJob(job, "Restarted tasks of")
         case .flow(.cancelRange(let job, _, _, _, _)): .onJob(job, "Cancelled a part of")
         case .flow(.trigger(let job, _, _)): .onJob(job, "Started a run of")
-        case .flow(.leaseTasks), .flow(.reportTasks), .flow(.returnTasks): nil
+        case .flow(.leaseTasks), .flow(.reportTasks), .flow(.returnTasks), .flow(.releaseAddress): nil
         case .flow(.raiseVersion), .flow(.raiseToVersion11), .flow(.expire): nil
         case .flow(.processDueRun), .flow(.finishNotification), .flow(.keepOutput): nil
         case .flow(.warnOfOutput), .flow(.mirror): nil
@@ -37,6 +37,7 @@ extension Command {
             .onJob(removal.job, "Removed checkpoint \(removal.generation) of")
         case .migration(.beginMigration(let order)): .onJob(order.job, "Asked node \(order.to) to take over")
         case .steer(.steer(let control, let jobs)): .onJobs(jobs, control.verb.past)
+        case .steer(.changeObjective(let update)): .onJob(update.job, "Updated the objective of")
         case .steer: nil
         case .service(let command): command.auditAction
         case .function(.applyFunction): .onParent(nil, "Applied")
@@ -60,7 +61,7 @@ extension Command {
         case .volume: claim == nil ? .onCluster : nil
         case .secret(.resealSecret), .invitation(.redeemInvitation): nil
         case .trust, .access, .secret, .invitation: .onCluster
-        case .job, .checkpoint, .copy, .migration, .node, .sealing, .attributed, .gang: nil
+        case .job, .checkpoint, .copy, .migration, .node, .sealing, .attributed, .gang, .memory: nil
         }
     }
 }

@@ -43,11 +43,25 @@ package struct Flow: Sendable, Codable, Equatable {
     @BoxedOptional package var member: MemberStatus?
     /// The nodes on which a gang's members run or last ran, sorted.
     package var memberNodes: [NodeID]?
+    // The following fields are stored since state format 11.
+    /// The verdict on the deadline of a whole array or workflow, which its children do not inherit.
+    @BoxedOptional package var sharedVerdict: AdmissionSummary?
+    /// Set for a step whose deadline is that of its workflow.
+    var hasWorkflowDeadline: Bool?
+    /// Set while a task or step has its vCPUs guaranteed for the deadline of the whole.
+    var isGuaranteed: Bool?
+    /// Set if it got that guarantee only after it had run for a while.
+    var startedUnguaranteed: Bool?
+    /// The moving average of the run times of an array's guaranteed tasks.
+    @BoxedOptional package var taskRunTime: Duration?
+    /// The address of the ``AddressLease`` that this task got last.
+    var leasedAddress: IPv4Address?
 
     // A field that is missing here is not stored.
     private enum CodingKeys: String, CodingKey {
         case parent, index, isThrottled, variables, awaited, tasks, block, steps, templates, isTemplate, isSkipped
-        case service, instance, function, call, member, memberNodes
+        case service, instance, function, call, member, memberNodes, leasedAddress
+        case sharedVerdict, hasWorkflowDeadline, isGuaranteed, startedUnguaranteed, taskRunTime
         case schedule = "turns"
     }
 
@@ -244,6 +258,8 @@ extension JobRecord {
         child.number = nil
         child.outputWarning = nil
         child.fileWarnings = nil
+        child.peakUsage = nil
+        child.reportedProgress = nil
         child.specification.name += "[\(index)]"
         child.specification.schedule = nil
         child.specification.after = nil

@@ -28,11 +28,14 @@ package struct TaskRun: Sendable, Codable, Equatable {
         var time: Timestamp
         /// CPU time.
         var consumed: Duration?
+        /// Ignored before state format 11.
+        var peak: PeakUsage?
 
-        package init(_ exit: ContainerExit, at time: Timestamp, consumed: Duration?) {
+        package init(_ exit: ContainerExit, at time: Timestamp, consumed: Duration?, peak: PeakUsage? = nil) {
             self.exit = exit
             self.time = time
             self.consumed = consumed
+            self.peak = peak
         }
     }
 
@@ -66,8 +69,8 @@ extension JobRecord {
     /// addresses are assigned through the log. A task that must never run twice needs its start committed first.
     package var fitsBlock: Bool {
         role == .task && flow?.block == nil && specification.hasContainer && specification.objective == nil
-            && specification.network == nil && specification.checkpoint.recovery != .fail && !isOnHold
-            && specification.notAfter == nil
+            && (specification.network == nil || usesAddressLease) && specification.checkpoint.recovery != .fail
+            && !isOnHold && specification.notAfter == nil && specification.resources.maxMemory == nil
     }
 
     var blockGroups: [JobGroup] {

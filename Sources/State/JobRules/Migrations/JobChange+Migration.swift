@@ -38,6 +38,9 @@ extension JobChange {
             let what = target.state == .active ? (target.isDraining ? "draining" : "cordoned") : target.state.rawValue
             throw refuse("node \(order.to) is \(what) and takes no new jobs", "Choose another node.")
         }
+        guard record.leasedAddress == nil else {
+            throw refuse("it shares its container with other tasks (`array.reuse`)", "Wait for its end.")
+        }
         if let address = record.address, target.network?.subnet != address.network,
             target.network?.keeps(address) != true
         {
@@ -273,6 +276,7 @@ extension JobRecord {
     /// The machine-readable form of the message of a running or mirrored job; nil for other jobs.
     package var stateReason: Reason? {
         if let mirror, state.mayHaveContainer { return mirror.asReason }
+        if state == .running, memoryShortage != nil { return Reason(.insufficientMemory, node: node) }
         return state == .running ? Reason(totalIterations > 1 ? .iterating : .running) : nil
     }
 }

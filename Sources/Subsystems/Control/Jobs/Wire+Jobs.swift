@@ -14,7 +14,7 @@ extension JobRecord {
         summary.kind = specification.kind.rawValue
         summary.state = state.rawValue
         summary.node = node?.rawValue ?? ""
-        summary.address = address?.description ?? ""
+        summary.address = containerAddress?.description ?? ""
         summary.policy = specification.policy.rawValue
         summary.submittedUnixSeconds = submitted.seconds
         summary.startedUnixSeconds = firstStarted?.seconds ?? 0
@@ -56,6 +56,8 @@ extension JobRecord {
         }
         if specification.gang != nil { addGang(to: &summary, now: now) }
         addRunTime(to: &summary, now: now)
+        if let reportedProgress, state != .completed { summary.progress = reportedProgress.fraction }
+        addSharedDeadline(to: &summary, now: now)
         return summary
     }
 
@@ -66,6 +68,9 @@ extension JobRecord {
         switch specification.objective {
         case .cpuTime(let amount, _): return min(1, consumed.inSeconds / max(amount.inSeconds, 1e-9))
         case .iterations(let count, _, _, _): return Double(completedIterations) / Double(max(count, 1))
+        case .deadline:
+            // Only the job's end shows that all is done.
+            return specification.estimate.map { min(0.99, consumed / $0.cpuTime.expected) } ?? -1
         case nil: return -1
         }
     }

@@ -1,6 +1,7 @@
 import TLS
 import ClusterState
 import ControlMessages
+import JobFile
 import JobModel
 import Jobs
 import Placement
@@ -31,23 +32,22 @@ extension SubmitHandler {
             }
             if work.workflow == nil { try await secrets.requireSameValues(work.jobs[0], as: record.id) }
         } else {
-            // An array's deadline may be admitted, so it is serialized with the other admissions.
+            // The deadline of an array or workflow may be admitted, so it is serialized with the other admissions.
             (record, dryRun) =
-                work.jobs[0].array == nil || work.jobs[0].objective == nil
+                work.deadline == nil && (work.jobs[0].array == nil || work.jobs[0].objective == nil)
                 ? try await submit(new: work, request, call)
                 : try await controller.submissions.run { try await submit(new: work, request, call) }
         }
         guard let record else { throw Refusal(.conflict, "Not accepted.") }
         // Report the admission result of the array's deadline, since the array's own message only counts its tasks.
-        let deadlineMessage =
-            record.tasks != nil && record.specification.objective != nil ? record.admission?.reason : nil
-        let warning = await sizeWarning(work)
+        let deadlineMessage = record.sharedDeadline != nil ? record.admission?.reason : nil
+        let warning = await warnings(about: work, verdict: record.sharedVerdict)
         return .with {
             $0.sizeWarning = warning
             $0.id = record.id.rawValue
             $0.name = record.specification.name
             $0.number = UInt64(record.number ?? 0)
-            if let admission = record.admission { $0.admission = admission.wire }
+            if let admission = record.shownAdmission { $0.admission = admission.asAccepted.wire }
             if let estimate = dryRun?.estimate { $0.estimate = estimate.wire }
             if let reason = record.waitReason ?? dryRun?.reason?.reason { $0.waitReason = reason.wire }
             let wait = dryRun?.reason.map { " \($0.message)" } ?? ""
@@ -77,9 +77,10 @@ extension SubmitHandler {
 
     func plan(_ work: JobFileContents, _ call: RPCCall) async throws -> WireJobPlanReply {
         let maySubmit = (try? call.require(.submit)) != nil
-        let newJobs = try await submissions(of: work, maySubmit ? .submission : .preview, call)
+        let newJobs = try await submissions(of: work, maySubmit ? .plan : .preview, call)
         let remark = try await checks.dryRun(newJobs, mayBeSubmitted: maySubmit)
-        var admission = newJobs[0].admission
+        var admission = newJobs[0].flow?.sharedVerdict?.asAccepted ?? newJobs[0].admission
+        admission?.reason = newJobs[0].admission?.reason ?? ""
         let dryRun = await forecaster.dryRun(ofArray: newJobs[0], isThorough: true)
         if newJobs[0].specification.objective == nil, let wait = dryRun?.reason {
             admission?.reason += " \(wait.message)"
@@ -88,13 +89,22 @@ extension SubmitHandler {
         if let reason = await infeasibility(to: newJobs, checksPaths: maySubmit)?.message {
             admission = AdmissionSummary(verdict: .infeasible, reason: reason)
         }
-        let warning = await sizeWarning(work)
+        let warning = await warnings(about: work, verdict: newJobs[0].flow?.sharedVerdict)
         return .with {
             $0.sizeWarning = warning
             $0.name = newJobs[0].specification.name
             $0.admission = admission?.wire ?? WireAdmission()
             if let estimate = dryRun?.estimate { $0.estimate = estimate.wire }
         }
+    }
+
+    /// The warnings about the size and the deadline, as one text for the field that clients of all releases show.
+    private func warnings(about work: JobFileContents, verdict: AdmissionSummary?) async -> String {
+        let size = await sizeWarning(work)
+        guard verdict?.verdict == .infeasible else { return size }
+        let name = work.workflow ?? work.jobs[0].name
+        let late = "'\(name)' may miss its deadline, which is not guaranteed; allow more time"
+        return size.isEmpty ? late : "\(late); \(size)"
     }
 
     /// A warning about the first job that is larger than every node; empty if there is none.
@@ -115,13 +125,12 @@ extension SubmitHandler {
             submission.account = admitted.account
             newJobs.append(try await submitter.resolved(submission, after: newJobs, mayGuarantee: work.workflow == nil))
         }
-        guard let name = work.workflow else { return newJobs }
-        if let schedule = work.schedule { return try await submitter.workflow(name, of: newJobs, on: schedule) }
-        return submitter.workflow(
-            name,
-            of: newJobs,
-            steps: newJobs.map { WorkflowStep(job: $0.id, name: $0.specification.name) }
-        )
+        guard let name = work.workflow else { return await submitter.judged(newJobs) }
+        if let schedule = work.schedule {
+            return try await submitter.workflow(name, of: newJobs, on: schedule, due: work.deadline)
+        }
+        let steps = newJobs.map { WorkflowStep(job: $0.id, name: $0.specification.name) }
+        return await submitter.judged(submitter.workflow(name, of: newJobs, steps: steps, due: work.deadline))
     }
 
     /// The reason that one of the submissions can never start, if that is already known.
@@ -144,5 +153,14 @@ extension SubmitHandler {
             }
         }
         return nil
+    }
+}
+
+extension AdmissionSummary {
+    /// The verdict for a job that is accepted even if it is late; clients take `infeasible` for a refusal.
+    fileprivate var asAccepted: AdmissionSummary {
+        var result = self
+        if verdict == .infeasible { result.verdict = .bestEffort }
+        return result
     }
 }

@@ -65,9 +65,11 @@ struct SubmitHandler: Sendable {
         let moment = now()
         let forecast = await forecaster.forecast(for: specification, by: user, at: moment)
         var admission = forecast.admission
+        let basis = specification.estimate.map { " " + $0.sentence(about: specification) } ?? ""
+        admission.reason += basis
         // A retried request must not be refused because of the job that its first attempt created.
         let isRetry = await replica.state.job(submittedBy: user, withKey: request.idempotencyKey) != nil
-        if admission.verdict == .infeasible, specification.objective == nil {
+        if admission.verdict == .infeasible, specification.plannedObjective == nil {
             // A job without a deadline may wait for a node that joins later.
             admission.verdict = .bestEffort
         }
@@ -77,7 +79,7 @@ struct SubmitHandler: Sendable {
             let checksPaths = request.refuseMissing && account == nil
             let pathProblem =
                 isInfeasible || !checksPaths ? nil : await missingPathMessage(specification, on: forecast.node)
-            if let reason = isInfeasible ? forecast.refusal : pathProblem {
+            if let reason = isInfeasible ? forecast.refusal + basis : pathProblem {
                 let cause = forecast.isLate ? Reason(.deadlineTooEarly) : forecast.obstacle?.reason
                 let missing = Reason(.missingPath, node: forecast.node)
                 throw RPCFailure.infeasible(specification.name, cause: isInfeasible ? cause : missing, reason)
@@ -138,9 +140,15 @@ struct SubmitHandler: Sendable {
 
     func plan(_ request: WireJobPlanRequest, _ call: RPCCall) async throws -> WireJobPlanReply {
         let work = try DocumentReader().work(request.document)
-        guard let job = work.single else { return try await plan(work, call) }
+        var reply: WireJobPlanReply
+        if let job = work.single { reply = try await plan(job, call) } else { reply = try await plan(work, call) }
+        reply.addEstimates(for: work.jobs, of: call.user, from: await replica.state.runHistory)
+        return reply
+    }
+
+    private func plan(_ job: JobSpecification, _ call: RPCCall) async throws -> WireJobPlanReply {
         let maySubmit = (try? call.require(.submit)) != nil
-        let (specification, account) = try await checks.admit(job, maySubmit ? .submission : .preview, call)
+        let (specification, account) = try await checks.admit(job, maySubmit ? .plan : .preview, call)
         let moment = now()
         var trial = submitter.submission(of: specification, by: call.user)
         trial.flow = nil
@@ -174,13 +182,14 @@ struct SubmitHandler: Sendable {
         await paths.missingPath(of: specification, on: place)?.message(for: "the job")
     }
 
-    /// The reply to a retried submission whose job has ended, and may already be archived.
+    /// The reply to a retried submission whose job may already be archived, or must not pass admission again.
     func replyToRetry(
         of specification: JobSpecification,
         key: String,
         by user: UserID
     ) async throws -> WireJobSubmitReply? {
-        guard !key.isEmpty, let record = try await replica.job(submittedBy: user, withKey: key), record.state.isFinal
+        guard !key.isEmpty, let record = try await replica.job(submittedBy: user, withKey: key),
+            record.state.isFinal || record.specification.objective != nil
         else { return nil }
         guard specification.isRetry(of: record.specification) else {
             throw Refusal(
@@ -193,7 +202,11 @@ struct SubmitHandler: Sendable {
         return .with { reply in
             reply.id = record.id.rawValue
             reply.name = specification.name
-            reply.node = record.node?.rawValue ?? ""
+            reply.node = (record.assignedNode ?? record.node)?.rawValue ?? ""
+            if reply.node.isEmpty, !record.state.isFinal {
+                reply.waitsFor = record.message
+                if let reason = record.waitReason { reply.waitReason = reason.wire }
+            }
             reply.number = UInt64(record.number ?? 0)
             if let admission = record.admission { reply.admission = admission.wire }
         }

@@ -74,9 +74,11 @@ extension NodeController {
             OutputHook(host: host),
             CallHook(host: host as? any CallHost),
             MemoryKillHook(),
+            MemoryShortageHook(host: host as? any MemoryGrowthHost),
             LateEndHook(describeExternalLoad: { [weak self] job in self?.qos.outsideText(job) ?? "" }),
             DatabaseHook(host: host),
             HealthHook(host: host as? any InstanceHost),
+            ProgressHook(host: host as? any ProgressHost),
             MountedFilesHook(host: host, images: images),
             GangHook(gangSecret: gangSecret),
         ]

@@ -11,7 +11,7 @@ import struct Containers.ContainerIsolation
 extension JobRunner {
     func plan(_ record: JobRecord, _ key: ContainerKey) async -> ContainerPlan {
         let securityContext = record.account == nil ? nil : await newestState.securityContext(of: record)
-        let routed = record.routedAddress == nil ? nil : await newestState.network.settings
+        let routed = record.containerAddress?.isRouted == true ? await newestState.network.settings : nil
         // The leader may have chosen other GPUs since the claim. After an agent restart there may be no claim yet.
         if let gpus = record.gpus(on: node) { self.claim?.devices = gpus.indexes }
         let claim = claim ?? controller.claim(record)
@@ -22,12 +22,13 @@ extension JobRunner {
             cpuLimit: record.cpuLimit,
             memoryLimit: record.memoryLimit,
             devices: claim.devices,
-            network: record.address.map {
+            network: record.containerAddress.map {
                 routed?.network(ofContainer: $0) ?? ContainerNetwork(address: $0, gateway: settings.network?.gateway)
             },
             isFenced: record.specification.onPartition == .stop,
             securityContext: securityContext
         )
+        plan.isAddressLeased = record.leasedAddress != nil
         if record.specification.isIsolated {
             plan.isolation = ContainerIsolation(owner: record.submitter, diskLimit: record.specification.container.disk)
         }
@@ -69,7 +70,7 @@ extension JobRunner {
     func watch(_ key: ContainerKey, allocation: VCPUCount, cpuLimit: VCPUCount?, memoryLimit: ByteCount?) {
         var status = ContainerStatus(key: key, allocation: allocation, cpuLimit: cpuLimit, memoryLimit: memoryLimit)
         if let sample = host.sample(key) {
-            status.recent = [sample]
+            status.take(sample)
             // The previous agent has reported the earlier OOM kills.
             status.reportedOOMKills = sample.memoryKills
         }
@@ -93,6 +94,8 @@ extension JobRunner {
         await postCopy?.value
         operation?.containerEnded?()
         let last = host.sample(key)
+        var peak = status.peak
+        if let last { peak.addMemory(of: last, after: status.recent.last) }
         let cause = await exitCause(exit, last)
         let available = container.flatMap { status in
             status.watchedSeconds > 0 ? VCPUCount(status.availableSeconds / status.watchedSeconds) : nil
@@ -118,6 +121,7 @@ extension JobRunner {
             time: moment,
             cpuTime: last?.cpuTime,
             availableVCPUs: available,
+            peak: peak == PeakUsage() ? nil : peak,
             hookCommands: commands
         )
         await driver(ofContainer: key).finish(key, end)

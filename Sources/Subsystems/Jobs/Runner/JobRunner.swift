@@ -1,3 +1,4 @@
+import ImageStore
 import JobModel
 import ClusterState
 import Copies
@@ -66,6 +67,8 @@ import Waiting
     var migrated: (sent: ByteCount, pageWait: Duration)?
     /// The container whose dump is kept for a rollback, after it was killed to release its file locks.
     var keptDump: ContainerKey?
+    /// The memory that an incoming migration has fetched while it prepared.
+    var preCopy: (migration: UInt64, pages: PreCopiedPages)?
     /// Whether the job is waiting for one of the node's checkpoint slots.
     var isCheckpointWaiting = false
     /// Whether a restore found that only this node's copy of the checkpoint is damaged.
@@ -117,13 +120,16 @@ import Waiting
             return
         }
         migrator.outgoing.dropUnneededDump(record)
-        guard let record else { return forget() }
+        if preCopy?.migration != record?.migration?.number { preCopy = nil }
+        guard let record else { return forget(state) }
         if container == nil, !record.state.mayHaveContainer { claim = nil }
         carryOut(record, state)
     }
 
     /// Releases the resources and stops the container of a job that was archived or deleted.
-    private func forget() {
+    private func forget(_ state: ClusterState) {
+        // Reading the archive forces a write, and is needed for a task only to learn whether it met its deadline.
+        if runtimeStatus != nil, let task = state.endedTask(job), task.deadline == nil { forgetRuntimeStatus(task) }
         if runtimeStatus != nil {
             Task(name: "job.forget") {
                 if let record = try? await controller.replica.job(job) { forgetRuntimeStatus(record) }

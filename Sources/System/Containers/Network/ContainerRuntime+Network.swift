@@ -1,4 +1,4 @@
-internal import JobModel
+package import JobModel
 internal import LinuxSystem
 internal import Synchronization
 
@@ -30,13 +30,16 @@ extension ContainerRuntime {
 
     /// Deletes the rules with which CRIU drops all packets of a container; an aborted lazy dump leaves them.
     func removeLazyDumpRules(of id: ContainerID) async throws {
-        guard try FileSystem.readText(folder(of: id).criuOptions, limit: 64 << 20).contains(FrozenMemory.criuOption)
-        else { return }
-        guard let (link, _) = try link(of: id) else { return await unlock(tcpSockets(of: id)) }
+        let folder = try folder(of: id)
+        let options = try FileSystem.readText(folder.criuOptions, limit: 64 << 20)
+        guard options.contains(FrozenMemory.criuOption) else { return }
+        guard try folder.readSpecification().hasOwnNetwork else { return await unlock(tcpSockets(of: id)) }
+        // The namespace is entered through a process, because it has no name if the container has no address.
+        guard let process = folder.readProcess()?.identity, process.isAlive else { return }
         for program in ["iptables-restore", "ip6tables-restore"] {
             // It fails and changes nothing if the rules are not there.
-            _ = try await Tool("ip", package: "iproute2").run(
-                ["netns", "exec", link.namespace, program, "--wait", "--noflush"],
+            _ = try await Tool("nsenter", package: "util-linux").run(
+                ["--net=/proc/\(process.pid)/ns/net", program, "--wait", "--noflush"],
                 environment: criuEnvironment,
                 input: "*filter\n-D INPUT -j CRIU\n-D OUTPUT -j CRIU\n-F CRIU\n-X CRIU\nCOMMIT\n",
                 timeout: .seconds(10)
@@ -133,6 +136,18 @@ extension ContainerRuntime {
         if let (link, _) = try link(of: id) { try await link.cut() }
     }
 
+    /// The address of each container that has one, whether it runs or has ended.
+    package func addresses() async throws -> [ContainerID: IPv4Address] {
+        try await tryOnThread { [self] in
+            var addresses: [ContainerID: IPv4Address] = [:]
+            for id in try FileSystem.list(configuration.containersFolder).map(ContainerID.init(rawValue:))
+            where id.isSafe {
+                addresses[id] = try folder(of: id).readRecord()?.network?.address.address
+            }
+            return addresses
+        }
+    }
+
     /// The prefix of the names of this agent's network namespaces, as ip-netns(8) lists them.
     package var networkPrefix: String { ContainerLink.prefix(configuration.stateFolder) }
 
@@ -179,8 +194,8 @@ extension ContainerRuntime {
 
     /// Waits up to 2 s for the kernel to send an exited container's last data and close its connections.
     ///
-    /// Do not call it for a killed container, whose connections may continue on another node.
-    func lingerNetwork(of id: ContainerID) async {
+    /// Do not call it for a killed container whose connections may continue on another node.
+    package func lingerNetwork(of id: ContainerID) async {
         guard let (link, _) = try? link(of: id) else { return }
         let deadline = ContinuousClock.now + .seconds(2)
         while ContinuousClock.now < deadline {
@@ -192,7 +207,10 @@ extension ContainerRuntime {
 
     /// Whether this thread's network namespace has a connection in FIN_WAIT1, LAST_ACK or CLOSING (proc_net_tcp.txt).
     private static var hasClosingConnections: Bool {
-        for file in ["tcp", "tcp6"] {
+        for (file, counters) in [("tcp", "sockstat"), ("tcp6", "sockstat6")] {
+            // Listing the connections takes milliseconds, because the kernel walks the table of the whole machine.
+            let counts = (try? FileSystem.readText("/proc/thread-self/net/\(counters)")) ?? ""
+            if counts.contains("\(file.uppercased()): inuse 0") { continue }
             let text = (try? FileSystem.readText("/proc/thread-self/net/\(file)", limit: 16 << 20)) ?? ""
             for line in text.split(separator: "\n").dropFirst() {
                 let fields = line.split(separator: " ")
