@@ -5,14 +5,15 @@ package import LinuxSystem
 
 /// The memory that is reserved for a container whose limit can grow.
 ///
-/// The kernel enforces only the most that the container may get. Its shim holds it still while it uses more than the
-/// reservation. Agent and shim share the file `memory`, which has the layout of `godwit_control_slot`:
+/// The kernel enforces only the container's maximum memory. The shim (the container's supervisor process) freezes the
+/// container while it uses more than the reservation. Agent and shim share the file `memory`, which has the layout of
+/// `godwit_control_slot`:
 ///
 /// | slot | content |
 /// |---|---|
 /// | `GODWIT_MEMORY_LIMIT` | the reservation |
-/// | `GODWIT_MEMORY` | the highest use above it |
-/// | `GODWIT_FREEZE` | when the hold began or was last renewed, on the monotonic clock |
+/// | `GODWIT_MEMORY` | the peak memory use above the reservation |
+/// | `GODWIT_FREEZE` | when the freeze began or was last renewed, on the monotonic clock |
 /// | `GODWIT_FROZEN` | 1 while the shim has frozen the cgroup and may thaw it |
 package struct MemoryReservation: Sendable {
     private let path: String
@@ -42,10 +43,11 @@ package struct MemoryReservation: Sendable {
         return used > reserved ? .bytes(used) : nil
     }
 
-    /// Keeps a container that exceeds the reservation still for another 30 s.
+    /// Keeps a container that exceeds the reservation frozen for another 30 s.
     package func renewHold() throws(SystemError) { try write(GODWIT_FREEZE, MonotonicClock.nanoseconds()) }
 
-    /// Takes a freeze over from the shim, which neither freezes nor thaws the container while `body` runs.
+    /// Takes control of the cgroup freezer from the shim, which neither freezes nor thaws the container while `body`
+    /// runs.
     fileprivate func takeOverFreezer(_ body: () throws -> Void) async throws {
         let file = try OwnedDescriptor(opening: path, O_RDONLY).release()
         defer { close(file) }
@@ -54,7 +56,7 @@ package struct MemoryReservation: Sendable {
             guard ContinuousClock.now < deadline else { throw SystemError("lock", path, code: ETIMEDOUT) }
             try await Task.sleep(for: .milliseconds(1))
         }
-        // Closing would not unlock it while a child that is being spawned has a copy of the descriptor.
+        // Closing the file would not release the lock while a child that is being spawned has a copy of the descriptor.
         defer { flock(file, LOCK_UN) }
         try write(GODWIT_FROZEN, 0)
         try body()
@@ -99,7 +101,7 @@ extension ContainerRuntime {
         }
     }
 
-    /// The lines of the shim's specification with which it guards a reservation.
+    /// The lines of the shim's specification that make the shim enforce the reservation.
     func memoryGuardLines(of id: ContainerID, _ cgroup: Cgroup?) -> [String] {
         guard memoryReservation(of: id) != nil, let folder = cgroup?.folder("memory"), let freezer = cgroup?.freezerFile
         else { return [] }

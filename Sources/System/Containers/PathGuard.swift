@@ -35,7 +35,9 @@ struct PathGuard: Sendable {
     /// The job's restrictions; nil allows everything except the agent's private paths.
     let securityContext: SecurityContext?
 
-    /// Whether bind mounts include submounts, which would stay writable below a read-only mount.
+    /// Whether bind mounts include submounts.
+    ///
+    /// A root agent omits them for a restricted job, because they would stay writable below a read-only mount.
     var isRecursive: Bool { securityContext == nil || !Privileges.current.isRoot }
 
     /// Opens a file or folder; returns nil if it does not exist, and throws if the job may not use it.
@@ -114,7 +116,7 @@ struct PathGuard: Sendable {
         _ mounts: [MountEntry]
     ) throws -> String? {
         let state = configuration.stateFolder
-        // A subfolder of the state may be a separate file system, or a link to one.
+        // A subfolder of the state folder may be a separate file system, or a link to one.
         let stateSubfolders = try FileSystem.list(state).map { "\(state)/\($0)" }
         for path in [state, configuration.runtimeFolder] + configuration.privatePaths + stateSubfolders {
             let file: HeldFile

@@ -46,8 +46,8 @@ struct PrivilegeInspection {
 
     /// Throws if the Unix user could not open each open or mapped file in the same mode.
     ///
-    /// The process still holds two descriptors of CRIU, which it closes before it resumes: the log and a /proc. Each is
-    /// exempted only once, because a second one would belong to the job.
+    /// The process still holds two descriptors of CRIU, which it closes before it resumes: its log file and a /proc
+    /// folder. Only one descriptor of each kind is exempt, because a second descriptor would belong to the job.
     func requireFiles(besides log: String) throws {
         var criuFiles = [FileSystem.status(log), FileSystem.status("/proc")].compactMap(\.self)
         func belongsToCRIU(_ link: String) -> Bool {

@@ -155,7 +155,8 @@ package struct ProcessTree: ProcessGroup {
         let file = try OwnedDescriptor(opening: folder.control, O_WRONLY)
         guard godwit_control_write(file.rawValue, slot, value) == 0 else { throw .last("write", folder.control) }
         _ = consume file
-        // Wake the shim. The FIFO is missing until the shim starts, which then reads the file anyway.
+        // Wake the shim. The FIFO does not exist until the shim starts, and a starting shim reads the control file
+        // anyway.
         try? OwnedDescriptor(opening: folder.control + ".bell", O_RDWR | O_NONBLOCK).write([1])
     }
 }

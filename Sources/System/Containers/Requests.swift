@@ -19,7 +19,7 @@ package enum OOMPriority: Sendable, Equatable, CaseIterable {
 
     /// The value for `oom_score_adj` (proc(5)), in thousandths of the machine's memory.
     ///
-    /// Never less than the agent's own, which only a process with CAP_SYS_RESOURCE could go below.
+    /// It is never less than the agent's own score, because lowering the score requires CAP_SYS_RESOURCE.
     var score: Int {
         let agentScore = (try? FileSystem.readLine("/proc/self/oom_score_adj")).flatMap { Int($0) } ?? 0
         return max(agentScore, self == .withDeadline ? 100 : self == .withoutDeadline ? 500 : 1000)
@@ -69,7 +69,7 @@ package struct StartRequest: Sendable {
     package var earlierOutput: EarlierOutput?
     /// The memory limit; nil means unlimited.
     package var memoryLimit: ByteCount?
-    /// The first amount of its ``MemoryReservation``, if it has one.
+    /// The initial size of the container's ``MemoryReservation``, if it has a reservation.
     package var memoryReservation: ByteCount?
     /// The limit on processes and threads (pids controller); 4,096 by default.
     package var processLimit: Int
@@ -85,7 +85,8 @@ package struct StartRequest: Sendable {
     package var devices: [ContainerDevice]
     /// The container's own network; nil means the node's.
     package var network: ContainerNetwork?
-    /// Whether the shim freezes the container when the node's lease expires, even without an agent.
+    /// Whether the shim (the container's supervisor process) freezes the container when the node's lease expires, even
+    /// without an agent.
     package var isFenced = false
     /// The job's Unix user and allowed paths; nil allows any user, and all paths except the agent's.
     package var securityContext: SecurityContext?
@@ -169,7 +170,7 @@ package struct RestoreRequest: Sendable {
     ///
     /// A limit below the container's current use is skipped instead of failing the job.
     package var memoryLimit: ByteCount?
-    /// The first amount of its ``MemoryReservation``, if it has one.
+    /// The initial size of the container's ``MemoryReservation``, if it has a reservation.
     package var memoryReservation: ByteCount?
     /// The CPU quota, which is also applied after the restore.
     package var cpuLimit: VCPUCount?
@@ -184,7 +185,7 @@ package struct RestoreRequest: Sendable {
     /// Connections are restored only if the address is unchanged.
     package var network: ContainerNetwork?
     /// Whether frames stay buffered until `ContainerRuntime.unlockNetwork(of:)`, so that the caller can inject older
-    /// ones first.
+    /// frames first.
     package var staysLocked = false
     /// Whether to buffer frames during the restore, which takes time and helps only peers that are still connected.
     package var holdsFrames = true
@@ -207,7 +208,7 @@ package struct RestoreRequest: Sendable {
     package var suppliedMounts: [SuppliedMount] = []
     /// The writable mounts to journal for rollback, if any.
     package var tracking: FileTracking?
-    /// The shared input files; the checkpoint contains all others.
+    /// The shared input files; the checkpoint contains all other input files.
     package var files: [ContainerFile] = []
     /// Whether the log is part of the job's output, and so has a much higher size limit.
     package var keepsMoreLogs = false

@@ -6,7 +6,7 @@ internal import Synchronization
 
 /// Writes the stream of a ``ContentReader`` into a ``TargetFolder``, and checks each file against the manifest.
 ///
-/// Every piece must be both written and verified, each in order; the two may run on different threads.
+/// Every piece must be both written and verified, each in order; writing and verifying may run on different threads.
 package final class ContentWriter: Sendable {
     /// The part of a piece that belongs to one file.
     private struct Extent {

@@ -43,7 +43,7 @@ package struct Manifest: Sendable {
     package static let entryLimit = 1_000_000
     /// The maximum size of an encoded manifest.
     package static let byteLimit = 256 << 20
-    /// Leaves space below `PATH_MAX` for the folder that holds the tree.
+    /// The maximum path length in bytes, which leaves space below `PATH_MAX` for the folder that holds the tree.
     private static let pathLimit = 3000
     private static let header = "godwit-manifest-1"
 

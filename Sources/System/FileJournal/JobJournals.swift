@@ -51,7 +51,8 @@ package struct JobJournals: Sendable {
     let store: JournalStore
     let job: String
 
-    /// Puts a checkpoint's segments beside its images, and deletes the segments before the `oldest` checkpoint.
+    /// Copies a checkpoint's journal segments to its CRIU image folder, and deletes the segments before the `oldest`
+    /// checkpoint.
     package func export(_ segment: SegmentID, to images: String, oldest: SegmentID?) throws {
         for key in keys {
             try journal(key).export(segment, withData: !isShared(key), to: "\(images)/\(exportPrefix(key))")
@@ -59,7 +60,7 @@ package struct JobJournals: Sendable {
         }
     }
 
-    /// Exports the node-local journals beside a migration's images.
+    /// Copies the node-local journals to a migration's CRIU image folder.
     package func exportForMigration(to images: String) throws {
         for key in keys where !isShared(key) { try journal(key).exportAll(to: "\(images)/\(exportPrefix(key))") }
     }
@@ -75,8 +76,9 @@ package struct JobJournals: Sendable {
 
     func journal(_ key: String) -> JournalFolder { JournalFolder(path: "\(folder)/\(key)") }
 
-    /// The prefix of exported files; it names the job, so that an imported checkpoint cannot undo the original job's
-    /// work.
+    /// The prefix of exported files.
+    ///
+    /// It contains the job's ID, so that another job that imports the checkpoint cannot undo the original job's work.
     func exportPrefix(_ key: String) -> String { "godwit-journal.\(job).\(key)." }
 
     func create(_ key: String, in sharedFolder: String?) throws {

@@ -14,7 +14,8 @@ package struct TrackedMount: Sendable {
     package let isExempt: Bool
     let tree: MountTree
     let journals: JobJournals
-    /// For a volume, the adjacent folder that all its nodes can access; nil for a host mount.
+    /// For a volume, the folder beside it in which all of the volume's nodes can reach its journals; nil for a host
+    /// mount.
     let sharedFolder: String?
 
     /// Returns nil if the source is not a file or folder, such as a socket or device.

@@ -3,8 +3,8 @@ package import ResourceSamples
 
 /// Decides from samples and XID errors which GPUs accept jobs.
 ///
-/// A critical error quarantines a device for the recovery time, which doubles if it fails again within a day. The type
-/// has no clock and does no I/O.
+/// A critical error quarantines a device for the recovery time, which doubles if the device fails again within a day.
+/// The type has no clock and does no I/O.
 package struct GPUHealth: Sendable, Codable {
     /// The time after a critical error in which a device takes no jobs.
     private struct Quarantine: Codable {

@@ -31,7 +31,9 @@ package struct MPSDaemon: Sendable {
         return await send(["get_server_list"]) != nil
     }
 
-    /// Ends the GPU work of processes that are about to be killed, which could otherwise harm the other clients.
+    /// Ends the GPU work of processes that are about to be killed.
+    ///
+    /// Killing an MPS client that has work in progress could harm the other clients.
     package func terminate(clients: [Int32]) async {
         guard !clients.isEmpty, let list = await send(["get_server_list"]) else { return }
         for server in list.split(whereSeparator: \.isWhitespace).compactMap({ Int32($0) }).prefix(4) {

@@ -2,7 +2,7 @@ internal import ClusterModel
 internal import LinuxSystem
 package import ResourceSamples
 
-/// NVIDIA GPUs through `nvidia-smi`, for machines where the library cannot be opened from the agent.
+/// Reads NVIDIA GPUs through `nvidia-smi`, for machines where the agent cannot load the NVML library.
 package struct NVIDIATool: Sendable {
     private let program: String
 

@@ -2,7 +2,7 @@ internal import CNVML
 internal import ResourceSamples
 internal import Synchronization
 
-// The errors of devices, and the driver's remedy for them.
+// Reads the XID errors of devices, and the recovery action that the driver recommends.
 extension NVML {
     /// The driver's queue of events.
     ///
@@ -62,7 +62,7 @@ extension NVML {
             return nil
         }
         return switch UInt32(truncatingIfNeeded: field.value) {
-        // IMEX shares memory between nodes; the device itself works.
+        // An IMEX failure affects only the sharing of GPU memory between nodes; the device itself works.
         case GODWIT_NVML_GPU_RECOVERY_ACTION_NONE, GODWIT_NVML_GPU_RECOVERY_ACTION_RECOVER_IMEX_DOMAIN: .nothing
         case GODWIT_NVML_GPU_RECOVERY_ACTION_GPU_RESET: .reset
         case GODWIT_NVML_GPU_RECOVERY_ACTION_DRAIN_P2P, GODWIT_NVML_GPU_RECOVERY_ACTION_DRAIN_AND_RESET: .drain

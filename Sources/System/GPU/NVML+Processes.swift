@@ -24,7 +24,7 @@ extension NVML {
             }
         }
         if !found.isEmpty, let utilization = unsafe utilizationByProcess(device) {
-            // The driver leaves out idle processes, and counts the work of an MPS client for its server.
+            // The driver leaves out idle processes, and attributes the work of an MPS client to the MPS server.
             for (pid, process) in found {
                 found[pid]?.utilization = utilization[pid] ?? (process.isMPSClient ? nil : 0)
             }
@@ -48,7 +48,9 @@ extension NVML {
         return ratios.mapValues { $0.reduce(0, +) / Double($0.count) }
     }
 
-    /// Calls with a larger buffer until the list fits, since it can grow between two calls; nil if the call fails.
+    /// Repeats a query with a larger buffer until the list fits; returns nil if the query fails.
+    ///
+    /// One retry may not be enough, because the list can grow between two calls.
     private static func list<Entry>(of blank: Entry, _ call: (inout [Entry], inout UInt32) -> Int32) -> [Entry]? {
         var capacity: UInt32 = 64
         for _ in 0..<4 {

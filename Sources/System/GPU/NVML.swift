@@ -29,8 +29,8 @@ package enum GPUError: Error, Equatable, Sendable, CustomStringConvertible {
 
 /// NVIDIA's management library, opened at run time.
 ///
-/// Every function is looked up by name, so one that this driver lacks yields an unknown value instead of a crash. The
-/// library is thread-safe, and is closed when this object is released.
+/// Every function is looked up by name, so a function that this driver lacks yields an unknown value instead of a
+/// crash. The library is thread-safe, and is closed when this object is released.
 package final class NVML: Sendable {
     private let handle: LibraryHandle
     let events = Mutex(EventSet())
@@ -75,7 +75,7 @@ package final class NVML: Sendable {
         return unsafe Self.text(80) { buffer, length in unsafe call(buffer, length) }
     }
 
-    /// All devices that the driver shows; one that cannot be read has a `problem`.
+    /// All devices that the driver shows; a device that cannot be read has a `problem`.
     ///
     /// A card in MIG mode is listed as its MIG instances (slices). Support for memory limits is probed with the cgroup
     /// folder `limitsCgroup`.

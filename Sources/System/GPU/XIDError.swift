@@ -17,7 +17,8 @@ package struct XIDError: Sendable, Hashable {
 
     /// Errors that leave the device working, such as a program's invalid memory access.
     ///
-    /// The immediate action in NVIDIA's catalogue is `RESTART_APP` or `IGNORE`; 45 only follows another event.
+    /// The immediate action in NVIDIA's catalogue is `RESTART_APP` or `IGNORE`. XID 45 only reports the cleanup after
+    /// another event.
     private static let harmless: Set<UInt64> = [
         8, 11, 13, 25, 31, 32, 37, 38, 39, 40, 41, 43, 44, 45, 60, 63, 66, 67, 68, 69, 70, 71, 72, 75, 76, 77, 80, 82,
         83, 84, 85, 86, 88, 89, 92, 93, 94, 96, 97, 98, 99, 100, 101, 102, 103, 104, 105, 106, 107, 121, 126, 127, 128,
@@ -37,7 +38,7 @@ package struct XIDError: Sendable, Hashable {
 
     /// Whether the error makes this device unusable for jobs.
     ///
-    /// The driver's recovery action decides for numbers in neither list.
+    /// For an XID that is neither in `harmless` nor in `critical`, the driver's recovery action decides.
     func isCritical(for device: DeviceSample) -> Bool {
         guard device.vendor == .nvidia, device.card == card, !Self.harmless.contains(number) else { return false }
         if let instance, let deviceInstance = device.slice?.instance, instance != deviceInstance { return false }

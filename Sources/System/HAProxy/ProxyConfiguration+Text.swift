@@ -101,8 +101,9 @@ extension ProxyConfiguration {
     /// The sections that send a GET once more after an empty response.
     ///
     /// A backend has a single retry count for failed connections and empty responses. If a pool retried both, a request
-    /// that crashes its server would crash six servers. So a GET passes through the proxy twice, with a separate retry
-    /// count for each kind of failure. The number of such GETs is bounded, because each needs a second connection.
+    /// that crashes its server could crash six servers (one attempt and five retries). So a GET passes through the
+    /// proxy twice, with a separate retry count for each kind of failure. The number of such GETs is bounded, because
+    /// each needs a second connection.
     private static func retrySections(in folder: String, user: String) -> String {
         """
         backend repeat
@@ -169,7 +170,7 @@ extension ProxyConfiguration {
         return additions + removals
     }
 
-    /// The servers of an old worker that still have connections, but were removed or have changed address.
+    /// The servers of a pre-reload worker that still have connections, but were removed or have changed address.
     func staleServers(in currentServers: [ServerStatistics]) -> [ServerStatistics] {
         currentServers.filter { row in
             guard row.inFlight > 0, let pool = pools.first(where: { $0.name == row.backend }) else { return false }
@@ -177,7 +178,9 @@ extension ProxyConfiguration {
         }
     }
 
-    /// Holds a request while its backend has no server: at most 512 per backend, for at most 60 s.
+    /// The Lua script that makes a request wait while its backend has no server.
+    ///
+    /// At most 512 requests wait per backend, each for at most 60 s.
     static let holdScript = """
         local waiters, last = {}, 0
 
@@ -219,7 +222,10 @@ extension ProxyConfiguration {
 }
 
 extension ProxyConfiguration.Pool {
-    /// The proxy checks each server itself, so that it avoids a dead one while the agent or the leader is down.
+    /// The options of a `server` line.
+    ///
+    /// They include HAProxy's own health check, so that it avoids a dead server even while the agent or the leader is
+    /// down.
     fileprivate func options(of server: ProxyConfiguration.Server) -> String {
         server.endpoint + (sendsProxyProtocol ? " send-proxy-v2" : "")
             + " check inter 2s fastinter 200ms downinter 200ms rise 1 fall 2"

@@ -11,7 +11,7 @@ package struct ProxyConfiguration: Sendable, Equatable {
         package var port: Int
         /// Whether the server gets new requests.
         ///
-        /// A disabled server finishes its current ones.
+        /// A disabled server finishes its current requests.
         package var isEnabled: Bool
 
         package init(name: String, address: IPv4Address, port: Int, isEnabled: Bool) {
@@ -24,7 +24,7 @@ package struct ProxyConfiguration: Sendable, Equatable {
         var endpoint: String { "\(address):\(port)" }
     }
 
-    /// Servers that share the requests of some routes, or the connections to a port.
+    /// An HAProxy backend: the servers that share a service's HTTP requests, or the connections to one TCP port.
     package struct Pool: Sendable, Equatable {
         /// The service that the pool belongs to.
         ///

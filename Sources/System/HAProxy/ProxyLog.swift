@@ -10,7 +10,9 @@ final class ProxyLog: Sendable {
     private let stopEvent: OwnedDescriptor
     private let latencies = Mutex<[String: [Int: Int]]>([:])
 
-    /// Creates the pipe if it is missing; `notify` is called after new lines, with whether a request is being held.
+    /// Creates the pipe if it is missing, and starts reading it.
+    ///
+    /// `notify` is called after each batch of lines; its argument says whether a request is waiting for a server.
     init(path: String, notify: @escaping @Sendable (Bool) -> Void) throws(SystemError) {
         guard unsafe mkfifo(path, 0o600) == 0 || errno == EEXIST else { throw .last("create the pipe", path) }
         pipe = try OwnedDescriptor(opening: path, O_RDWR | O_NONBLOCK)

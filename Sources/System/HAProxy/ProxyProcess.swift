@@ -76,7 +76,7 @@ package actor ProxyProcess {
             }
             guard let master else { return outcome }
             watch(master)
-            // Update the servers even after a failed reload, so that the old worker stops using removed ones.
+            // Update the servers even after a failed reload, so that the old worker stops using removed servers.
             let isDone = try await tryOnThread { [sockets, configuration] in
                 let commands = configuration.commands(from: try sockets.servers())
                 try sockets.run(commands)
@@ -134,7 +134,7 @@ package actor ProxyProcess {
         guard let number = try? Int32(FileSystem.readLine(folder + "/pid")), let identity = ProcessIdentity(of: number),
             let commandLine = try? FileSystem.readText("/proc/\(number)/cmdline")
         else { return nil }
-        // The master executes itself again after its start, and has no arguments for a moment.
+        // The master executes itself again after its start, and its `cmdline` is empty for a moment.
         guard !commandLine.isEmpty else {
             let name = try? FileSystem.readLine("/proc/\(number)/comm")
             return name == "haproxy" && identity.isAlive ? identity : nil
@@ -250,7 +250,8 @@ package actor ProxyProcess {
             // HAProxy daemonises once it is listening.
             result = try await run(["-W", "-D", "-S", folder + "/master,mode,600", "-p", folder + "/pid"] + file)
             if result.isSuccess {
-                // The master writes its PID file after the command has returned; until then it would be started twice.
+                // The master writes its PID file after the command has returned. Wait for the file, because without it
+                // the next `apply` would start a second proxy.
                 try await waitUntil(within: .seconds(10), every: .milliseconds(10)) { master != nil }
                 return
             }

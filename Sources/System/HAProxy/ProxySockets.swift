@@ -57,7 +57,7 @@ struct ProxySockets: Sendable {
 
     /// Sends runtime commands; their errors have no common form, so the caller checks ``servers()`` afterwards.
     func run(_ commands: [String]) throws {
-        // A line must fit HAProxy's buffer.
+        // Send at most 30 commands per line, because a line must fit into HAProxy's buffer.
         for start in stride(from: 0, to: commands.count, by: 30) {
             _ = try sendCommand(commands[start...].prefix(30).joined(separator: ";"), at: "admin")
         }
@@ -134,7 +134,7 @@ private func openSocket(_ family: Int32) throws(SystemError) -> OwnedDescriptor 
     return OwnedDescriptor(owning: number)
 }
 
-/// Calls connect(2) or bind(2) with an address as little-endian Linux lays it out.
+/// Calls connect(2) or bind(2) with the raw bytes of a `sockaddr`, in the layout of little-endian Linux.
 private func call(
     _ function: (Int32, UnsafePointer<sockaddr>?, socklen_t) -> Int32,
     _ socket: borrowing OwnedDescriptor,

@@ -105,7 +105,7 @@ struct CounterHistory {
 
 /// A line of the proxy's log that concerns a pool.
 enum ProxyLogLine: Equatable {
-    /// A request is being held.
+    /// A request is waiting because its pool has no server.
     case waiting
     /// A request or a connection has ended; the time is nil for TCP, and when no server was reached.
     case ended(serviceID: String, milliseconds: Int?)

@@ -3,7 +3,7 @@ internal import Synchronization
 
 /// An HTTP client that runs libcurl on dedicated threads, which exit when no request is waiting.
 package final class CurlClient: HTTPClient {
-    /// The client that providers share, so that its thread limit covers them all.
+    /// The client that all cloud providers share, so that one thread limit applies to all their requests.
     package static let shared = CurlClient()
 
     private typealias Outcome = Result<HTTPResponse, HTTPError>
@@ -41,7 +41,8 @@ package final class CurlClient: HTTPClient {
 
     package func send(_ request: HTTPRequest) async throws(HTTPError) -> HTTPResponse {
         guard !Task.isCancelled else { throw .cancelled }
-        // A stream ends when its reader is cancelled, so the caller never waits for the thread to notice.
+        // A stream ends when its reader is cancelled, so the caller never waits for the libcurl thread to notice the
+        // cancellation.
         let (outcomes, continuation) = AsyncStream.makeStream(of: Outcome.self)
         let call = Call(request, until: .now + timeLimit, continuation)
         try enqueue(call)

@@ -52,7 +52,7 @@ final class CurlTransfer {
             (CURLOPT_MAXREDIRS, 10), (CURLOPT_SSL_VERIFYPEER, 1),
             (CURLOPT_SSL_VERIFYHOST, 2), (CURLOPT_CONNECTTIMEOUT_MS, 15_000),
             (CURLOPT_TIMEOUT_MS, Int(time.nanoseconds / 1_000_000)),
-            // Large transfers have long timeouts, so a stalled one is aborted separately.
+            // Large transfers have long timeouts, so a separate low-speed limit aborts a stalled transfer.
             (CURLOPT_LOW_SPEED_LIMIT, 1), (CURLOPT_LOW_SPEED_TIME, Int(request.stallTimeout.inSeconds)),
         ]
         var stringOptions: [(CURLoption, String?)] = [
@@ -113,7 +113,7 @@ final class CurlTransfer {
             unsafe UnsafeMutableRawBufferPointer(start: destination, count: count).copyBytes(from: bytes)
             return bytes.count
         }
-        // Called at least once a second.
+        // libcurl calls this progress callback at least once a second; returning 1 aborts the transfer.
         let watcher = unsafe godwit_curl_set_watcher(handle) { context, _, _, _, _ in
             unsafe CurlTransfer.at(context)?.isAbandoned() == false ? 0 : 1
         }
@@ -125,7 +125,8 @@ final class CurlTransfer {
             else { return CURL_SOCKET_BAD }
             let address = String(decoding: host.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
             let denialReason = transfer.request?.addressCheck?(address, port)
-            // If a name has several addresses, the IPv4 refusal is kept because it names the remedy.
+            // If a name has several addresses, keep the denial reason of an IPv4 address, because that message names
+            // the remedy.
             if transfer.denialReason == nil || !address.contains(":") { transfer.denialReason = denialReason }
             return denialReason == nil ? unsafe godwit_curl_socket(peer) : CURL_SOCKET_BAD
         }

@@ -32,7 +32,7 @@ package struct HTTPError: Error, Sendable, Equatable, CustomStringConvertible {
     package enum Kind: Sendable, Equatable {
         /// The request cannot be made as it stands: a bad URL or header, or an untrusted certificate.
         case refused
-        /// The server may or may not have acted on it; a retry may succeed.
+        /// The server may or may not have processed the request; a retry may succeed.
         case uncertain
     }
 

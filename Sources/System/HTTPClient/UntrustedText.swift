@@ -2,8 +2,8 @@ internal import ClusterModel
 
 /// Turns untrusted text into one short line without secrets.
 ///
-/// Servers quote requests, sometimes partly or percent-encoded, so every run of twelve bytes that occurs in a secret is
-/// hidden.
+/// A server's error message may echo a secret from the request, sometimes partly or percent-encoded. So every sequence
+/// of twelve bytes that occurs in a secret is hidden.
 package func printable(_ text: String, hiding secrets: [String] = []) -> String {
     let limit = 300
     let window = 12

@@ -5,14 +5,14 @@ internal import Checkpointing
 ///
 /// The key is derived from a cluster key and a random salt (HKDF-Expand with SHA-256, RFC 5869 section 2.3). A region's
 /// offset in the data file can therefore be its nonce: it is unique, and a region that was moved or taken from another
-/// checkpoint fails to decrypt. The index is one message under the same key, and holds the job, the generation and each
-/// region's offset.
+/// checkpoint fails to decrypt. The index is encrypted as a single message under the same key, and holds the job, the
+/// generation and each region's offset.
 struct CheckpointEncryption: Sendable {
     /// The number of the cluster's key.
     let key: UInt64
     let salt: [UInt8]
     private let derivedKey: [UInt8]
-    /// The cluster key, from which the keys of shared data are derived too.
+    /// The cluster key, from which the keys of data shared with earlier checkpoints are derived too.
     private let clusterKey: [UInt8]
     /// Whether the index file includes an outline: an unencrypted copy of the index without its content hashes.
     private var hasOutline = false

@@ -14,8 +14,8 @@ package final class CheckpointKeychain: Sendable {
         let bytes: [UInt8]
         /// Whether the key belongs to a single job.
         ///
-        /// Nodes that only store copies lack such a key, so its checkpoints include an unencrypted outline of their
-        /// index for verification.
+        /// Nodes that only store copies lack such a key. So that they can still verify a copy, a checkpoint under this
+        /// key includes an unencrypted version of its index without content hashes.
         let isPerJob: Bool
 
         /// Takes `keyByteCount` random bytes and a number other than 0.

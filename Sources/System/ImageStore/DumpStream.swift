@@ -28,7 +28,7 @@ package struct DumpPiece: Sendable, Equatable {
     package var region: ImageRegion
     /// The nonzero pages, in the encoding that `region` names.
     package var stored: [UInt8]
-    /// Further pages, which are left out of `region` and `stored`.
+    /// The pages that the destination already has from a pre-copy, which are left out of `region` and `stored`.
     package var references = PageReferences()
 
     package init(file: Int, region: ImageRegion, stored: [UInt8]) {

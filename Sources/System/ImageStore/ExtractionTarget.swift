@@ -55,7 +55,9 @@ final class ExtractionTarget: Sendable {
         )
     }
 
-    /// Extracts all regions that are not deferred; on an error, the written files are removed.
+    /// Extracts all regions except those in `deferred`, which a lazy restore reads on demand.
+    ///
+    /// On an error, the written files are removed.
     func fill(
         from reader: ImageReader,
         configuration: ImageStoreConfiguration,

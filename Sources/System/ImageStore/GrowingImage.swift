@@ -62,7 +62,8 @@ package final class GrowingImage: Sendable {
 
     /// Waits for data at `offset`, and returns up to `limit` bytes.
     ///
-    /// The result is empty once the checkpoint is complete; the rest must then be read as an ordinary copy.
+    /// The result is empty once the checkpoint is complete; the rest must then be read from the finished checkpoint,
+    /// through ``OutgoingImage``.
     ///
     /// - Throws: `ImageStoreError` with code `notFound` if storing the checkpoint fails; `CancellationError`.
     package func read(from offset: UInt64, limit: Int) async throws -> [UInt8] {

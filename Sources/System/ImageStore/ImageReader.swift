@@ -47,7 +47,7 @@ final class ImageReader: Sendable {
     let index: ImageIndex
     /// The key number and index digest; nil for an unencrypted checkpoint.
     let seal: ImageSeal?
-    /// The encryption of the checkpoint's own data; nil if it is unencrypted, or only its outline is readable.
+    /// The encryption of the checkpoint's own data; nil if it is unencrypted, or this node lacks the key.
     let encryption: CheckpointEncryption?
     let location: CheckpointLocation
     /// The checkpoint's own data file, followed by the files that it shares with earlier generations.
@@ -59,8 +59,8 @@ final class ImageReader: Sendable {
 
     /// Opens a checkpoint.
     ///
-    /// With `orOutline`, a checkpoint whose key is missing is opened through the unencrypted outline of its index,
-    /// which allows only verification.
+    /// With `orOutline`, a checkpoint whose key is missing is opened through the outline of its index (an unencrypted
+    /// copy without content hashes), which allows only verification.
     init(_ location: CheckpointLocation, keychain: CheckpointKeychain, orOutline: Bool = false) throws {
         self.location = location
         var bytes: [UInt8]
@@ -172,7 +172,9 @@ final class ImageReader: Sendable {
         }
     }
 
-    /// Decodes all regions that are not deferred on worker threads; without a target it only verifies them.
+    /// Decodes all regions except those in `deferred`, using worker threads.
+    ///
+    /// Without a target, the regions are only verified.
     func decodeAll(
         into target: ExtractionTarget?,
         configuration: ImageStoreConfiguration,

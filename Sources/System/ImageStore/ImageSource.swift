@@ -10,11 +10,11 @@ package struct ImageSource: Sendable, Equatable {
     package var generation: CheckpointGeneration
     /// When the container was frozen.
     package var taken: Timestamp
-    /// CPU time that the job had consumed at that moment, over all its incarnations.
+    /// CPU time that the job had consumed at that moment, over all its starts and restores.
     package var ledger: Duration
     /// How long the container was frozen.
     package var frozen: Duration
-    /// The time from the request to the call of `store`, which adds its own time.
+    /// The time from the request to the call of `store`, which adds its own duration to get the total.
     package var elapsed: Duration
     /// The folder with CRIU's images; regular files and folders only.
     package var imagesFolder: String

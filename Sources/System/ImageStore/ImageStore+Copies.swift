@@ -5,7 +5,7 @@ internal import LinuxSystem
 internal import Synchronization
 
 // A checkpoint is copied between nodes as the raw bytes of its encrypted files. The receiver verifies them with the
-// unencrypted outline of the index, and can read them only with the job's key.
+// unencrypted outline of the index (a copy without content hashes), and can read them only with the job's key.
 extension ImageStore {
     /// Opens a checkpoint for sending to another node; it cannot be removed until the result is released.
     ///
@@ -30,7 +30,8 @@ extension ImageStore {
     /// Starts receiving a copy of a checkpoint that another node has stored, or is still writing.
     ///
     /// With `sharing`, local data of earlier generations is reused. Data that arrives before its index is accepted only
-    /// while all incoming copies together fit in `spaceLimit`; nil allows the free space.
+    /// while all incoming copies together fit in `spaceLimit`. With a nil limit, only the free disk space restricts
+    /// them.
     package func incoming(
         _ job: JobID,
         _ generation: CheckpointGeneration,
@@ -110,7 +111,8 @@ package final class OutgoingImage: Sendable {
 
 /// A copy that is being received; it becomes a checkpoint only after `finish` has verified every byte.
 ///
-/// Its own data may arrive before its index, in order, which allows copying a checkpoint that is still being written.
+/// The checkpoint's own data may arrive before the index, provided that it arrives in order. This allows copying a
+/// checkpoint that is still being written.
 package final class IncomingImage: Sendable {
     private struct State {
         var index: [UInt8]?
@@ -206,7 +208,7 @@ package final class IncomingImage: Sendable {
             let missing = index.sources.filter { !held.contains($0.generation) }
             try checkSpace(for: missing.reduce(index.dataLength) { $0 + $1.dataLength })
             for source in missing {
-                // An existing part is kept, because every node sends identical bytes.
+                // A partly received file is not truncated, because every node sends identical bytes.
                 let file = try PositionedFile(location.partial.dataPath(of: source.generation), O_RDWR | O_CREAT)
                 try file.setMode(0o600)
                 parts.append((file, end..<end + source.dataLength))
@@ -218,8 +220,8 @@ package final class IncomingImage: Sendable {
                 state.index = bytes
                 state.parts = parts
                 state.reusedBytes = reusedBytes
-                // Missing data of earlier generations is sent first, so the early bytes are a prefix only if there is
-                // none.
+                // The stream begins with any missing data of earlier generations. The bytes received before the index
+                // are therefore a prefix of the stream only if no such data is missing.
                 state.kept = missing.isEmpty ? state.bytesBeforeIndex : 0
                 store.incomingBytes.withLock { $0 = $0 - state.reservedBytes + end + index.dataLength }
                 state.reservedBytes = end + index.dataLength

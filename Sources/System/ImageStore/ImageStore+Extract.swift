@@ -5,7 +5,7 @@ internal import LinuxSystem
 extension ImageStore {
     /// Decodes a whole checkpoint, and throws at the first damaged region.
     ///
-    /// A positive `bytesPerSecond` limits it to one thread at that rate.
+    /// A positive `bytesPerSecond` limits the check to one thread at that rate.
     @discardableResult
     package func verify(
         _ job: JobID,

@@ -61,7 +61,7 @@ package final class ArchivedImage: Sendable {
 
     // MARK: Receiving
 
-    /// Takes the next bytes.
+    /// Parses the next bytes of the archive.
     ///
     /// - Throws: `ImageStoreError`: `damaged` for an invalid archive, `noSpace` if the disk is too full.
     package func write(_ bytes: [UInt8]) async throws {

@@ -87,8 +87,9 @@ extension ImageStore {
         try observer?(.published)
     }
 
-    /// Throws if the checkpoint is unlikely to fit, assuming the job's last compression ratio, or 50 % for the first
-    /// one.
+    /// Throws if the checkpoint is unlikely to fit.
+    ///
+    /// The estimate assumes the job's last compression ratio, or 50 % for its first checkpoint.
     private func checkSpace(for files: [SourceFile], job: JobID) throws {
         let data = Double(files.reduce(0) { $0 + $1.dataBytes })
         let last = try readRecords(of: job).last { $0.state == .complete && $0.rawBytes > .zero }
@@ -289,7 +290,8 @@ private final class ImageWriter: Sendable {
             let placed = try newRegions[index].relocated { extent throws -> StoredExtent? in
                 guard extent.source == 0 else { return extent }
                 var extent = extent
-                // An extent's offset is its nonce, so it can be encrypted only now.
+                // An extent's offset is its nonce, so the extent can be encrypted only now that its offset in the data
+                // file is known.
                 if let cipher = buffers.cipher {
                     let first = Int(extent.offset)
                     let count = Int(extent.length)

@@ -17,7 +17,7 @@ package final class ImageStore: Sendable {
     package let keychain: CheckpointKeychain
     let observer: StoreObserver?
     private let lock: PositionedFile
-    /// Checkpoints in use: a count of readers, or -1 for one that is being changed.
+    /// The lock state of each checkpoint in use: the number of readers, or -1 while it is being changed.
     private let lockCounts = Mutex<[CheckpointLocation: Int]>([:])
     /// Checkpoints that are being written and can be read meanwhile.
     let growing = Mutex<[CheckpointLocation: GrowingImage]>([:])
@@ -79,7 +79,7 @@ package final class ImageStore: Sendable {
         }
     }
 
-    /// Whether there is a checkpoint of this generation, good or not.
+    /// Whether there is a checkpoint of this generation, even a damaged one.
     package func contains(_ job: JobID, _ generation: CheckpointGeneration) async -> Bool {
         guard let location = try? location(job, generation) else { return false }
         return (try? await WorkerThreads.run { _ in FileSystem.exists(location.path) }) ?? false
@@ -117,7 +117,7 @@ package final class ImageStore: Sendable {
 
     /// Removes and returns the checkpoints that the policy does not retain, for one job or for all.
     ///
-    /// Those in use stay until the next call.
+    /// Checkpoints that are in use stay until the next call.
     @discardableResult
     package func retire(
         keeping policy: RetentionPolicy,

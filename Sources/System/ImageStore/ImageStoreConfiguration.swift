@@ -54,10 +54,10 @@ package enum StoreStep: Sendable, Equatable {
     case published
     /// A generation has been renamed for removal.
     case removalRenamed
-    /// That rename is durable, so the checkpoint is gone.
+    /// The rename for removal is durable, so the checkpoint is gone.
     case removalSynchronized
     case removalCleared
-    /// The mark of a damaged generation is durable.
+    /// The file that marks a generation as damaged is durable.
     case marked
 }
 

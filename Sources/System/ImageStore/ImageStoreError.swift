@@ -11,7 +11,7 @@ package struct ImageStoreError: Error, Sendable, CustomStringConvertible {
         case notFound
         /// The generation already exists, and is never overwritten.
         case alreadyExists
-        /// The stored bytes are not those that were written, or belong to something else.
+        /// The stored bytes are not those that were written, or belong to another checkpoint.
         case damaged
         /// A later release wrote the checkpoint.
         case futureVersion

@@ -9,11 +9,11 @@ internal import Glibc
 @safe final class KnownPages {
     private let base: SharedBase
     private let buffers: ImageReader.ThreadBuffers
-    /// The region of the earlier generation that was read last, with its zeros.
+    /// The region of the earlier generation that was read last; `bytes` holds its pages at their original offsets.
     private var last: (file: Int, region: Int)?
     private let bytes: UnsafeMutableRawBufferPointer
 
-    /// Pages of one region that are in one region of the earlier generation.
+    /// The pages of a new region that correspond to pages in a single region of the earlier generation.
     private struct Overlap {
         var file: Int
         var region: Int
@@ -29,10 +29,11 @@ internal import Glibc
 
     deinit { unsafe bytes.deallocate() }
 
-    /// Returns references to the region's pages that are already stored; empty if storing all of it again is better.
+    /// Returns references to the region's pages that are already stored; empty if too few pages match.
     ///
-    /// `nonzeroPages` is the bitmap of nonzero pages, and `offset` is the region's offset in its file. The result
-    /// leaves a slot for a part with the new pages. Unreadable earlier data is stored again.
+    /// `nonzeroPages` is the bitmap of nonzero pages, and `offset` is the region's offset in its file. The result has
+    /// fewer than `RegionPart.limit` parts, so that the caller can add a part for the new pages. Unreadable earlier
+    /// data is stored again.
     func parts(
         of raw: UnsafeRawBufferPointer,
         _ nonzeroPages: UInt64,

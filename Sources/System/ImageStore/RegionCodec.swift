@@ -46,8 +46,8 @@ internal import LinuxSystem
 
     /// Encodes 1 to 262,144 bytes into `output`, which must be at least as large.
     ///
-    /// It skips the whole region if `isKnown` recognizes its content hash, and otherwise the pages in the bitmap from
-    /// `knownPages`.
+    /// It skips the whole region if `isKnown` recognizes its content hash, and otherwise skips the pages in the bitmap
+    /// that `knownPages` returns.
     package func encode(
         _ raw: UnsafeRawBufferPointer,
         into output: UnsafeMutableRawBufferPointer,

@@ -163,7 +163,8 @@ extension ImageStore {
     /// Chooses the data files that the new generation may reference; live data in the others is stored again.
     ///
     /// It keeps two bounds. The number of files stays below the index's source limit, by dropping those with the least
-    /// live data. Dead bytes stay at most half of the total, by dropping the files with the highest share of them.
+    /// live data. Unreferenced bytes stay at most half of the total, by dropping the files with the highest proportion
+    /// of unreferenced bytes.
     static func filesToReuse(_ files: [(live: UInt64, length: UInt64)]) -> [Int] {
         var keptIndices = files.indices.filter { files[$0].live > 0 }
         keptIndices.sort { files[$0].live > files[$1].live }

@@ -3,7 +3,7 @@ package import ClusterModel
 internal import LinuxSystem
 internal import Synchronization
 
-/// Regions of files that an extraction leaves out, since they are read later.
+/// Regions of files that an extraction leaves out, because a lazy restore reads them on demand.
 struct DeferredRegions: Sendable {
     /// The byte ranges that may be omitted, by file name.
     private let ranges: [String: [Range<UInt64>]]
@@ -32,11 +32,12 @@ struct DeferredRegions: Sendable {
 }
 
 extension ImageStore {
-    /// Like ``extract(_:_:to:layerArchive:)``, but omits the memory that CRIU can fetch lazily, if it is at least
-    /// `minimum`.
+    /// Like ``extract(_:_:to:layerArchive:)``, but omits the memory that CRIU can fetch lazily.
     ///
-    /// Omitted pages are holes in the files. If there are too few or the page maps are unknown, everything is extracted
-    /// and verified, and `pages` is nil.
+    /// It does so only if that memory amounts to at least `minimum`.
+    ///
+    /// Omitted pages are holes in the files. If too little memory qualifies, or the format of the page maps is unknown,
+    /// everything is extracted and verified, and `pages` is nil.
     package func extractWithoutMemory(
         _ job: JobID,
         _ generation: CheckpointGeneration,
@@ -74,7 +75,7 @@ extension ImageStore {
 
 /// The memory of a stored checkpoint, read page by page: each region is decoded and checked when it is first asked for.
 ///
-/// The checkpoint cannot be removed until it is closed.
+/// The checkpoint cannot be removed until this object is closed.
 package final class StoredPages: Sendable {
     /// The checkpoint's page maps.
     package let memory: DumpedMemory

@@ -19,7 +19,8 @@ enum WorkerThreads {
     /// Runs `body` on a dedicated thread, and suspends until it returns.
     ///
     /// The flag tells `body` if the task is cancelled. The thread releases its references to `body` and the result
-    /// before the caller resumes, so dropping a store after its last call closes it immediately.
+    /// before the caller resumes. An ``ImageStore`` that `body` captured therefore closes as soon as the caller
+    /// releases it.
     @concurrent
     static func run<Result: Sendable>(
         _ body: @escaping @Sendable (CancellationFlag) throws -> Result

@@ -4,7 +4,7 @@ internal import Synchronization
 
 /// A descriptor whose blocking reads and writes each run on a separate thread.
 ///
-/// They ignore task cancellation, and end when the other side closes.
+/// The reads and writes ignore task cancellation, and end when the other side closes.
 package final class BlockingStream: Sendable {
     fileprivate let descriptor: OwnedDescriptor
 
@@ -116,7 +116,7 @@ package final class AttachedProgram: Sendable {
     package func resize(to size: TerminalSize) {
         guard errors == nil else { return }
         Self.set(size, of: output)
-        // The kernel signals only processes for which this is the controlling terminal.
+        // Send SIGWINCH explicitly: the kernel sends it only if this is the child's controlling terminal.
         try? process.signal(SIGWINCH)
     }
 

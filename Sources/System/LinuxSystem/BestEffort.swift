@@ -2,12 +2,12 @@ internal import Synchronization
 
 /// The destination for failures of best-effort steps.
 package enum BestEffortLog {
-    /// Receives the name of a failed step, the ID of what it concerned, and the reason.
+    /// Receives the name of a failed step, the ID of the affected job or other object, and the reason.
     package typealias Handler = @Sendable (_ step: String, _ subject: String?, _ reason: String) -> Void
 
     private static let handler = Mutex<Handler?>(nil)
 
-    /// Sets the handler for the whole process; without one, failures are discarded.
+    /// Sets the handler for the whole process; without a handler, failures are discarded.
     package static func bootstrap(_ newHandler: @escaping Handler) { handler.withLock { $0 = newHandler } }
 
     fileprivate static func report(_ error: any Error, step: String, subject: (any CustomStringConvertible)?) {

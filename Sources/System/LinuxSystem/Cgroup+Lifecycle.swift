@@ -76,7 +76,7 @@ extension Cgroup {
     ///
     /// A cgroup's files cannot and need not be deleted.
     private static func removeTree(_ folder: String) -> SystemError? {
-        // Try rmdir first: most cgroups have no children, and listing one examines dozens of files.
+        // Try rmdir first: most cgroups have no children, and listing a cgroup examines dozens of files.
         guard unsafe rmdir(folder) != 0, FileSystem.exists(folder) else { return nil }
         let names: [String]
         do throws(SystemError) { names = try FileSystem.list(folder) } catch { return error.isAbsent ? nil : error }

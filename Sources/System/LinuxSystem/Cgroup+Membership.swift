@@ -3,7 +3,7 @@ internal import ResourceSamples
 
 // Checking and changing which cgroup a process is in.
 extension Cgroup {
-    /// The cgroup that a process is in instead of this one, for any controller that Godwit uses.
+    /// The path of a process's actual cgroup, if the process is outside this cgroup for any controller in use.
     ///
     /// Nil if the process is in this cgroup or a descendant, or is exiting: the kernel shows an exiting process in the
     /// root.
@@ -48,7 +48,7 @@ extension Cgroup {
 }
 
 extension CgroupSlice {
-    /// The leaf for the processes that outlive the agent: shims, the name server, wireguard-go.
+    /// The leaf cgroup for processes that outlive the agent: container supervisors, the DNS server, wireguard-go.
     static let helpers = "helpers"
 
     /// Moves the helper processes out of the agent's systemd service.

@@ -73,8 +73,7 @@ package struct Cgroup: Sendable, Equatable {
             try FileSystem.writeValue("\(amount.map(String.init) ?? "max") \(microseconds)", to: file)
             return
         }
-        // The period is nearly always right already; reading it is cheaper than a write, which restarts the bandwidth
-        // timer.
+        // Write the period only if it differs, which is rare, because a write restarts the bandwidth timer.
         let periodFile = FileSystem.parent(of: file) + "/cpu.cfs_period_us"
         if amount != nil, try FileSystem.readLine(periodFile) != String(microseconds) {
             try FileSystem.writeValue(String(microseconds), to: periodFile)
@@ -110,7 +109,8 @@ package struct Cgroup: Sendable, Equatable {
         let swapFile = folder + "/memory.memsw.limit_in_bytes"
         let value = limit.map { String($0.rawValue) } ?? "-1"
         guard FileSystem.exists(swapFile) else { return try writeMemoryLimit(value, to: file) }
-        // The memory limit may never exceed the memory+swap limit, so raise that one first and lower it last.
+        // The memory limit may never exceed the memory+swap limit, so raise the memory+swap limit first and lower it
+        // last.
         let bytes = try FileSystem.read(file)
         let old = try CgroupValue.limit(parsing: bytes.span, file: "memory.limit_in_bytes")
         let isIncrease = limit.map { limit in old.map { UInt64(clamping: limit.rawValue) >= $0 } ?? false } ?? true

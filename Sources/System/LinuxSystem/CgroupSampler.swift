@@ -4,13 +4,13 @@ package import ResourceSamples
 internal import Synchronization
 
 extension Cgroup {
-    /// Opens the cgroup's usage counters; each incarnation of a container needs a new sampler.
+    /// Opens the cgroup's usage counters; each start or restore of a container needs a new sampler.
     package func makeSampler() throws -> CgroupSampler { try CgroupSampler(self) }
 }
 
 /// Samples the counters of one cgroup, at about 10 µs of CPU time per sample.
 ///
-/// Files stay open; a reading is a handful of pread(2) and no allocation. A cgroup with much memory also has its
+/// Files stay open; a reading is a few pread(2) calls, with no allocation. A cgroup with much memory also has its
 /// `memory.stat` read, which costs more.
 package final class CgroupSampler: Sendable {
     private let cgroup: Cgroup
@@ -22,7 +22,7 @@ package final class CgroupSampler: Sendable {
     private let memoryEvents: KernelFile?
     /// On v1, the peak and limit of memory and of memory+swap, which show whether a limit caused an OOM kill.
     ///
-    /// Linux 6.13 and later no longer count in `memory.failcnt`.
+    /// `memory.failcnt` cannot be used for this, because Linux 6.13 and later no longer update it.
     private let memoryLimits: [(peak: KernelFile, limit: KernelFile)]
     private let processes: KernelFile?
     private let pressure: KernelFile?

@@ -30,8 +30,7 @@ package struct CgroupSlice: Sendable, Equatable {
         self.path = "/" + parts.joined(separator: "/")
     }
 
-    /// Finds the agent's own cgroup in the unified hierarchy, moves the agent into a leaf `agent` of it, and uses the
-    /// rest for containers.
+    /// Uses the agent's own v2 cgroup as the slice, after moving the agent into a child cgroup named `agent`.
     ///
     /// This is for agents that own only a delegated subtree (`Delegate=yes`, or a container). Repeated calls return the
     /// same slice, even after a restart that left the agent in the leaf.
@@ -166,7 +165,7 @@ package struct CgroupSlice: Sendable, Equatable {
         }
     }
 
-    /// Moves a process into a cgroup, ignoring one that has exited.
+    /// Moves a process into a cgroup, and does nothing if the process has exited.
     static func move(_ pid: Int32, to folder: String) throws(SystemError) {
         do throws(SystemError) {
             try FileSystem.writeValue("\(pid)\n", to: "\(folder)/cgroup.procs")
@@ -180,12 +179,12 @@ package struct CgroupSlice: Sendable, Equatable {
         return CgroupValue.words(parsing: bytes.span)
     }
 
-    /// Sets the slice's CPU weight against the rest of the machine to that of the node's allocatable vCPUs.
+    /// Gives the slice the CPU weight of the node's allocatable vCPUs, relative to the machine's other cgroups.
     package func setCPUWeight(capacity: VCPUCount) throws(SystemError) {
         try Cgroup(hierarchy: hierarchy, path: path).setCPUWeight(capacity)
     }
 
-    /// The limit that an administrator has set for all containers together.
+    /// The memory limit that an administrator has set for all containers together.
     package var memoryLimit: ByteCount? { try? Cgroup(hierarchy: hierarchy, path: path).memoryLimit() }
 
     /// Whether memory limits cover swap too, which requires swap accounting in the kernel.

@@ -29,7 +29,7 @@ package enum MonotonicClock {
     }
 }
 
-/// `CLOCK_BOOTTIME`, which keeps running while the machine is suspended, as the clock of a lease must.
+/// `CLOCK_BOOTTIME`, which keeps running while the machine is suspended, so that leases still expire on time.
 package enum BootClock {
     /// Nanoseconds since the boot.
     package static func nanoseconds() -> Int64 { readNanoseconds(CLOCK_BOOTTIME) }

@@ -3,7 +3,7 @@ internal import Glibc
 
 /// A seccomp filter that allows or denies each connect(2) of child programs, after DNS lookups and redirects.
 ///
-/// It is for trusted programs that follow untrusted input: a hostile one could change the address after the check.
+/// It is for trusted programs that follow untrusted input: a hostile program could change the address after the check.
 /// An HTTP proxy would not do, because Go's programs bypass it for loopback addresses.
 package final class ConnectionFilter: Sendable {
     private static let dnsPort: UInt16 = 53

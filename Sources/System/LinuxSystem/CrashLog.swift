@@ -4,7 +4,7 @@ internal import Synchronization
 
 /// The recent crashes of a program, each with the `CurrentJob` of the thread that crashed.
 ///
-/// A signal handler appends one line per crash, so a program that is killed leaves no record.
+/// A signal handler appends one line per crash, so a program that is killed by SIGKILL leaves no record.
 package struct CrashLog: Sendable {
     private static let descriptor = Atomic<Int32>(-1)
     private static let signals = [SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGFPE, SIGABRT]

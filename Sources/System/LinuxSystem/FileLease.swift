@@ -3,8 +3,8 @@ internal import Glibc
 
 /// A write lease (fcntl(2)) that blocks another process when it opens a file.
 ///
-/// The kernel breaks the lease when this process exits, or `lease-break-time` after the blocked open; see
-/// ``isStillValid``.
+/// The kernel breaks the lease when this process exits, or once an open(2) has been blocked for `fs.lease-break-time`
+/// seconds; see ``isStillValid``.
 package final class FileLease: Sendable {
     private let file: OwnedDescriptor
     /// The earliest time at which the kernel can break the lease.

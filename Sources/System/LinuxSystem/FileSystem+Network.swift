@@ -8,7 +8,7 @@ extension FileSystem {
         0x0102_1997: "9P", 0x6573_5546: "FUSE", 0x517B: "SMB",
     ]
 
-    /// The name of the network file system that a path is on, or would be made on; nil for a local one.
+    /// The name of the network file system that a path is on, or would be created on; nil if it is local.
     package static func networkType(at path: String) -> String? {
         var path = path
         var raw = godwit_file_system()

@@ -12,7 +12,7 @@ extension FileSystem {
 
     /// Lists a tree, each folder before its content, without following symbolic links.
     ///
-    /// Throws for more than a million entries or an unreadable one, so that nothing is silently omitted.
+    /// Throws for more than a million entries or an unreadable entry, so that nothing is silently omitted.
     package static func tree(at root: String) throws(SystemError) -> [TreeEntry] {
         var found = [TreeEntry]()
         var unvisited = [""]
@@ -34,7 +34,9 @@ extension FileSystem {
         return found
     }
 
-    /// Empties a folder through descriptors: a job can write names that are not UTF-8, and paths beyond `PATH_MAX`.
+    /// Empties a folder, using descriptors instead of paths.
+    ///
+    /// Paths would not work, because a job can create names that are not UTF-8, and paths longer than `PATH_MAX`.
     static func removeContent(of root: String) throws(SystemError) {
         let flags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC
         // Unlike root, an ordinary user cannot empty a folder that a job has made read-only.

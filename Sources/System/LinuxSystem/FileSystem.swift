@@ -47,7 +47,7 @@ package enum FileSystem {
         var bytes: [UInt8] = []
         while true {
             let part: [UInt8]
-            // Most files have a few lines, and clearing 64 KiB for them takes longer than reading them.
+            // Most files have a few lines, and zeroing a 64 KiB buffer for them takes longer than reading them.
             let chunkBytes = bytes.count < 2 << 10 ? 4 << 10 : 64 << 10
             do throws(SystemError) { part = try descriptor.read(upTo: min(chunkBytes, limit + 1 - bytes.count)) } catch
             {
@@ -112,7 +112,8 @@ package enum FileSystem {
     /// Closes a newly written executable, and waits up to 30 s until it can be run.
     ///
     /// A child that another thread spawns holds a copy of the descriptor until it calls exec, and a file that is open
-    /// for writing cannot be run (ETXTBSY). So this takes a flock(2) lock, which is released when the last copy closes.
+    /// for writing cannot be run (ETXTBSY). So this function locks the file with flock(2), closes it, and waits until
+    /// the lock is free, which happens when the last copy of the descriptor is closed.
     package static func closeExecutable(_ file: consuming OwnedDescriptor, path: String) throws(SystemError) {
         let watcher = try OwnedDescriptor(opening: path, O_RDONLY)
         // Skip the wait if the file system does not support locks.
@@ -146,11 +147,11 @@ package enum FileSystem {
             _ = try retrying("truncate", spare) { ftruncate(rawDescriptor, off_t(bytes.count)) }
         }
         if unsafe godwit_exchange(spare, path) == 0 { return }
-        // There is no file yet, or its file system cannot swap.
+        // The exchange fails if `path` does not exist yet, or if its file system lacks `RENAME_EXCHANGE`.
         _ = try retrying("rename", spare) { unsafe rename(spare, path) }
     }
 
-    /// Makes a new file with this mode whatever the umask; fails with EEXIST when there is one.
+    /// Creates a file with exactly this mode, regardless of the umask; fails with EEXIST if the file exists.
     package static func create(_ path: String, mode: UInt32) throws(SystemError) -> OwnedDescriptor {
         let file = try OwnedDescriptor(opening: path, O_RDWR | O_CREAT | O_EXCL, mode: mode)
         let rawDescriptor = file.rawValue
@@ -166,7 +167,7 @@ package enum FileSystem {
 
     // MARK: Folders
 
-    /// Makes a folder and those above it that are missing; one that exists is left as it is.
+    /// Creates a folder and any missing ancestors, like `mkdir -p`.
     package static func createFolder(_ path: String, mode: UInt32 = 0o755) throws(SystemError) {
         if unsafe mkdir(path, mode) == 0 { return }
         switch errno {

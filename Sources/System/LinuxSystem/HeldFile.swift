@@ -18,7 +18,9 @@ package final class HeldFile: Sendable {
         }
     }
 
-    /// A /proc path to the file, valid while this object lives, also for other root processes.
+    /// A /proc path to the file that stays valid while this object exists.
+    ///
+    /// Other processes that run as root can use the path too.
     package var path: String { "/proc/\(getpid())/fd/\(descriptor.rawValue)" }
 
     /// The file's current path, with links resolved.
@@ -48,7 +50,9 @@ package final class HeldFile: Sendable {
 }
 
 extension FileSystem {
-    /// Runs `body` with another user's file system credentials on this thread; it must start no thread or process.
+    /// Runs `body` with another user's file system credentials on this thread.
+    ///
+    /// The closure must not start a thread or process, which would inherit the credentials.
     package static func withCredentials<Result>(
         user: UInt32,
         group: UInt32,

@@ -72,8 +72,8 @@ package enum Mounts {
     package static func restrict(_ target: String, by options: [String]) throws(SystemError) {
         var status = statvfs()
         _ = try retrying("read the mount flags of", target) { unsafe statvfs(target, &status) }
-        // A remount clears flags that it omits, so repeat the current ones. statvfs(3) uses the same values for these
-        // four.
+        // A remount clears flags that it omits, so repeat the current flags. For these four flags, statvfs(3) uses the
+        // same bit values as mount(2).
         let flagsByOption = [
             "ro": GODWIT_MS_RDONLY, "nosuid": GODWIT_MS_NOSUID, "nodev": GODWIT_MS_NODEV, "noexec": GODWIT_MS_NOEXEC,
         ]

@@ -257,7 +257,8 @@ extension NodeProbe {
             )
         }
         let text = "\(space.available) free of \(space.total) at \(folder)"
-        // The tmpfs must hold a container's memory, which is unlikely below an eighth of the machine's.
+        // A checkpoint writes a container's whole memory to the tmpfs. That is unlikely to fit if the free space is
+        // less than an eighth of the machine's memory.
         guard space.available.rawValue >= memory.rawValue / 8 else {
             return .absent(
                 "tmpfs",

@@ -24,7 +24,7 @@ package struct CRIUFacts: Sendable, Equatable {
     /// The error of `criu check`; empty if CRIU works.
     package var errorMessage: String
 
-    /// The oldest CRIU with the page server protocol that Godwit speaks; earlier messages were 24 bytes long.
+    /// The oldest CRIU with the page server protocol that Godwit speaks; older versions use 24-byte messages.
     static let oldestWithPageServer = VersionNumber(4, 2)
 
     /// Why this CRIU cannot do post-copy restores, regardless of the kernel; nil if it can.
@@ -36,7 +36,7 @@ package struct CRIUFacts: Sendable, Equatable {
     }
 }
 
-/// The machine-readable results of a probe; ``NodeProbe/Result/capabilities`` has the human-readable ones.
+/// The machine-readable results of a probe; ``NodeProbe/Result/capabilities`` has the text reports.
 package struct MachineFacts: Sendable, Equatable {
     package var kernel: VersionNumber
     /// The kernel release as `uname -r` prints it; `unknown` if /proc does not show it.
@@ -93,7 +93,7 @@ package struct NodeProbe: Sendable {
     /// The results of a probe.
     package struct Result: Sendable {
         package var facts: MachineFacts
-        /// The reports in a fixed order, starting with the kernel; the GPU module adds its own.
+        /// The reports in a fixed order, starting with the kernel; the GPU module adds its own report.
         package var capabilities: [PrerequisiteReport]
     }
 
@@ -215,7 +215,7 @@ package struct NodeProbe: Sendable {
             let result = try await ProcessRunner.run(command, timeout: configuration.timeLimit, outputLimit: 64 << 10)
             if result.hasTimedOut { return (false, timeoutMessage) }
             let lines = result.errorMessage.split(separator: "\n")
-            // The first error is the cause, those after it follow from it.
+            // Report the first error, because later errors are only its consequences.
             return (result.isSuccess, String(lines.first { $0.hasPrefix("Error") } ?? lines.last ?? ""))
         } catch {
             return (false, "\(error)")

@@ -79,7 +79,7 @@ package final class OpenFolder {
 
     /// Whether a program has a file open for writing; false where the file system cannot tell.
     ///
-    /// Opening the file also makes NFS refresh what it has cached of its size and times.
+    /// Opening the file also makes NFS refresh the file's cached size and times.
     package func isBeingWritten(_ name: String) -> Bool {
         do {
             let file = try OwnedDescriptor(opening: "\(path)/\(name)", O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY)
@@ -91,7 +91,7 @@ package final class OpenFolder {
     }
 }
 
-/// Reports files that were closed or moved into some folders (inotify(7)).
+/// Reports files that were written in, or moved into, the watched folders (inotify(7)).
 package final class FolderWatch: Sendable {
     /// A change in a watched folder.
     package struct Event: Sendable {

@@ -97,7 +97,7 @@ package struct OwnedDescriptor: ~Copyable, Sendable {
     }
 }
 
-/// The two ends of a pipe, or of a socket pair, where both can read and write.
+/// The two ends of a pipe or a socket pair; in a socket pair, both ends can read and write.
 package struct PipeEnds: ~Copyable, Sendable {
     package let reading: OwnedDescriptor
     package let writing: OwnedDescriptor

@@ -5,7 +5,7 @@ internal import Synchronization
 // The user and mount namespace in which an ordinary user's agent mounts images and runs runc. The kernel lets only a
 // process with one thread enter a user namespace.
 extension Privileges {
-    /// How many subordinate IDs are used; images have owners up to 65534.
+    /// The number of subordinate IDs to map, which covers the file owners in images (IDs up to 65534).
     private static let subordinateCount = 65_536
 
     /// Joins the namespaces of the first live process in `members`, or creates new ones.
@@ -73,7 +73,7 @@ extension Privileges {
         }
     }
 
-    /// The start of a user's first range that is large enough for any image.
+    /// The start of the user's first range of subordinate IDs that is large enough for any image.
     static func firstSubordinateID(of names: [String], in text: String) -> UInt32? {
         for line in text.split(separator: "\n") {
             let fields = line.split(separator: ":")

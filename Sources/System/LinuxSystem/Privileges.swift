@@ -8,7 +8,7 @@ package struct Privileges: Sendable, Equatable {
     package enum Namespace: Sendable, Equatable {
         /// Only the user's own ID is mapped, to root.
         case singleID
-        /// The IDs from 1 on are the user's subordinate ones (subuid(5)).
+        /// In addition to the user's own ID, the user's subordinate IDs (subuid(5)) are mapped to 1 and above.
         case subordinateIDs
     }
 
@@ -34,7 +34,8 @@ package struct Privileges: Sendable, Equatable {
 
     /// Whether a file with this owner is root's or this user's.
     ///
-    /// In a user namespace root's files cannot be told from other users': all show the overflow ID.
+    /// In a user namespace root's files cannot be distinguished from other users' files, because all unmapped owners
+    /// appear as the overflow ID. That ID is therefore trusted too.
     package func trusts(owner: UInt32) -> Bool {
         let overflowID: UInt32 = 65_534
         return owner == 0 || owner == geteuid() || namespace != nil && owner == overflowID

@@ -1,7 +1,7 @@
 internal import CLinux
 internal import Glibc
 
-/// Reads files as another process sees them, and with no more rights than that process has.
+/// Reads files as another process sees them, and with no more permissions than that process has.
 package struct ProcessFiles: Sendable {
     private let root: HeldFile
     private let user: UInt32
@@ -14,14 +14,14 @@ package struct ProcessFiles: Sendable {
         func ids(_ key: String) -> [UInt32] {
             lines.last { $0.hasPrefix(key) }?.split(whereSeparator: \.isWhitespace).compactMap { UInt32($0) } ?? []
         }
-        // The last ID of each line is the one for file access.
+        // The last ID in each line is the file system ID (fsuid or fsgid), which decides file access.
         guard let user = ids("Uid:").last, let group = ids("Gid:").last else {
             throw SystemError("find the user of process", "\(pid)", code: ESRCH)
         }
         self.init(root: try HeldFile("/proc/\(pid)/root"), user: user, group: group, groups: ids("Groups:"))
     }
 
-    /// Sees `root` as `/`, with the given IDs and without capabilities.
+    /// Creates a reader that treats `root` as `/`, and reads with the given IDs and without capabilities.
     package init(root: HeldFile, user: UInt32, group: UInt32, groups: [UInt32]) {
         self.root = root
         self.user = user
@@ -52,9 +52,9 @@ package struct ProcessFiles: Sendable {
         var status = stat()
         guard unsafe fstat(found, &status) == 0 else { throw SystemError.last("read", path) }
         guard status.st_mode & S_IFMT == S_IFREG else { throw SystemError("read", path, code: ESPIPE) }
-        // This also keeps the files of /proc unread, some of which block.
+        // Files in /proc report a size of 0, so this check also avoids reading them, which could block.
         guard status.st_size > 0 else { return [] }
-        // Without O_NONBLOCK, the open would wait for the holder of a lease.
+        // Without O_NONBLOCK, the open would wait for the holder of a file lease (fcntl(2)).
         let file = try OwnedDescriptor(opening: "/proc/self/fd/\(found)", O_RDONLY | O_NONBLOCK)
         guard lseek(file.rawValue, max(0, status.st_size - limit), SEEK_SET) >= 0 else {
             throw SystemError.last("read", path)

@@ -47,8 +47,8 @@ extension Cgroup: ProcessGroup {
 extension ProcessGroup {
     /// Freezes all processes and waits for completion, which takes about 3 ms.
     ///
-    /// It polls every 50 µs at first, where CRIU would poll every 100 ms. A process in uninterruptible sleep delays it.
-    /// On a timeout or cancellation it thaws the group and throws.
+    /// It polls every 50 µs at first, where CRIU would poll every 100 ms. A process in uninterruptible sleep delays the
+    /// freeze. On a timeout or cancellation it thaws the group and throws.
     @concurrent
     package func freeze(timeout: Duration = .seconds(5)) async throws {
         let start = MonotonicClock.nanoseconds()
@@ -109,7 +109,7 @@ extension ProcessGroup {
         }
     }
 
-    /// Sends a signal to each of its processes.
+    /// Sends a signal to each process of the group.
     package func signalAll(_ signal: Int32) throws {
         for pid in try processes() { try? ProcessControl.signal(signal, to: pid) }
     }

@@ -9,7 +9,7 @@ extension ProcessRunner {
         return unsafe String(cString: value)
     }
 
-    /// This process's environment, `KEY=VALUE` each, for programs that the user or administrator configures through it.
+    /// This process's environment as `KEY=VALUE` entries, for programs that are configured by environment variables.
     ///
     /// The variables that systemd sets for the main process are removed, because a child would act on them.
     package static var environment: [String] {

@@ -58,7 +58,7 @@ package struct ProgramResult: Sendable, Equatable {
 /// It avoids fork(2), because the child of a multithreaded Swift process can deadlock. Children get only the listed
 /// descriptors, default signal handling, and an empty signal mask.
 package enum ProcessRunner {
-    /// How long a killed program is waited for; one that hangs in the kernel never ends.
+    /// How long to wait for a killed program to exit; a program that hangs in the kernel never exits.
     private static let killTimeout = Duration.seconds(30)
 
     /// Starts a program and returns its PID; the caller must reap it (``ProcessWatcher``).

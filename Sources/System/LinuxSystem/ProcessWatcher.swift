@@ -35,7 +35,7 @@ package final class ProcessWatcher: Sendable {
     package func exit(of identity: ProcessIdentity) async throws -> ProcessExit? {
         guard ProcessIdentity(of: identity.pid) == identity else { return nil }
         guard let process = try Self.open(identity.pid) else { return nil }
-        // Checked again after the open, which pins the process.
+        // Check again after opening the pidfd, because the PID may have been reused since the first check.
         guard ProcessIdentity(of: identity.pid) == identity else { return nil }
         try await waitUntilReadable(process.descriptor.rawValue)
         return try Self.reap(process)
@@ -104,7 +104,8 @@ package final class ProcessWatcher: Sendable {
         func cancel(_ token: UInt64, descriptor: Int32) {
             let continuation = state.withLock { state in
                 guard let continuation = state.waiting.removeValue(forKey: token) else {
-                    // The wait has not been added yet, or has just finished; in that case `forget` removes the token.
+                    // The wait has not been added yet, or has just finished; if it has finished, `forget` removes the
+                    // token.
                     state.cancelled.insert(token)
                     return nil as CheckedContinuation<Void, any Error>?
                 }

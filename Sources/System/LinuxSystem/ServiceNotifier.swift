@@ -6,7 +6,7 @@ internal import Glibc
 package struct ServiceNotifier: Sendable {
     /// A notification for the service manager.
     package enum Message: Sendable, Equatable {
-        /// Start-up is complete; the sentence shows in `systemctl status`.
+        /// Start-up is complete; the status text appears in `systemctl status`.
         case ready(status: String)
         /// The agent is reloading its configuration, and sends `ready` when it is done.
         case reloading

@@ -2,7 +2,8 @@ internal import Glibc
 
 /// Writes a tree of files that another machine sends, piece by piece, into an empty folder.
 ///
-/// It writes only in folders that it has made itself and replaces nothing, so the sender cannot leave the tree.
+/// It writes only in folders that it has made itself and replaces nothing, so the sender cannot make it write outside
+/// the tree.
 package struct TreeWriter: ~Copyable, Sendable {
     private let root: String
     private var folders: Set<[UInt8]> = [[]]

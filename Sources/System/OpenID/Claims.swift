@@ -6,7 +6,7 @@ package indirect enum Claims: Sendable, Decodable, Equatable {
     case number(Double)
     case list([Claims])
     case object([String: Claims])
-    /// A Boolean or null, which none of the claims that Godwit reads can be.
+    /// A Boolean or null; no claim that Godwit reads has either type.
     case other
 
     package init(from decoder: any Decoder) throws {

@@ -4,7 +4,7 @@ import HTTPClient
 
 /// An OpenID Connect ID token with validated claims.
 ///
-/// Callers get one only from ``IDTokenVerifier``, which also checks the signature.
+/// Callers obtain a token only from ``IDTokenVerifier``, which also checks the signature.
 package struct IDToken: Sendable {
     /// How far the provider's clock may differ from ours, in seconds.
     static let clockTolerance = 60.0
@@ -19,7 +19,9 @@ package struct IDToken: Sendable {
     package let subject: String
     /// The time after which no leader accepts the token.
     package let expires: Timestamp
-    /// The hash of the signed part only, because ECDSA signatures are malleable.
+    /// The hash of the token's header and payload, used to detect a replay.
+    ///
+    /// The signature is excluded, because anyone can turn an ECDSA signature into a different valid signature.
     package let hash: String
     private let header: Claims
     private let signed: [UInt8]
@@ -79,7 +81,7 @@ package struct IDToken: Sendable {
         let end = min(expiry, issued + ageLimit)
         guard start <= now + clockTolerance else { throw timeError("is too early", by: start - now) }
         guard now < end + clockTolerance else { throw timeError("is too old", by: now - end) }
-        // Add a second tolerance, because the next leader's clock may be behind.
+        // Add the clock tolerance twice, because the next leader's clock may be behind.
         return Timestamp(seconds: end + 2 * clockTolerance)
     }
 

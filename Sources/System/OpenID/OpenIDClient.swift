@@ -70,7 +70,7 @@ package struct OpenIDClient: Sendable {
         redirect: String,
         verifier: String
     ) async throws(OpenIDError) -> Tokens {
-        // RFC 9207: a code of one provider must not be sent to another.
+        // RFC 9207: an authorization code from one provider must not be sent to another provider.
         guard query["iss"] ?? provider.issuer == provider.issuer else {
             throw OpenIDError("the response does not come from \(provider.issuer)")
         }

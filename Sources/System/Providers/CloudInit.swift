@@ -6,10 +6,10 @@ package enum CloudInit {
     ///
     /// Without it, Godwit must be preinstalled in the image.
     package static let packageOption = "package"
-    /// The option with that package's SHA-256 in hexadecimal digits.
+    /// The machine class option for the SHA-256 of the Debian package, in hexadecimal digits.
     package static let digestOption = "packageSha256"
 
-    /// User data for a machine; it holds `launch.identity`, so it is a secret.
+    /// User data for a machine, which must be kept secret because it contains the private key in `launch.identity`.
     ///
     /// `noticeAddress` is the URL at which the agent polls for spot interruption notices. It is empty for on-demand
     /// machines.
@@ -42,10 +42,10 @@ package enum CloudInit {
     private static let installScript = [
         "cd /var/tmp", #"curl -fsSL --retry 5 -o godwit.deb -- "$1""#,
         #"[ -z "$2" ] || echo "$2  godwit.deb" | sha256sum -c"#,
-        // A new machine's own updates hold the locks of apt for a while.
+        // Retry, because a new machine's automatic updates hold apt's locks for a while.
         "for try in 1 2 3 4 5 6; do apt-get update && break; sleep 10; done",
         "DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y ./godwit.deb",
-        // Packages before 0.5.0 carry no CRIU; with later ones this does nothing.
+        // Packages before 0.5.0 carry no CRIU; with later packages this script does nothing.
         "/usr/lib/godwit/install-criu",
     ].joined(separator: "; ")
 

@@ -71,7 +71,7 @@ enum Programs {
 }
 
 extension MachineIdentity {
-    /// Whether a text is a DNS label, and so neither an option nor a path.
+    /// Whether a text is a DNS label, and so cannot be mistaken for a command-line option or a path.
     static func isName(_ text: some StringProtocol) -> Bool {
         (1...63).contains(text.utf8.count) && text.first != "-"
             && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") }

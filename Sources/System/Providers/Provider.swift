@@ -46,11 +46,13 @@ extension Provider {
     /// Empty by default, since most providers list failed machines.
     package func failedStarts(among machines: [MachineIdentity]) async throws(ProviderError) -> [FoundMachine] { [] }
 
-    /// Does nothing by default, since most listings are complete or fail.
+    /// Does nothing by default, because most providers fail instead of returning an incomplete list.
     package func requireCompleteList() async throws(ProviderError) {}
 
-    /// Lists the machines, and double-checks any `starting` machine that is not running or `existing` one that is
-    /// missing.
+    /// Lists the machines, and checks unexpected results with the provider.
+    ///
+    /// If a machine in `starting` is not running, it asks whether the start has failed. If a machine in `existing` is
+    /// missing, it throws unless the list is known to be complete.
     package func list(
         of clusterID: String,
         starting: [MachineIdentity],

@@ -10,7 +10,7 @@ package enum ProviderKind: String, CaseIterable, Sendable {
     /// `folder` is the default folder for the provider's state.
     ///
     /// `batch` is the agent's batch system, with a folder that is shared with the compute nodes. `inherited` lists the
-    /// `section.key=value` settings that pilots (agents that run as batch jobs) take over from this agent.
+    /// `section.key=value` settings that pilots (agents that run as batch jobs) inherit from this agent.
     package static func provider(
         from document: DocumentNode,
         folder: String,

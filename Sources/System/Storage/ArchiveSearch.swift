@@ -27,7 +27,7 @@ package struct JobOrder: Sendable {
         self.isDescending = isDescending
     }
 
-    /// The key of a job; one that has not ended counts as ending last.
+    /// The key of a job; a job that has not ended counts as ending last.
     package func key(name: String, sortKey: JobSortKey, ended: Timestamp?) -> Key {
         switch field {
         case .submitted: Key(sortKey: sortKey)
@@ -57,7 +57,8 @@ package struct ArchiveSearch: Sendable {
     package var array: JobID?
     /// Whether numbered children, such as the runs of a schedule, are left out.
     package var omitsChildren = false
-    /// Byte strings to search for: a summary matches if it contains one string from each list, or is empty.
+    /// Byte strings to search for: a job's encoded summary matches if it contains one string from each list, or is
+    /// empty.
     ///
     /// This narrows a search without decoding.
     package var fragments: [[Data]] = []

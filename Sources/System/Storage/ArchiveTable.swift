@@ -1,14 +1,15 @@
 import ClusterModel
 import FoundationEssentials
 
-/// Ended jobs on disk.
+/// The SQLite tables that archive ended jobs.
 struct ArchiveTable: JobArchive {
     let store: StateStore
 
     /// The archive's schema.
     ///
-    /// `archiveSettled` holds the ranges of archive numbers that need not be fetched from other agents. The schema is
-    /// not a migration, because an older release refuses an unknown migration but ignores an unknown table.
+    /// `archiveSettled` holds the ranges of archive numbers that need not be fetched from other agents, because their
+    /// jobs are stored here or were purged. The schema is not a migration, because an older release refuses an unknown
+    /// migration but ignores an unknown table.
     static let schema = """
         CREATE TABLE IF NOT EXISTS archive (
             number INTEGER PRIMARY KEY,

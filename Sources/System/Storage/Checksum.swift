@@ -1,9 +1,10 @@
-/// CRC-32C (Castagnoli, reflected polynomial 0x82F63B78; RFC 3720, section 12.1), which finds every burst up to 32
-/// bits.
+/// CRC-32C (Castagnoli, reflected polynomial 0x82F63B78; RFC 3720, section 12.1).
+///
+/// It detects every burst error of up to 32 bits.
 ///
 /// SQLite does not detect silent disk corruption, so log entries and snapshots have their own checksums.
 enum Checksum {
-    /// Eight tables, so that eight bytes are taken at once ("slicing by 8", Kounavis and Berry, 2005).
+    /// Lookup tables for processing eight bytes per step ("slicing by 8", Kounavis and Berry, 2005).
     private static let tables: [[UInt32]] = {
         var tables = [[UInt32]](repeating: [UInt32](repeating: 0, count: 256), count: 8)
         for byte in 0..<256 {

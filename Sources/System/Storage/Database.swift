@@ -3,7 +3,7 @@ import FoundationEssentials
 
 /// An error from SQLite.
 struct DatabaseError: Error {
-    /// The extended result code; its low byte is the primary one.
+    /// The extended result code; its low byte is the primary result code.
     let code: Int32
     let message: String
 }
@@ -99,7 +99,7 @@ struct DatabaseError: Error {
         }
     }
 
-    /// Moves all of the WAL into the file, and empties it.
+    /// Checkpoints the whole WAL into the database file, and truncates the WAL.
     func emptyWAL() throws(DatabaseError) {
         try check(unsafe sqlite3_wal_checkpoint_v2(connection, nil, SQLITE_CHECKPOINT_TRUNCATE, nil, nil))
     }
@@ -128,7 +128,7 @@ struct DatabaseError: Error {
                 transientDestructor,
                 UInt8(SQLITE_UTF8)
             )
-        // An empty array may have no address, which would mean NULL.
+        // An empty array may be passed as a null pointer, which SQLite would store as NULL.
         case .bytes([]): unsafe sqlite3_bind_zeroblob(statement, position, 0)
         case .bytes(let bytes):
             unsafe sqlite3_bind_blob64(statement, position, bytes, UInt64(bytes.count), transientDestructor)

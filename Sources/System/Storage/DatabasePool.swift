@@ -3,7 +3,7 @@ import Synchronization
 
 /// The connections to an SQLite file in WAL mode: one writer and two concurrent readers.
 ///
-/// Each has its own dispatch queue, because a flush on Swift's cooperative pool would stall other tasks.
+/// Each connection has its own dispatch queue, because a flush on Swift's cooperative pool would stall other tasks.
 final class DatabasePool: Sendable {
     /// A connection and its serial work queue.
     private final class Connection: Sendable {
@@ -53,7 +53,7 @@ final class DatabasePool: Sendable {
     ///
     /// The first operation must use the writer, which creates the file and runs the SQL in `schema`.
     init(path: String, schema: String = "") {
-        // A cache of 2 MiB is enough, because the log is rarely read.
+        // A cache of 2 MiB is enough, because the Raft log is rarely read.
         let commonPragmas = "PRAGMA cache_size = -2048; PRAGMA temp_store = MEMORY"
         let writer = Connection {
             let database = try Database(path: path)

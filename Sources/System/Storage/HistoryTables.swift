@@ -49,7 +49,7 @@ enum DecisionTable {
             var decision = Decision(
                 time: Timestamp(rawValue: row.integer(2)),
                 job: JobID(rawValue: row.text(1)),
-                // Keep the message of a kind that only a newer release knows.
+                // A kind that only a newer release knows is read as a warning, so that its message is still shown.
                 kind: Decision.Kind(rawValue: row.text(3)) ?? .warned,
                 sentence: row.text(4),
                 numbers: try StateCoding.decode([Decision.Number].self, from: row.bytes(5))

@@ -1,15 +1,17 @@
 import ClusterModel
 
-/// The bounds of the stored Raft log, and the validation of writes that both stores share.
+/// The bounds of the stored Raft log, and the validation of writes to it.
 ///
-/// The log has no gaps and continues its snapshot. New entries append to it or replace a suffix, but never an entry
-/// that the snapshot covers.
+/// The SQLite store and the in-memory store share this validation.
+///
+/// The log has no gaps and continues directly after the snapshot. New entries append to it or replace a suffix, but
+/// never an entry that the snapshot covers.
 struct LogRange: Sendable, Equatable {
     var member: UInt64?
     /// Index and term of the stored snapshot; 0 when there is none.
     var snapshotIndex: UInt64 = 0
     var snapshotTerm = Term(rawValue: 0)
-    /// The last index of the log, or the snapshot's.
+    /// The last index of the log, or the snapshot's index if no entry follows the snapshot.
     var lastIndex: UInt64 = 0
 
     init() {}

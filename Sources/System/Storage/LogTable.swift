@@ -2,7 +2,8 @@ import ClusterModel
 
 /// The tables of the replicated state: member ID, hard state, snapshot and log.
 ///
-/// Numbers from peers are stored as bit patterns, so that no value can cause an overflow trap.
+/// Unsigned numbers from peers, such as terms, are stored by their bit pattern, so that the conversion to SQLite's
+/// signed integers cannot trap.
 enum LogTable {
     // MARK: Writing
 

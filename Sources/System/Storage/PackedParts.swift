@@ -5,13 +5,13 @@ import CLZ4
 /// The encoding starts with the byte 1, which distinguishes it from JSON. Each part then has its uncompressed length,
 /// its compressed length (both 4 bytes, big-endian) and an LZ4 block.
 package struct PackedParts {
-    /// All parts so far.
+    /// The encoding of all parts appended so far.
     package private(set) var bytes: [UInt8] = [1]
     private var offset = 1
 
     package init() {}
 
-    /// Begins to read; nil when the bytes have another layout.
+    /// Creates a reader; returns nil if the bytes are not in this format.
     package init?(reading bytes: [UInt8]) {
         guard bytes.first == 1 else { return nil }
         self.bytes = bytes
@@ -39,7 +39,7 @@ package struct PackedParts {
         let length = try number()
         let compressedLength = try number()
         let block = Array(try take(Int(compressedLength)))
-        // The compression ratio of LZ4 is at most 255.
+        // Reject an impossible length before allocating it: the compression ratio of LZ4 is at most 255.
         guard (0...255 * block.count).contains(Int(length)) else { throw corruptionError }
         var uncompressed = [UInt8](repeating: 0, count: Int(length))
         guard unsafe LZ4_decompress_safe(block, &uncompressed, compressedLength, length) == length else {

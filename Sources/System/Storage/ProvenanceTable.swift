@@ -60,7 +60,8 @@ enum ProvenanceTable {
     ) throws -> [Int64] {
         var newest: [Int64] = []
         for (id, user) in versions {
-            // With an OR of both conditions, SQLite would not use the index of users.
+            // Choose the user condition here: with `?2 IS NULL OR user = ?2`, SQLite would not use the index
+            // `provenance_by_reader`.
             let sql = """
                 SELECT number FROM provenanceInput WHERE version = ?1 AND \(user == nil ? "?2 IS NULL" : "user = ?2")
                 AND number > ?3 AND number < ?4 ORDER BY number DESC LIMIT ?5

@@ -40,7 +40,7 @@ package struct RecordPage: Sendable, Codable, Equatable {
 
     /// The first usage record number of a Raft log entry.
     ///
-    /// Each entry gets 2^20 numbers, more than the jobs that it can change.
+    /// Each entry gets 2^20 numbers, which is more than the number of jobs that one entry can change.
     package static func usageNumber(at index: UInt64) -> UInt64 { index << 20 }
 
     /// The record numbers of a series up to the log entry `index`.

@@ -4,8 +4,8 @@ package import StateCore
 
 /// The audit log, the usage records and the provenance records of the cluster, in a SQLite file of their own.
 ///
-/// The file is separate because it grows far larger than the Raft log's, which is checked at every start and rewritten
-/// to erase secrets. It is opened on first use, so the agent can start even if this file is damaged.
+/// The file is separate because it grows far larger than the Raft log's file, which is checked at every start and
+/// rewritten to erase secrets. The records file is opened on first use, so the agent can start even if it is damaged.
 package final class RecordStore: Sendable {
     private let pool: DatabasePool
     private let file: String
@@ -95,7 +95,7 @@ package final class RecordStore: Sendable {
 
     /// Adds the usage recorded up to the log entry `index` to a report.
     ///
-    /// Usage that was not yet recorded then is in the replicated state at that index.
+    /// Usage that had no record yet at `index` is not added; the replicated state at that index holds it.
     package func adding(to report: UsageReport, throughIndex index: UInt64) async throws -> UsageReport {
         try await reading { try UsageTable.adding(to: report, below: RecordPage.usageNumber(at: index + 1), from: $0) }
     }
@@ -134,7 +134,7 @@ package final class RecordStore: Sendable {
         _ body: @escaping @Sendable (Database) throws -> Value
     ) async throws -> Value {
         try await withPool("read") { pool in
-            // The writer creates the file.
+            // Run an empty write first, because only the writer connection can create the file.
             try await pool.writeWithoutTransaction { _ in }
             return try await pool.read(body)
         }

@@ -7,7 +7,7 @@ enum Schema {
         }
         guard checkResult == "ok" else { throw StorageError.damaged(file: file, detail: checkResult) }
         try await pool.write { database in
-            // Every release looks for the table under this name.
+            // Do not rename this table: older releases look for the applied migrations under this name.
             try database.run(
                 script: "CREATE TABLE IF NOT EXISTS grdb_migrations (identifier TEXT NOT NULL PRIMARY KEY)"
             )
@@ -28,7 +28,7 @@ enum Schema {
         }
     }
 
-    /// A released migration is never edited, only followed by new ones.
+    /// The schema migrations, in order; never edit a released migration, but append a new one.
     private static let migrations: KeyValuePairs = [
         "1: log, snapshot, decisions, samples": """
         CREATE TABLE log (

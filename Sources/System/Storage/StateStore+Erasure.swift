@@ -1,8 +1,8 @@
 // Secure erasure: deleted data otherwise remains in free pages and in the WAL.
 extension StateStore {
-    /// Rewrites the file, and records the erasure's number in its header.
+    /// Rewrites the database file without its deleted data, and records this erasure's sequence number in the header.
     ///
-    /// It needs the file's size again on disk and in memory, and blocks writes meanwhile.
+    /// It temporarily needs as much extra disk space and memory as the file's size, and blocks writes meanwhile.
     package func erase(recording number: Int) async throws {
         do {
             try await pool.writeWithoutTransaction { [file] database in

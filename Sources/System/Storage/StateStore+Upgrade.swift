@@ -3,8 +3,9 @@ import FoundationEssentials
 extension StateStore {
     /// Records that the store may now contain a newer state format, which older releases cannot read.
     ///
-    /// With `keepsCopy`, the first call for a version makes an atomic backup next to the store's folder beforehand. The
-    /// backup is useful only in a single-agent cluster, because a member that reverted to it would forget its votes.
+    /// With `keepsCopy`, the first call for a version makes an atomic backup beside the store's folder before it
+    /// records the version. The backup is useful only in a single-agent cluster, because a member that reverted to it
+    /// would forget its Raft votes.
     ///
     /// - Returns: the backup's folder, if this call made one.
     /// - Throws: `StorageError`, in which case the version is not recorded and the next call tries again.

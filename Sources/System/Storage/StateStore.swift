@@ -36,7 +36,8 @@ package final class StateStore: StateStoring {
             try await pool.writeWithoutTransaction { _ in WALReserve.fill(database: file) }
             let state = try await pool.read { try LogTable.load($0, file: file) }
             let records = RecordStore(folder: folder)
-            // Records without a log belong to another cluster, or to a restore that did not finish.
+            // If the Raft state is empty, any existing audit, usage and provenance records belong to another cluster,
+            // or to a restore that did not finish.
             if state == StoredState() { try records.setAside() }
             return (StateStore(pool: pool, file: file, lock: lock, range: LogRange(state), records: records), state)
         } catch {

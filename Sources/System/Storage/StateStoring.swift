@@ -3,7 +3,7 @@ package import ClusterModel
 /// A node's durable storage: the Raft log and snapshot, and the decisions and samples of jobs.
 ///
 /// Commands, hard state and snapshots are opaque bytes here. Everything is durable when the call that wrote it returns.
-/// There is one writer that numbers the log; any number of tasks may read.
+/// There is one writer, which assigns the log indices; any number of tasks may read.
 package protocol StateStoring: Sendable {
     /// Loads the member ID, hard state, snapshot and log.
     func load() async throws -> StoredState
@@ -11,8 +11,8 @@ package protocol StateStoring: Sendable {
     /// Writes a batch atomically, and returns when it is durable.
     ///
     /// Batches become durable in call order, which is fixed before the call first suspends. Concurrent calls share a
-    /// transaction. If it fails, they all throw and none of their batches is stored. A batch that conflicts with
-    /// earlier writes (`outOfOrder`, `otherMember`) is rejected without affecting the others.
+    /// transaction. If that transaction fails, they all throw and none of their batches is stored. A batch that
+    /// conflicts with earlier writes (`outOfOrder`, `otherMember`) is rejected without affecting the others.
     func commit(_ batch: StateBatch) async throws
 
     /// Stores a snapshot, and compacts the log up to and including its index.
@@ -31,7 +31,7 @@ package protocol StateStoring: Sendable {
     /// A job's newest `limit` samples at or after `from`, oldest first.
     func samples(of job: JobID, from: Timestamp, limit: Int) async throws -> [JobSample]
 
-    /// The jobs that have left the replicated state.
+    /// The ended jobs that were moved out of the replicated state.
     var archive: any JobArchive { get }
 
     /// The audit log and the usage records.
@@ -95,7 +95,10 @@ package struct SampleBand: Sendable, Equatable {
     /// Only the first sample in each interval of this length is kept.
     package var spacing: Duration
 
-    /// All samples for five minutes, then one in 10 s for an hour, one a minute for a day, one in 10 min for ever.
+    /// The downsampling schedule.
+    ///
+    /// All samples are kept for five minutes. After that, one sample per 10 s is kept up to an age of one hour, one per
+    /// minute up to one day, and one per 10 min for ever.
     package static let all = [
         SampleBand(age: .seconds(300), spacing: .seconds(10)),
         SampleBand(age: .seconds(3600), spacing: .seconds(60)),

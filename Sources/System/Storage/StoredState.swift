@@ -33,7 +33,7 @@ package struct StoredState: Sendable, Equatable {
 
 /// The state as of a log index.
 package struct StoredSnapshot: Sendable, Equatable {
-    /// The last index that the snapshot covers; 0 for the initial one, which holds only the founding membership.
+    /// The last index that the snapshot covers; 0 for the initial snapshot, which holds only the founding membership.
     package var index: UInt64
     package var term: Term
     /// Raft's metadata, chiefly the membership, in the caller's encoding.
@@ -75,7 +75,7 @@ package struct StateBatch: Sendable, Equatable {
     /// Later entries are kept if the log has an entry with the snapshot's index and term (Raft, section 7 and figure
     /// 13). Otherwise the whole log is discarded. The snapshot must not be older than the stored one.
     package var snapshot: StoredSnapshot?
-    /// Consecutive entries, which replace the log from the first one's index on (Raft, section 5.3).
+    /// Consecutive entries, which overwrite the log starting at the first entry's index (Raft, section 5.3).
     ///
     /// The first index must be greater than the snapshot's, and must leave no gap after the log's last entry.
     package var entries: [LogEntry] = []
@@ -87,7 +87,7 @@ package struct StateBatch: Sendable, Equatable {
     package var samples: [JobSample] = []
     /// The jobs to archive, each replacing any with the same archive number or ID.
     package var archived: [ArchivedJob] = []
-    /// Further archive numbers that need not be fetched from other agents.
+    /// Archive numbers, besides those in `archived`, that need not be fetched from other agents.
     package var syncedRanges: [Range<UInt64>] = []
     /// Jobs whose decisions, samples and archived records are deleted.
     package var forgotten: [JobID] = []

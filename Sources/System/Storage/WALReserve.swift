@@ -6,14 +6,14 @@ import Glibc
 /// the data. On ext4, that halves the time of a flush, and cuts the 99th percentile to a hundredth when other programs
 /// use the journal. SQLite reuses the file after each WAL checkpoint, so one allocation is enough.
 enum WALReserve {
-    /// Enough for the 1000 pages between two WAL checkpoints, and a transaction of the same size.
+    /// The size to preallocate: the 1000 pages between two WAL checkpoints, plus a transaction of the same size.
     static let byteCount = 8 << 20
     /// The size to which SQLite truncates a WAL that a large transaction has grown.
     static let byteLimit = 16 << 20
-    /// Preallocation requires this many times its size in free space.
+    /// The WAL is preallocated only if the free space is at least this multiple of `byteCount`.
     private static let freeSpaceFactor = 16
 
-    /// Extends the WAL with zeros, at which SQLite stops reading.
+    /// Extends the WAL with zeros, which SQLite treats as the end of the log.
     ///
     /// No connection may write meanwhile. It does nothing on a nearly full disk.
     static func fill(database: String) {

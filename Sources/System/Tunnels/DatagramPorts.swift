@@ -14,7 +14,7 @@ package struct UDPPort: Sendable {
         socket = try Socket(AF_INET, SOCK_DGRAM)
         socket.set(Int32(IPPROTO_IP), IP_PKTINFO, Int32(1).native)
         // Enlarge the buffers, so that datagrams waiting for a dead neighbour's ARP reply cannot block probes to live
-        // ones.
+        // neighbours.
         for option in [SO_SNDBUFFORCE, SO_RCVBUFFORCE] { socket.set(SOL_SOCKET, option, Int32(2 << 20).native) }
         guard let bound = socket.bind(to: endpoint.socketAddress) else {
             throw .last("open", "UDP port \(endpoint.port)")
@@ -40,7 +40,7 @@ package struct UDPPort: Sendable {
     private static let control: [UInt8] =
         controlBytes.native + Int32(IPPROTO_IP).native + IP_PKTINFO.native + UInt128(0).native
 
-    /// Returns the next datagram and the hop for a reply; nil if none is waiting.
+    /// Returns the next datagram with the local and remote addresses for a reply; nil if none is waiting.
     package func receive() -> (bytes: [UInt8], hop: Hop)? {
         socket.receive().map { bytes, address, control in
             let localAddress = IPv4Address(rawValue: UInt32(native: control[Self.sourceRange]).bigEndian)
@@ -120,7 +120,8 @@ package enum PollingThread {
 
     /// Gives the calling thread real-time priority if possible; it must then work only briefly between waits.
     package static func raisePriority() {
-        // Niceness counts only within the agent's cgroup, but is the fallback where the kernel refuses real time.
+        // Set the nice value as a fallback, in case the kernel refuses real-time scheduling. It gives priority only
+        // over other threads in the agent's cgroup.
         setpriority(__priority_which_t(PRIO_PROCESS.rawValue), 0, -20)
         var lowest = sched_param(sched_priority: 1)
         unsafe sched_setscheduler(0, SCHED_RR, &lowest)

@@ -25,7 +25,7 @@ package struct HostRule: Sendable, Equatable {
 
 /// The host firewalls that other programs, such as Docker and ufw, maintain.
 ///
-/// A packet must pass every table, so accepting it in Godwit's table does not override a drop in another.
+/// A packet must pass every table, so accepting the packet in Godwit's table does not override a drop in another table.
 package protocol HostFirewall: Sendable {
     /// Replaces Godwit's iptables rules with these; throws with a remedy if another firewall still blocks containers.
     func allow(_ rules: [HostRule]) async throws
@@ -79,7 +79,7 @@ package actor SystemHostFirewall: HostFirewall {
 
     /// A forward chain of nftables that drops the containers' packets.
     ///
-    /// The agent leaves it alone: such a chain is written by an administrator, and is loaded from a file.
+    /// The agent does not modify such a chain, because an administrator maintains it in a configuration file.
     static func blockingChain() async -> NftChain? {
         let listing = (try? await FilterProgram.run("nft", ["list", "chains"])) ?? ""
         for chain in NftChain.droppingForwardChains(in: listing) {

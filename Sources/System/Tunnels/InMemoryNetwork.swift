@@ -10,7 +10,7 @@ package final class InMemoryNetwork: KernelNetwork, FramePort {
         package var links: [String: KernelLink] = [:]
         /// The permanent addresses.
         package var addresses: [String: [IPAddress]] = [:]
-        /// The floating addresses, which never expire here.
+        /// The floating (failover) addresses; this fake ignores their lifetimes.
         package var floating: [String: [IPAddress]] = [:]
         /// The static neighbour entries.
         package var neighbours: [String: Set<Neighbour>] = [:]

@@ -39,14 +39,14 @@ package protocol KernelNetwork: Sendable {
     func setRemotes(_ remotes: Set<Neighbour>, on link: String) throws(SystemError)
     /// Reads a sysctl below /proc/sys/net, such as `ipv4/ip_forward`; nil if it does not exist.
     func setting(_ path: String) -> String?
-    /// Writes such a sysctl, if it exists.
+    /// Writes a sysctl below /proc/sys/net, if it exists.
     func set(_ path: String, to value: String) throws(SystemError)
     /// Opens a socket for the Ethernet frames of one EtherType.
     func frames(ofType type: UInt16) throws(SystemError) -> any FramePort
 }
 
 extension KernelNetwork {
-    /// Creates or recreates an interface as specified, and claims it; throws if another program owns the name.
+    /// Creates or recreates an interface as specified, and brings it up; throws if another program owns the name.
     package func ensureLink(
         _ name: String,
         _ kind: LinkKind,
@@ -77,7 +77,7 @@ extension KernelNetwork {
         try bringUpLink(name, mtu: mtu, alias: nil)
     }
 
-    /// Removes every rule, route and interface that carries the mark.
+    /// Removes every rule, route and interface that is marked as Godwit's.
     package func removeAll() throws(SystemError) {
         try setRules([])
         for owner in RouteOwner.allCases { try setRoutes([], of: owner) }
@@ -129,7 +129,7 @@ package enum RouteOwner: UInt32, Sendable, CaseIterable {
 /// An entry of a routing table.
 package struct KernelRoute: Sendable, Hashable {
     package var prefix: IPPrefix
-    /// The next hop, which is taken to be on the link.
+    /// The next hop, which is assumed to be directly reachable (`onlink`).
     package var via: IPAddress?
     /// The outgoing interface; nil makes a blackhole route for one address, or an unreachable route for a network.
     package var device: String?
@@ -171,7 +171,7 @@ package struct Neighbour: Sendable, Hashable {
 
 /// Sends and receives whole Ethernet frames.
 package protocol FramePort: Sendable {
-    /// Sends a frame; one that cannot be sent counts as lost in the network.
+    /// Sends a frame; a frame that cannot be sent counts as lost in the network.
     func send(_ frame: [UInt8], through link: String)
     /// Returns the frames that have arrived on an interface; blocks until there is one or the time is up.
     func receive(from link: String, within limit: Duration) -> [[UInt8]]

@@ -27,7 +27,9 @@ package actor Dnsmasq: NameServer {
     private var served: (hosts: String, address: IPv4Address, process: ProcessIdentity)?
     private var failure: (error: Failure, until: ContinuousClock.Instant)?
 
-    /// While the server runs, `addressFile` holds its address for new containers.
+    /// Creates the server without starting it.
+    ///
+    /// While the server runs, `addressFile` holds its address, for configuring new containers.
     package init(addressFile: String, port: UInt16 = 53) {
         self.addressFile = addressFile
         self.port = port

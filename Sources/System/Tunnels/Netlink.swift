@@ -80,7 +80,7 @@ package final class NetlinkSocket {
         return [length.native, type.native, allFlags.native, sequence.native, portID.native, body].flatMap(\.self)
     }
 
-    /// Looks up the message type of a generic netlink family; the error `isAbsent` if the kernel lacks the family.
+    /// Looks up the message type of a generic netlink family; throws ENOENT if the kernel lacks the family.
     package func family(named name: String) throws(SystemError) -> UInt16 {
         var query = NetlinkAttributes()
         query.add(GENL.familyName, name)

@@ -1,7 +1,7 @@
 internal import Glibc
 import LinuxSystem
 
-/// A packet(7) socket; it looks interfaces up by name each time, so it keeps working when one is recreated.
+/// A packet(7) socket; it looks interfaces up by name each time, so it keeps working when an interface is recreated.
 final class PacketSocket: FramePort {
     /// The size of `struct sockaddr_ll`, and the offset of `sll_ifindex`.
     private static let address = (length: socklen_t(20), index: 4)

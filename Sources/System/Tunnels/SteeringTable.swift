@@ -13,7 +13,7 @@ package struct SteeringTable: Sendable {
     /// The destination of the packets with one receiver index.
     package enum Target: Sendable, Equatable {
         case onward(Hop)
-        /// To the local interface on port `listener`, which expects its peer at port `sender`.
+        /// The packets go to the local WireGuard interface on port `listener`, which expects its peer at port `sender`.
         case here(listener: UInt16, sender: UInt16)
     }
 
@@ -23,7 +23,7 @@ package struct SteeringTable: Sendable {
         var value: [UInt8]?
     }
 
-    /// The name of its ``FilterTable``.
+    /// The name of this table's ``FilterTable``.
     package static let name = "paths"
     /// A sentinel element, whose absence shows that another program has recreated the table.
     private static let sentinel = Element(set: "witness", key: [0, 1])
@@ -38,11 +38,12 @@ package struct SteeringTable: Sendable {
         socket = try Socket(AF_NETLINK, SOCK_RAW, protocol: NetlinkSocket.Family.netfilter.rawValue)
     }
 
-    /// The rules, with empty maps.
+    /// Returns the nftables rules, with empty maps.
     ///
-    /// They rewrite outgoing packets before the machine's own firewall and incoming ones after it, so that firewall
-    /// sees only `port`. Each interface is configured with local peers, because packets that are routed to the loopback
-    /// first have checksums that survive both rewriting and segmentation.
+    /// The rules rewrite outgoing packets before the host's own firewall sees them, and incoming packets afterwards, so
+    /// the host's firewall sees only `port`. The peers of each WireGuard interface are configured with local endpoint
+    /// addresses, so packets are first routed to the loopback interface. Such packets keep valid checksums through both
+    /// rewriting and segmentation.
     package static func rules(port: UInt16) -> FilterTable {
         // After the UDP header come the message type, which is 4 for data, and the receiver index.
         let data = "@th,64,32 0x04000000"
@@ -103,7 +104,7 @@ package struct SteeringTable: Sendable {
         commit(steps)
     }
 
-    /// Sets the ports of the interfaces between gateways.
+    /// Sets the listening ports of the WireGuard interfaces between gateways.
     package mutating func setListeners(_ ports: Set<UInt16>) {
         guard ports != listeners else { return }
         commit([(exchange(&listeners, with: ports).map(Self.element), ports.map(Self.element))])
@@ -147,7 +148,7 @@ package struct SteeringTable: Sendable {
     /// Sends a request and returns 0 or an errno; the kernel has processed it by the time `send` returns.
     private func sendRequest(_ request: [UInt8]) -> Int32 {
         var code = socket.send(request, to: []) ? 0 : errno
-        // A read fails once if the errors have overflowed the receive buffer.
+        // Try each read twice, because one read fails (ENOBUFS) after error replies have overflowed the receive buffer.
         while let response = (socket.receive() ?? socket.receive())?.bytes {
             if UInt16(native: response.dropFirst(NLMSG.typeOffset)) == NLMSG.error {
                 code = -Int32(native: response.dropFirst(NLMSG.headerBytes))

@@ -47,7 +47,7 @@ extension SystemNetwork {
         try change(.link, [], verb: "bring up", adding: [("the interface \(name)", message)])
     }
 
-    /// Fixes the hardware address of a bridge without ports, which would otherwise adopt that of its first port.
+    /// Pins the MAC address of a bridge without ports; otherwise the bridge would adopt its first port's address.
     package func pinAddress(ofBridge name: String) throws(SystemError) {
         let bridge = try index(name)
         let all = try list(.link, Message(header: []))
@@ -64,7 +64,7 @@ extension SystemNetwork {
         try setPort(name, BridgePort.state, to: isForwarding ? BridgePort.forwarding : BridgePort.disabled)
     }
 
-    /// Keeps frames from passing between a port and others that are isolated.
+    /// Marks a bridge port as isolated, so that no frames pass between it and other isolated ports.
     package func isolatePort(_ name: String) throws(SystemError) { try setPort(name, BridgePort.isolated, to: 1) }
 
     private func setPort(_ name: String, _ attribute: UInt16, to value: UInt8) throws(SystemError) {
@@ -77,7 +77,7 @@ extension SystemNetwork {
         )
     }
 
-    /// Adds a static forwarding entry to a bridge; a sticky one stays even if the address is seen on another port.
+    /// Adds a static forwarding entry to a bridge; a sticky entry stays even if the address is seen on another port.
     package func addForwardingEntry(
         _ hardwareAddress: [UInt8],
         to port: String,

@@ -52,7 +52,7 @@ extension SystemNetwork {
             message.attributes.add(RTA.destination, prefix.address.bytes)
             message.attributes.add(RTA.table, Self.mark)
             message.attributes.add(RTA.metric, owner.rawValue)
-            // A missing interface gets an index that the kernel refuses.
+            // If the interface is missing, use an invalid index, so that the kernel rejects only this route.
             if let device = route.device { message.attributes.add(RTA.device, (try? index(device)) ?? .max >> 1) }
             if let via = route.via { message.attributes.add(RTA.via, via.bytes) }
             if let source = route.source { message.attributes.add(RTA.source, source.bytes) }
@@ -69,7 +69,7 @@ extension SystemNetwork {
 
     // MARK: Rules
 
-    /// Sets the routing rules; exceptions take precedence over the others.
+    /// Sets the routing rules; `except` rules take precedence over all other rules.
     package func setRules(_ desired: Set<KernelRule>) throws(SystemError) {
         let existing = try list(.rule, Message(header: [])).filter { $0.attributes[FRA.origin] == [Self.origin] }.map(
             Self.rule
@@ -147,7 +147,8 @@ extension SystemNetwork {
             message.attributes.add(NDA.hardwareAddress, neighbour.hardwareAddress)
             return ("the neighbour \(neighbour.address) on \(link)", message)
         }
-        // Remove first: the kernel identifies an entry by only one of its two addresses.
+        // Remove stale entries first. The kernel identifies an entry by only one of its two addresses (IP or MAC), so a
+        // later removal could delete the entry's replacement.
         try change(.neighbour, [], adding: [], removing: existing.subtracting(desired).map(message))
         try change(.neighbour, areRemotes ? .append : .replace, adding: desired.subtracting(existing).map(message))
     }

@@ -2,9 +2,9 @@ package import ClusterModel
 internal import Glibc
 package import LinuxSystem
 
-/// The network namespace of the calling thread, through rtnetlink(7).
+/// Configures the network namespace of the calling thread through rtnetlink(7).
 package struct SystemNetwork: KernelNetwork {
-    /// Godwit's interface group, routing table, rule priority and VXLAN ID.
+    /// The number that Godwit uses as its interface group, routing table, rule priority and VXLAN ID.
     package static let mark: UInt32 = 7420
     /// The routing protocol number of Godwit's routes and rules.
     static let origin: UInt8 = 174
@@ -67,7 +67,7 @@ package struct SystemNetwork: KernelNetwork {
 
     /// Creates objects before it removes others, so that no packet is dropped in between.
     ///
-    /// It continues after a failure, and throws the first one at the end.
+    /// It continues after a failure, and throws the first error at the end.
     func change(
         _ object: Object,
         _ flags: NetlinkSocket.Flags,
@@ -203,8 +203,8 @@ package struct SystemNetwork: KernelNetwork {
 
     /// Lists the permanent or the floating host addresses of an interface.
     ///
-    /// Floating addresses are deprecated from the start. That identifies them, and keeps the kernel from choosing them
-    /// as a source.
+    /// Floating (failover) addresses are created with a preferred lifetime of 0, so the kernel flags them as
+    /// deprecated. That flag identifies them, and keeps the kernel from choosing them as a source address.
     private func addresses(of index: UInt32, floating: Bool) throws(SystemError) -> [IPAddress] {
         try list(.address, Message(header: [0, 0, 0, 0] + index.native)).compactMap { message in
             guard message.number(at: IFA.indexOffset) == index,

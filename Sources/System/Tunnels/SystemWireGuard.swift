@@ -4,7 +4,7 @@ package import LinuxSystem
 
 /// One step in the configuration of an interface.
 enum WireGuardChange {
-    /// Sets the private key and the listening port; port 0 keeps the current one.
+    /// Sets the private key and the listening port; port 0 keeps the current port.
     case identify(secret: [UInt8], port: UInt16)
     /// Adds a peer, or adds prefixes to an existing peer.
     ///
@@ -51,7 +51,8 @@ package struct SystemWireGuard: WireGuard {
         throw SystemError("open the port of", name, code: ETIMEDOUT)
     }
 
-    /// Starts wireguard-go, which daemonises once its interface and socket exist, and exits with the interface.
+    /// Starts wireguard-go, which daemonises once its interface and socket exist, and exits when the interface is
+    /// deleted.
     private func launch(_ name: String) throws(SystemError) {
         guard let program = WireGuardProgram.path else {
             throw SystemError("make the interface", name, code: EOPNOTSUPP, remedy: WireGuardProgram.remedy)
@@ -79,8 +80,8 @@ package struct SystemWireGuard: WireGuard {
             changes.append(.add(peer))
         }
         stalePrefixes.subtract(peers.flatMap(\.allowed).map(\.network))
-        // Replacing a peer's prefixes would drop all of them for a moment. Instead, the stale ones are moved to a dummy
-        // peer, which is then removed.
+        // Replacing a peer's prefixes would drop all of them for a moment. Instead, the stale prefixes are moved to a
+        // dummy peer, which is then removed.
         let dummyPeer = [UInt8](repeating: 0x55, count: 32)
         if !stalePrefixes.isEmpty {
             changes += [.add(WireGuardPeer(key: dummyPeer, allowed: Array(stalePrefixes))), .remove(dummyPeer)]

@@ -7,7 +7,8 @@ import Synchronization
 package enum WireGuardNames {
     /// The name prefix of the interfaces between gateways.
     package static let tunnelPrefix = "gwt"
-    /// The local port of the interface for VPN clients, to which the tunnel port forwards.
+    /// The local port of the interface for VPN clients, to which nftables redirects their packets from the shared
+    /// WireGuard port.
     package static let vpnClientPort: UInt16 = 7423
 }
 

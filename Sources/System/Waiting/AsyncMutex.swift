@@ -1,4 +1,6 @@
-/// A first-in, first-out lock that may be held across suspension points, where an actor would let other callers in.
+/// A first-in, first-out lock that may be held across suspension points.
+///
+/// An actor cannot do this, because it lets other callers in at every `await`.
 package struct AsyncMutex: Sendable {
     private struct OnlyKey: Hashable {}
 

@@ -2,7 +2,8 @@ package import ClusterModel
 
 /// Polls a condition for which there is no event; returns false if it does not hold within `timeout`.
 ///
-/// It checks at once, and a last time after the timeout. It throws `CancellationError` if the task is cancelled.
+/// The condition is checked immediately, and one last time after the timeout. It throws `CancellationError` if the task
+/// is cancelled.
 @discardableResult
 package func waitUntil(
     within timeout: Duration? = nil,

@@ -121,7 +121,8 @@ struct YAMLTree {
 
     /// Rejects a scalar that starts with a curly quote, which word processors and phones substitute for a straight one.
     ///
-    /// The quotes are taken as intentional if more text follows the closing quote, or if the first is an apostrophe.
+    /// The quotes are taken as intentional if more text follows the closing quote, or if the first character is a
+    /// typographic apostrophe (U+2019).
     private func checkQuotes(_ text: String, _ place: SourcePosition, _ path: String) throws(DocumentProblems) {
         guard let first = text.unicodeScalars.first, Self.curlyQuotes.contains(first), first != "\u{2019}",
             !text.unicodeScalars.dropFirst().dropLast().contains(where: { Self.curlyQuotes.contains($0) })

@@ -34,7 +34,7 @@ struct ContainerLink: Sendable {
 
     /// Creates the namespace and the veth pair, replacing any leftovers, but does not join the bridge.
     ///
-    /// With `process`, that process's existing namespace is used.
+    /// With `process`, the existing namespace of that process is used.
     func make(_ network: ContainerNetwork, inNamespaceOf process: Int32? = nil) async throws {
         try await remove()
         try await name(process)
@@ -64,7 +64,8 @@ struct ContainerLink: Sendable {
 
     private func name(_ process: Int32?) async throws {
         guard let process else { return try await Self.netns(["add", namespace]) }
-        // Use ip(8) until the folder is a mount point: its first run mounts the folder, which hides earlier mounts.
+        // On its first run, ip(8) turns the namespace folder into a mount point, which hides earlier mounts in it. So
+        // use ip(8) until that has happened, and bind-mount the namespace directly afterwards.
         guard (try? HeldFile(NetworkNamespace.folder).mount).map({ $0 != (try? HeldFile("/run").mount) }) == true else {
             return try await Self.netns(["attach", namespace, "\(process)"])
         }
@@ -83,7 +84,7 @@ struct ContainerLink: Sendable {
         try? kernel.set("ipv4/ip_unprivileged_port_start", to: "0")
     }
 
-    /// Configures host addresses and a static gateway entry, which stay valid on any other node.
+    /// Configures /32 and /128 addresses and a static gateway entry, which stay valid on any other node.
     private static func configure(
         _ address: IPv4Address,
         gateway: IPv4Address,

@@ -4,8 +4,8 @@ internal import Synchronization
 
 // Networks of containers that have their own address: setup, buffering of frames during a freeze, and removal.
 //
-// Every call is idempotent and safe after a crash of the agent. Buffered frames are lost with the agent, and adoption
-// repairs the bridge's state.
+// Every call is idempotent and safe after a crash of the agent. A crash loses the buffered frames; the restarted agent
+// repairs the bridge's state when it adopts the container.
 extension ContainerRuntime {
     /// Starts buffering a container's incoming frames, unless it uses the node's network or is locked already.
     ///
@@ -28,7 +28,9 @@ extension ContainerRuntime {
         holds.withLock { $0[id] = hold }
     }
 
-    /// Deletes the rules with which CRIU drops all packets of a container; an aborted lazy dump leaves them.
+    /// Deletes the iptables rules with which CRIU drops all packets of a container.
+    ///
+    /// An aborted lazy (post-copy) dump leaves these rules behind.
     func removeLazyDumpRules(of id: ContainerID) async throws {
         let folder = try folder(of: id)
         let options = try FileSystem.readText(folder.criuOptions, limit: 64 << 20)
@@ -37,7 +39,7 @@ extension ContainerRuntime {
         // The namespace is entered through a process, because it has no name if the container has no address.
         guard let process = folder.readProcess()?.identity, process.isAlive else { return }
         for program in ["iptables-restore", "ip6tables-restore"] {
-            // It fails and changes nothing if the rules are not there.
+            // The command fails and changes nothing if the rules are not there.
             _ = try await Tool("nsenter", package: "util-linux").run(
                 ["--net=/proc/\(process.pid)/ns/net", program, "--wait", "--noflush"],
                 environment: criuEnvironment,
@@ -183,7 +185,8 @@ extension ContainerRuntime {
         guard let network else { return }
         let link = try newLink(id, network)
         try await link.make(network, inNamespaceOf: process)
-        // Divert before joining the bridge: until its sockets are restored, the container would answer with resets.
+        // Start buffering before joining the bridge: until its sockets are restored, the container would answer with
+        // resets.
         if isHeld { try await divert(id, link, network) }
         try await link.join()
         guard !isHeld else { return }

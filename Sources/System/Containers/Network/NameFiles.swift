@@ -8,7 +8,7 @@ enum NameFiles {
         "/run/systemd/resolve/resolv.conf", "/run/NetworkManager/no-stub-resolv.conf",
     ]
 
-    /// `/etc/hosts` of a container that uses the node's network: the node's names, and its own.
+    /// `/etc/hosts` of a container that uses the node's network: the node's entries, plus the container's name.
     static func hosts(_ hostname: String, node: String) -> String {
         let known = node.split(whereSeparator: \.isNewline).flatMap { line in
             line.prefix { $0 != "#" }.split(whereSeparator: \.isWhitespace).dropFirst().map { $0.lowercased() }
@@ -18,7 +18,9 @@ enum NameFiles {
         return node + (endsWithNewline ? "" : "\n") + missing.map { "127.0.0.1\t\($0)\n" }.joined()
     }
 
-    /// `/etc/hosts` of a container with its own address; the node's file would name interfaces that it lacks.
+    /// `/etc/hosts` of a container with its own address; the node's entries are left out.
+    ///
+    /// They would name interfaces that the container lacks.
     static func hosts(_ hostname: String, _ network: ContainerNetwork, members: String = "") -> String {
         "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n"
             + (members.isEmpty ? "\(network.address.address)\t\(hostname)\n" : members)
@@ -43,13 +45,13 @@ enum NameFiles {
     /// `/etc/resolv.conf` for the cluster's DNS server, which forwards other names to the node's servers.
     ///
     /// A container on the node's network keeps those servers as fallbacks, in case the cluster network is disabled.
-    static func resolver(node: String, server own: String, keepsServers: Bool) -> String {
+    static func resolver(node: String, server clusterServer: String, keepsServers: Bool) -> String {
         let lines = node.split(whereSeparator: \.isNewline).filter { keepsServers || server($0) == nil }.map { line in
             line.hasPrefix("options")
                 ? line.split(whereSeparator: \.isWhitespace).filter { $0 != "rotate" }.joined(separator: " ")
                 : String(line)
         }
-        return (["nameserver \(own)"] + lines).joined(separator: "\n") + "\n"
+        return (["nameserver \(clusterServer)"] + lines).joined(separator: "\n") + "\n"
     }
 
     /// Prepends a domain to the file's search list; resolvers use only the last such list.

@@ -4,8 +4,8 @@ internal import LinuxSystem
 
 /// The device numbers of open SQLite databases at a dump, which a restore cannot preserve.
 ///
-/// SQLite matches a process's connections by device and inode, so after a change it treats a new connection as another
-/// file.
+/// SQLite recognizes connections to the same database by device and inode number. If the device number changes, it
+/// wrongly assumes that a new connection uses a different file than the existing connections.
 enum DatabaseDevices {
     /// The name of the JSON file, which is stored with CRIU's images and copied to the restored container's folder.
     fileprivate static let name = "godwit-database-devices.json"

@@ -64,7 +64,8 @@ struct KeptInodes: Sendable, Codable {
 
     /// Mounts a container's root by calling `mountRoot`, and restores the inode numbers of the dump's databases.
     ///
-    /// The kernel keeps such a number only while the file is in use, so the result must be held until CRIU is done.
+    /// The kernel keeps a restored inode number only while the file is in use, so the caller must keep the returned
+    /// files open until CRIU is done.
     static func restore(
         from images: String?,
         in folder: ContainerFolder,
@@ -101,7 +102,9 @@ struct KeptInodes: Sendable, Codable {
         return heldFiles
     }
 
-    /// Distributes the placeholders over images; after an earlier restore, two files can have the same inode number.
+    /// Distributes the placeholders over EROFS images, so that inode numbers are unique within each image.
+    ///
+    /// After an earlier restore, two files can have the same inode number.
     private static func layers(of files: [File], namePrefix: String) -> [[String: UInt64]] {
         var layers: [[String: UInt64]] = []
         for (index, file) in files.enumerated() {

@@ -11,7 +11,9 @@ struct MountListings: Codable {
     static let name = "godwit-mount-listings.json"
     private static let limit = 500
 
-    /// The names in each readable mount source; hashed, because the dump may go to a user's own node.
+    /// The names in each readable mount source.
+    ///
+    /// They are hashed, because the dump may be sent to an untrusted node that a user owns.
     private var names: [String: Set<UInt64>] = [:]
 
     init(_ mounts: [JobSpecification.Mount]) {

@@ -22,7 +22,8 @@ struct MountedFiles: Sendable, Codable, Equatable {
         hasLocks = files.contains(where: \.hasExternalLock)
         for file in files where file.hasExternalLock {
             guard let status = file.status() else { continue }
-            // A shell truncates an empty lock file before it tries the lock.
+            // Ignore the time of an empty lock file: a shell truncates the file, and so updates its time, before it
+            // tries to take the lock.
             let modified = status.size > .zero ? status.modified.rawValue : nil
             stamps[file.path] = Stamp(size: status.size.rawValue, modified: modified)
         }

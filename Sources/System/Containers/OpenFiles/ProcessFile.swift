@@ -103,7 +103,7 @@ struct ProcessFile: Sendable {
         }
         if header == magic { return .certain }
         let isJournalFile = ["-wal", "-shm", "-journal"].contains { path.hasSuffix($0) }
-        // Python opens its temporary files in the same way.
+        // Python opens its temporary files with the same flags as SQLite (O_RDWR and O_NOFOLLOW).
         let isTemporary = status.mode == 0o600 && status.size > .zero && locks.isEmpty
         return flags & O_NOFOLLOW != 0 && !isJournalFile && !isTemporary ? .possible : nil
     }

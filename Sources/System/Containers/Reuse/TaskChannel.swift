@@ -8,8 +8,8 @@ internal import LinuxSystem
 /// bytes for godwit-init.
 ///
 /// The shim (the container's supervisor process) appends `began TASK TIME CPU-NANOSECONDS .` and `ended TASK TIME
-/// WAIT-STATUS .` to `task-journal`, and also writes the latter to the named pipe `task-results`. While the machine
-/// shuts down, `shutdown` replaces `ended`. The final dot marks a line as complete.
+/// WAIT-STATUS .` to `task-journal`, and also writes each `ended` line to the named pipe `task-results`. While the
+/// machine shuts down, `shutdown` replaces `ended`. The final dot marks a line as complete.
 package struct TaskChannel: Sendable {
     /// One task's record in the journal.
     package struct Entry: Sendable {
@@ -27,7 +27,7 @@ package struct TaskChannel: Sendable {
     let folder: ContainerFolder
     let watcher: ProcessWatcher
 
-    /// The command line that godwit-init was started with, as it would be for a single task.
+    /// The command line of godwit-init, without the option that makes it run several tasks.
     package func arguments() throws -> [String] {
         try [InitProcess.path] + folder.readSpecification().process.args.dropFirst(2)
     }

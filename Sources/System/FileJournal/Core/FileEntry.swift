@@ -38,7 +38,7 @@ enum WriteAccess: Int, Comparable, Sendable {
     case appends
     /// The file is write-only and positioned at its end.
     ///
-    /// If the job seeks back, it writes the same bytes again after a restore.
+    /// If the job later seeks back and overwrites data, it is expected to write the same bytes again after a restore.
     case extends
     /// The file is open for reading and writing, and positioned at its end.
     case probablyExtends

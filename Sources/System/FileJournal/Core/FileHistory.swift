@@ -71,17 +71,17 @@ struct FileHistory: Sendable {
                 $0.ended != nil && !$0.records.contains(.gap)
             }
         ended = containerSegments.last?.ended
-        let isOrigin = segments.first?.attempt != nil
+        let startsFromScratch = segments.first?.attempt != nil
         for (index, segment) in segments.enumerated() {
             let successorStart = segments[index...].first { $0.id.incarnation > segment.id.incarnation }?.began ?? .max
             var hasResumed = index > 0
             for record in segment.records {
                 switch record {
-                // A frozen container can still exist when its successor starts, and records the successor's writes as
-                // foreign.
+                // A frozen container can still exist when the job's next container starts. Its journal then attributes
+                // the next container's writes to an outside process, so ignore those records.
                 case .shared(_, let time) where time >= successorStart: break
                 // The segment in which the job created the file may have been pruned.
-                case .owned(let path, let id, let ownership) where isOrigin && ownership.contains(.created):
+                case .owned(let path, let id, let ownership) where startsFromScratch && ownership.contains(.created):
                     add(.created(path, id), of: segment)
                     if ownership.contains(.shared) { shared.insert(id) }
                 case .open(let id) where index == 0: open.insert(id)
@@ -144,7 +144,8 @@ struct FileHistory: Sendable {
     private mutating func addWrite(to version: FileVersion, _ access: WriteAccess, isRollback: Bool) {
         let id = version.id
         let closedSize = closedSizes.removeValue(forKey: id)
-        // NFS can truncate a file before the open is reported.
+        // An unexpected size or time reveals another writer. An empty file does not, because NFS can truncate a file
+        // before the job's own open is reported.
         if !isRollback, version.size > 0 {
             let expected = writes[id] == nil ? originalPaths[id].flatMap { originalEntries[$0] }?.version : nil
             if expected ?? version != version || closedSize ?? version.size != version.size { shared.insert(id) }

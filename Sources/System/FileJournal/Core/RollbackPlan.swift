@@ -13,7 +13,7 @@ struct MountScan: Sendable {
     var databases: Set<FileID> = []
     /// The files that other jobs have written; nil unless the journals of all of them could be read.
     var writtenByOtherJobs: Set<FileID>?
-    /// The files written by other members of the job's gang.
+    /// The files written by other members of the job's gang (jobs that are scheduled together).
     ///
     /// Each member restores or reports its own files.
     var writtenByMembers: Set<FileID> = []

@@ -85,8 +85,8 @@ struct RollbackPlanner {
 
     /// How the job has written a file; nil if it has not.
     ///
-    /// If the journal is incomplete and no other job could write the mount, the job is assumed to have kept writing its
-    /// active files.
+    /// If the journal is incomplete and no other job could write the mount, the job is assumed to have kept writing the
+    /// files that it had created and was writing before the checkpoint.
     private func access(to id: FileID) -> WriteAccess? {
         if let access = history.writes[id] { return access }
         let wasWriting = history.owned[id] == [.created, .active]
@@ -153,12 +153,13 @@ struct RollbackPlanner {
         let isNewLink = keepsName == true && history.isUsedByJob(entry.id)
         let replacesLostFile =
             history.originalEntries[path]?.kind == .file && plan.moves[path] == nil && plan.contents[path] == nil
-        // If the job is killed while its open waits, the kernel drops the event and leaves an empty file.
+        // If the job is killed while its open(2) waits for the fanotify reply, the kernel drops the event and leaves an
+        // empty file.
         let killWindowNanoseconds: Int64 = 2_000_000_000
-        let isLastOpen =
+        let isAbortedOpen =
             entry.size == 0 && !hasOtherWriters && history.isComplete && !now.busy.contains(entry.id)
             && history.ended.map { entry.version.modified > max(history.began, $0 &- killWindowNanoseconds) } == true
-        if history.created.contains(entry.id) || isNewLink || isLastOpen, !mayBeShared(entry), !replacesLostFile {
+        if history.created.contains(entry.id) || isNewLink || isAbortedOpen, !mayBeShared(entry), !replacesLostFile {
             plan.removals.insert(path)
         } else if !isForeign(entry) {
             markUncertain(path)
@@ -176,7 +177,7 @@ struct RollbackPlanner {
 
     // MARK: Folders and links
 
-    /// Plans the steps for folders and links, whose creation and deletion cause no events.
+    /// Plans the steps for folders and links, whose creation and deletion cause no fanotify events.
     ///
     /// They are attributed to the job if they are in its working folders and nobody else writes there.
     private mutating func planFoldersAndLinks(_ newEntries: [(key: MountPath, value: FileEntry)], isOnlyWriter: Bool) {
@@ -244,7 +245,8 @@ struct RollbackPlanner {
             guard let current = now.entries[plan.moves[path] ?? path], isSame(old, current) else { continue }
             if current.mode != old.mode { markUncertain(path) }
         }
-        // Without an earlier listing, only a folder's time shows that something in it was made, renamed or deleted.
+        // Without an earlier listing, only a folder's modification time shows that something in it was made, renamed or
+        // deleted.
         for (path, modified) in history.lateListings.merging(now.unlistedFolders ?? [:], uniquingKeysWith: max) {
             if modified > history.began &- now.clockTolerance { markUncertain(path) }
         }

@@ -11,7 +11,7 @@ struct MountTree: Sendable {
 
     let top: OpenFile
     var user: FileCredentials?
-    /// Paths that the job's other mounts cover.
+    /// The paths that are hidden in the container, because other mounts of the job are mounted over them.
     var hidden: Set<MountPath> = []
 
     /// Whether the mount is on a network file system, where other machines write without causing local events.

@@ -52,7 +52,7 @@ final class OpenFile: Sendable {
 
     /// The names in this folder; throws `E2BIG` if there are more than `limit`.
     ///
-    /// Regular files can be skipped only where the file system gives the type with the name.
+    /// `skippingFiles` omits regular files, but only on file systems whose readdir(3) reports the file type.
     func names(limit: Int, skippingFiles: Bool = false) throws -> [[UInt8]] {
         guard let stream = unsafe opendir("/proc/self/fd/\(descriptor)") else {
             throw SystemError.last("list a folder", "")

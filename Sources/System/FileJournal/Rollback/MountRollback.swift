@@ -2,7 +2,7 @@ package import ClusterModel
 
 /// The point from which a job is about to resume.
 package struct ResumePoint: Sendable {
-    /// A checkpoint or the beginning.
+    /// Whether the job resumes from a checkpoint or starts from scratch.
     package enum Kind: Sendable {
         /// The job resumes from a checkpoint.
         ///
@@ -75,7 +75,7 @@ package struct MountRollback: Sendable {
         }
     }
 
-    /// The changed files that the job may not have changed itself.
+    /// The changed files whose writer is unknown: it could be the job or another process.
     ///
     /// Files that the job uses come first. A trailing slash means everything in that folder.
     package var uncertainPaths: [String] {

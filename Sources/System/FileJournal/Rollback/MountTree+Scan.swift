@@ -44,7 +44,8 @@ extension MountTree {
                 scanResult.extended.insert(entry.id)
             }
         }
-        // With an incomplete journal, unlisted folders make the whole mount uncertain anyway.
+        // Skip the search if the journal is incomplete: any unlisted folder then causes the whole mount to be reported
+        // as possibly changed.
         if history.hasRun, history.isComplete {
             scanResult.unlistedFolders = try unlistedFolders(of: history, scanResult)
         }

@@ -4,7 +4,8 @@ internal import LinuxSystem
 
 /// A backup of all data that a rollback removes or overwrites, under the original relative paths.
 ///
-/// The folder is outside the mount, so that the job's own `find` or `tar` does not see it, unless the node lacks space.
+/// The backup folder is normally outside the mount, so that the job's own `find` or `tar` does not see it. It is inside
+/// the mount only if the node lacks space.
 final class RollbackBackup {
     private let mount: TrackedMount
     private let name: String

@@ -148,7 +148,9 @@ struct RollbackRun {
         return true
     }
 
-    /// Opens a segment's data file, and creates it because a checkpoint omits an empty one.
+    /// Opens a segment's data file.
+    ///
+    /// A missing file is created, because a checkpoint omits empty data files.
     private func data(of copy: FileHistory.Copy) throws -> OpenFile {
         try mount.journal.open(copy.segment.dataName, O_RDONLY | O_CREAT)
     }

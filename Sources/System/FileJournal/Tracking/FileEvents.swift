@@ -4,7 +4,7 @@ internal import LinuxSystem
 
 /// A container's two fanotify groups: one for its own opens, and one for other processes' writes to its files.
 ///
-/// When this process ends, the kernel lets all opens pass.
+/// When this process ends, the kernel allows all pending and future open(2) calls.
 final class FileEvents {
     enum Event {
         /// The job is opening a file.

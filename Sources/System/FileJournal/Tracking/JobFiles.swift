@@ -11,7 +11,7 @@ struct JobFiles {
     private static let limit = (files: 50_000, folders: 2000)
 
     private(set) var files: [FileID: File] = [:]
-    /// The files that the job has read, and may rename when it is done with them.
+    /// The files that the job has read, which it might rename after processing them.
     private(set) var inputs: Set<FileID> = []
     private var folders: [MountPath: Int] = [:]
     private var order = 0

@@ -1,4 +1,4 @@
-/// Saves the content that files had at the beginning of a segment, each file once.
+/// Saves the content that files had at the beginning of a journal segment, at most once per file.
 struct SavedContent {
     /// The limits on precautionary copies of files that the job might delete or replace: per file, and per segment.
     private static let eagerCopyLimit = (file: Int64(16) << 20, bytes: Int64(64) << 20, count: 1000)
@@ -26,9 +26,9 @@ struct SavedContent {
         if !saved.contains(version.id), writer.save(file, as: version) { saved.insert(version.id) }
     }
 
-    /// Guards against deletion, which causes no event: copies a small file now, and keeps a large one open.
+    /// Guards against deletion, which causes no fanotify event: copies a small file now, and keeps a large one open.
     ///
-    /// A hard link would cost less, but gzip and xz refuse a file that has one.
+    /// A hard link would cost less, but gzip and xz refuse a file with several links.
     mutating func protect(_ file: OpenFile, as version: FileVersion, mayCopy: Bool = true) {
         guard !saved.contains(version.id), !openFiles.contains(where: { $0.version.id == version.id }) else { return }
         let limit = min(Self.eagerCopyLimit.file, Self.eagerCopyLimit.bytes - eagerCopies.bytes)

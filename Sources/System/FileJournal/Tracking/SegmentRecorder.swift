@@ -95,7 +95,8 @@ final class SegmentRecorder {
         return Array(files.values)
     }
 
-    /// Watches the job's active files again after a restore or migration; earlier segments already describe the mount.
+    /// Watches the job's recently written files again after a restore or migration; earlier segments already describe
+    /// the mount.
     func resumeWatches() {
         for (id, own) in jobFiles.files where own.ownership.contains(.active) {
             if (try? tree.open(own.path, id: id)).map({ events?.setWatched($0, true) }) != true { add(.unwatched(id)) }
@@ -140,7 +141,9 @@ final class SegmentRecorder {
 
     // MARK: Events
 
-    /// Handles an open in which the job is blocked; it may have created the file, but has not truncated it yet.
+    /// Handles an open(2) in which the job is blocked.
+    ///
+    /// The call may have created the file, but has not truncated it yet.
     func opening(_ file: OpenFile, at path: MountPath, flags: Int32?) {
         hasRun = true
         guard seen.count + created.count < Limit.paths, let entry = metadata(file) else { return recordGap() }
@@ -187,7 +190,7 @@ final class SegmentRecorder {
         writer.flush()
     }
 
-    /// Reads a file's metadata; credentials are switched only for a file server, because that is slow.
+    /// Reads a file's metadata; switching to the job's credentials is slow, so only network mounts do it.
     private func metadata(_ file: OpenFile) -> FileEntry? {
         try? sessions == nil ? file.entry() : tree.asUser { try file.entry() }
     }

@@ -45,7 +45,7 @@ package struct TrackerChannel: Sendable {
 
     /// The descriptor under which the tracker inherits the FIFO.
     ///
-    /// The mounts' root folders have the following numbers.
+    /// The mounts' root folders are inherited as descriptors 4, 5 and so on.
     static let descriptor: Int32 = 3
 
     private let folder: String
@@ -93,7 +93,7 @@ package struct TrackerChannel: Sendable {
         throw TrackerFailure(reason: "Their file system does not answer.")
     }
 
-    /// Waits until the tracker of an ended container has closed its journal, or the time is over.
+    /// Waits until the tracker of an ended container has closed its journal, or the timeout expires.
     package func waitForEnd(timeout: Duration) async {
         _ = try? await waitUntil(within: timeout, every: .milliseconds(2)) { !isAlive }
     }

@@ -104,7 +104,7 @@ package final class CUDAHelper: CUDADriver {
             alarm(0)
             send(reply, to: 0)
         }
-        // The driver's exit handlers would block in a process that is locked.
+        // The driver's exit handlers would block in a process whose CUDA calls are locked for a checkpoint.
         _exit(0)
     }
 

@@ -7,7 +7,7 @@ package enum CUDARequest: Sendable, Equatable, Codable {
     case inspect(process: Int32)
     /// Waits for submitted work, and blocks further CUDA calls of the process.
     case lock(process: Int32, timeout: Duration)
-    /// Copies device memory into the process, which releases its GPUs.
+    /// Copies device memory into the host memory of the process, and releases its GPUs.
     case checkpoint(process: Int32)
     /// Copies device memory back to the GPUs.
     ///
@@ -46,7 +46,7 @@ package enum CUDAProcessState: String, Sendable, Codable {
 
 /// Why a request to the CUDA driver failed.
 package struct CUDAError: Error, Sendable, Codable, CustomStringConvertible {
-    /// A phrase without a full stop.
+    /// The error message, as a phrase without a full stop.
     package var description: String
     /// The driver's CUresult, if it gave one.
     var code: Int?
@@ -62,7 +62,9 @@ package struct CUDAError: Error, Sendable, Codable, CustomStringConvertible {
 
 /// The interface to the CUDA driver: ``CUDAHelper``, or a fake in tests.
 package protocol CUDADriver: Sendable {
-    /// Carries out a request. Only `inspect` returns a state, and nil for a process that does not use CUDA.
+    /// Carries out a request.
+    ///
+    /// Only `inspect` returns a state; it returns nil for a process that does not use CUDA.
     @discardableResult
     func call(_ request: CUDARequest, within timeout: Duration) async throws -> CUDAProcessState?
 }

@@ -57,7 +57,8 @@ internal import CCUDA
         unsafe self.function = function
     }
 
-    /// Runs at least once; throws unless the array holds the sum of all runs so far.
+    /// Launches the kernel repeatedly for `duration`, and at least once; throws unless the array holds the sum of all
+    /// runs so far.
     mutating func run(for duration: Duration) throws {
         let end = ContinuousClock.now + duration
         repeat {

@@ -15,7 +15,8 @@ package struct GPUTimeouts: Sendable {
     func limit(of request: CUDARequest) -> Duration {
         switch request {
         case .checkpoint, .restore: copy
-        // The driver's own timeout must come first, since only that leaves the process in a known state.
+        // Allow twice the driver's own lock timeout, which must expire first: only the driver's timeout leaves the
+        // process in a known state.
         case .lock: call * 2
         default: call
         }
@@ -24,10 +25,9 @@ package struct GPUTimeouts: Sendable {
 
 /// Decides the driver calls that suspend or resume the processes of one job.
 ///
-/// It does no I/O.
-/// It starts from the states that the driver reports, so resuming also undoes a suspension that failed or was
-/// interrupted at any point. Processes may wait for each other on the GPU, so all are locked before one is
-/// checkpointed, and all are restored before one is unlocked.
+/// It does no I/O. It starts from the states that the driver reports, so resuming also undoes a suspension that failed
+/// or was interrupted at any point. Processes may wait for each other on the GPU, so all processes are locked before
+/// any is checkpointed, and all are restored before any is unlocked.
 package struct GPUTransition: Sendable {
     /// The target state of the processes.
     package enum Goal: Sendable {

@@ -2,8 +2,9 @@ internal import COpenSSL
 
 /// Computes 128-bit fingerprints of pages under a secret key; each thread has its own instance.
 ///
-/// A collision would corrupt a job, and its memory may hold hostile data, which rules out XXH64. SHA-256 can be as slow
-/// as sending the page. GMAC is fast, and its fixed nonce is safe because no fingerprint leaves the process.
+/// A collision would corrupt a job's memory. That memory may hold data crafted to collide, which rules out a
+/// non-cryptographic hash such as XXH64. SHA-256 can be as slow as sending the page. GMAC is fast, and its fixed nonce
+/// is safe because no fingerprint leaves the process.
 @safe final class PageFingerprinter {
     private let context: OpaquePointer
     private let nonce = [UInt8](repeating: 0, count: 12)

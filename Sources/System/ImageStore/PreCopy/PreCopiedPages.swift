@@ -9,7 +9,7 @@ package final class PreCopiedPages: Sendable {
     private let byteLimit: Int
     private let totals = Mutex((pages: 0, sentBytes: 0))
 
-    /// Keeps at most `byteLimit` bytes in a file without a name, whose space is freed with this object.
+    /// Keeps at most `byteLimit` bytes in an unlinked file, whose space is freed when this object is released.
     package init(in folder: String, byteLimit: Int) throws {
         self.byteLimit = byteLimit
         file = try PositionedFile(folder + "/pre-copy", O_RDWR | O_CREAT | O_EXCL)
@@ -18,7 +18,7 @@ package final class PreCopiedPages: Sendable {
 
     /// The number of pages that have arrived.
     package var count: Int { totals.withLock { $0.pages } }
-    /// Their compressed size.
+    /// The compressed size of the pages that have arrived.
     package var sentBytes: Int { totals.withLock { $0.sentBytes } }
 
     /// Verifies and keeps the next pieces; after an error, the earlier pages remain usable.
@@ -54,7 +54,7 @@ package final class PreCopiedPages: Sendable {
         var pages = [UInt8](repeating: 0, count: numbers.count * pageBytes)
         try unsafe pages.withUnsafeMutableBytes { pages in
             var first = 0
-            // Consecutive pages take one read.
+            // Read each run of consecutive pages with a single call.
             for last in numbers.indices where last + 1 == numbers.count || numbers[last + 1] != numbers[last] + 1 {
                 let run = unsafe UnsafeMutableRawBufferPointer(
                     rebasing: pages[first * pageBytes..<(last + 1) * pageBytes]

@@ -30,13 +30,15 @@ package final class PreCopySender: Sendable {
     private let memory: Mutex<RunningMemory>
     private let numbers = Mutex<[UInt128: UInt32]>([:])
 
-    /// `processes` lists the present processes of the job's container.
+    /// Creates a sender; `processes` returns the current PIDs of the job's container.
     package init(processes: @escaping @Sendable () -> [Int32]) { memory = Mutex(RunningMemory(of: processes)) }
 
-    /// The uncompressed size of the pages so far.
+    /// The uncompressed size of the pages that have been encoded so far.
     package var byteCount: Int { numbers.withLock { $0.count } * ImageIndex.pageBytes }
 
-    /// The first `count` pages, which is fewer than were sent if the transfer was interrupted.
+    /// Returns the first `count` pages, which the destination has confirmed.
+    ///
+    /// After an interrupted transfer, `count` may be less than the number of pages sent.
     package func delivered(count: Int) -> Delivered {
         Delivered(key: key, numbers: numbers.withLock { $0 }, count: count)
     }
@@ -66,7 +68,9 @@ package final class PreCopySender: Sendable {
         return try PagePieces.pieces(of: newPages, at: offset)
     }
 
-    /// Gives a page the next number; false if it has one, as the pages that a fork shares do.
+    /// Assigns the next number to a page; returns false if an identical page already has a number.
+    ///
+    /// This happens, for example, with the pages that forked processes share.
     private func add(_ fingerprint: UInt128) -> Bool {
         numbers.withLock { numbers in
             guard numbers[fingerprint] == nil else { return false }
@@ -85,7 +89,7 @@ package final class PreCopySender: Sendable {
 package struct PageReferences: Sendable, Equatable {
     /// The bitmap of these pages in the region.
     package var pages: UInt64
-    /// Their numbers in the pre-copy, lowest bit first.
+    /// The sequence number of each of these pages in the pre-copy, starting with the bitmap's lowest set bit.
     package var numbers: [UInt32]
 
     package init(pages: UInt64 = 0, numbers: [UInt32] = []) {

@@ -3,33 +3,33 @@ internal import LinuxSystem
 
 /// Reads the resident anonymous memory of running processes, part by part.
 ///
-/// The result is not consistent, and omits whatever is unmapped or exits meanwhile.
+/// The result is not a consistent snapshot, and omits memory that is unmapped, or whose process exits, during the read.
 struct RunningMemory: Sendable {
     private struct OpenProcess {
         let memory: PositionedFile
         let pageMap: PositionedFile
-        /// The page numbers that are still to be read, the next ones last.
+        /// The ranges of page numbers that are still to be read, as a stack: the last range is read next.
         var ranges: [Range<Int>]
     }
 
     private let members: @Sendable () -> [Int32]
-    private var waiting: [Int32]
+    private var unreadProcesses: [Int32]
     private var current: OpenProcess?
 
     /// The most entries of `/proc/PID/pagemap` that one call examines.
     private static let scanLimit = 1 << 20
     private static let entriesPerRead = 512
 
-    /// `members` lists the present processes of a container.
+    /// Creates a reader; `members` returns the current PIDs of a container.
     init(of members: @escaping @Sendable () -> [Int32]) {
         self.members = members
-        waiting = members()
+        unreadProcesses = members()
     }
 
-    /// Returns whole pages, which may be none in a sparse mapping; nil at the end.
+    /// Returns the next whole pages, or nil at the end; the result can be empty within a sparse mapping.
     mutating func next(upTo byteLimit: Int) -> [UInt8]? {
         while current?.ranges.isEmpty ?? true {
-            guard let process = waiting.popLast() else { return nil }
+            guard let process = unreadProcesses.popLast() else { return nil }
             current = try? open(process)
         }
         var bytes: [UInt8] = []
@@ -51,7 +51,8 @@ struct RunningMemory: Sendable {
             ranges: Self.anonymousPages(in: try FileSystem.readText("/proc/\(process)/maps", limit: 64 << 20))
                 .reversed()
         )
-        // Another user's process may have taken the PID. An open file stays with the memory that it was opened for.
+        // Check again, because another user's process may have reused the PID before the files were opened. Later reuse
+        // is harmless, because the open files stay bound to the original address space.
         return members().contains(process) ? opened : nil
     }
 
@@ -66,7 +67,7 @@ struct RunningMemory: Sendable {
         }
     }
 
-    /// The result is empty, and at the end of `pages`, if none is resident.
+    /// Returns the first run of resident pages, or an empty range at the end of `pages` if no page is resident.
     private func firstResidentRun(in pages: Range<Int>) -> Range<Int> {
         var entries = [UInt64](repeating: 0, count: pages.count)
         let offset = UInt64(pages.lowerBound * MemoryLayout<UInt64>.size)

@@ -2,7 +2,7 @@ internal import HTTPClient
 internal import ClusterModel
 internal import FoundationEssentials
 
-/// The options of a machine class, checked against those that the provider knows.
+/// The options of a machine class (node pool), checked against the option names that the provider supports.
 struct ClassOptions {
     private let launch: Launch
 

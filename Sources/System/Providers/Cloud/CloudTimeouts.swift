@@ -26,6 +26,6 @@ package struct CloudTimeouts: Sendable {
 }
 
 extension ProviderError {
-    /// This error as `uncertain`, for when a machine may exist.
+    /// This error with the kind `uncertain`, for failures after which the machine may exist nevertheless.
     var asUncertain: ProviderError { ProviderError(.uncertain, description) }
 }

@@ -21,8 +21,8 @@ package enum CredentialSource: Sendable, CustomStringConvertible, CustomReflecta
         var bytes: [UInt8] = []
         let limit = 64 << 10
         do throws(SystemError) {
-            // Non-blocking, in case it is a pipe. The checks use the descriptor, so they apply to the file that is
-            // read.
+            // O_NONBLOCK keeps the open from hanging if the path is a FIFO. The checks use the descriptor, so they
+            // apply to the file that is read.
             let file = try OwnedDescriptor(opening: path, O_RDONLY | O_NONBLOCK)
             guard unsafe fstat(file.rawValue, &status) == 0 else { throw SystemError.last("stat", path) }
             if status.st_mode & S_IFMT == S_IFREG { bytes = try file.read(upTo: limit) }

@@ -54,7 +54,7 @@ struct RunInstancesRequest {
     private(set) var parameters = [
         "MinCount": "1", "MaxCount": "1", "TagSpecification.1.ResourceType": "instance",
         // The hop limit hides the user data from containers that have their own network. Containers on the host network
-        // can read it, but the key in it is invalidated before the first job starts.
+        // can read the user data, but the join key in it is invalidated before the first job starts.
         "MetadataOptions.HttpEndpoint": "enabled", "MetadataOptions.HttpTokens": "required",
         "MetadataOptions.HttpPutResponseHopLimit": "1",
     ]
@@ -75,7 +75,7 @@ struct RunInstancesRequest {
         let isSpot = try options.flag("spot")
         if isSpot {
             parameters["InstanceMarketOptions.MarketType"] = "spot"
-            // A persistent request would make a new instance for each that is destroyed.
+            // With a persistent spot request, EC2 would replace every instance that Godwit terminates.
             parameters["InstanceMarketOptions.SpotOptions.SpotInstanceType"] = "one-time"
         }
         if let price = options["spotPrice"] {

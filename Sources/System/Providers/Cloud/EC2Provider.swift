@@ -2,8 +2,8 @@ package import HTTPClient
 
 /// An autoscaling provider for on-demand and spot instances of Amazon EC2.
 ///
-/// Each instance is tagged with its identity (``MachineIdentity``). The client token is derived from that identity, so
-/// EC2 itself rejects a duplicate.
+/// Each instance is tagged with its identity (``MachineIdentity``). The idempotency token (`ClientToken`) is derived
+/// from that identity, so EC2 itself rejects a duplicate.
 package struct EC2Provider: Provider {
     /// The options of a machine class.
     package static let options = [
@@ -122,9 +122,9 @@ package struct EC2Provider: Provider {
         do { _ = try await client.call("StartInstances", ["InstanceId.1": instance.id]) } catch { throw error.error }
     }
 
-    /// Hibernates an instance; returns false if that is unsupported, as in its first minutes.
+    /// Hibernates an instance; returns false if EC2 cannot do so, for example in the first minutes after launch.
     ///
-    /// The caller then stops it, which saves the same cost.
+    /// The caller then stops the instance instead, which saves as much money.
     private func hibernate(_ parameters: [String: String]) async throws(EC2Client.Failure) -> Bool {
         do { _ = try await client.call("StopInstances", parameters.merging(["Hibernate": "true"]) { $1 }) } catch {
             guard error.code.hasPrefix("Unsupported") else { throw error }

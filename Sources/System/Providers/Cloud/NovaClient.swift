@@ -95,7 +95,8 @@ final class NovaClient: Sendable {
                     secrets: secrets + credentials.secrets + [session.token]
                 )
             }
-            // The token has expired or was revoked. If a new one is refused too, that response is returned.
+            // The token has expired or was revoked. Log in again; if the new token is refused too, that response is
+            // returned.
             cachedSession = nil
         }
     }

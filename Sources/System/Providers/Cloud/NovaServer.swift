@@ -25,7 +25,7 @@ struct NovaServer: Decodable {
     let tags: [String]?
     let metadata: [String: String]?
     let fault: Fault?
-    /// The task in progress; the status changes only when it is done.
+    /// Nova's operation in progress, such as `powering-off`; `status` changes only when that operation is done.
     let task: String?
 
     var identity: MachineIdentity? {
@@ -41,7 +41,7 @@ struct NovaServer: Decodable {
     var isGone: Bool { status == "DELETED" || status == "SOFT_DELETED" }
     var isTerminating: Bool { task == "deleting" || task == "soft-deleting" }
 
-    /// The action that resumes the server; nil unless it can be woken.
+    /// The action that resumes the server; nil unless the server is stopped, suspended, paused or shelved.
     var resumeAction: String? {
         [
             "SHUTOFF": "os-start", "SUSPENDED": "resume", "PAUSED": "unpause", "SHELVED": "unshelve",
@@ -85,7 +85,7 @@ struct CreateServerRequest {
         fields["metadata"] = "{\(jsonString(NovaServer.nameKey)):\(jsonString(machine.name))}"
         let tags = [NovaServer.clusterTag + machine.clusterID, NovaServer.tokenTag + machine.token]
         fields["tags"] = "[\(tags.map(jsonString).joined(separator: ","))]"
-        // Nova takes 65,535 bytes of Base64.
+        // Nova accepts at most 65,535 bytes of Base64, which encode 49,149 bytes.
         let data = try options.userData(name: machine.name, limitBytes: 49_149)
         fields["user_data"] = jsonString(data.encoded)
         secrets = data.secrets

@@ -2,7 +2,7 @@ package import HTTPClient
 package import ClusterModel
 
 extension OpenStackProvider {
-    /// The OpenStack endpoints and credentials; nil values are taken from the credentials' variables.
+    /// The OpenStack endpoints and credentials; nil values are taken from the credentials' `OS_*` variables.
     package struct Configuration: Sendable {
         /// The kind of endpoint to choose from Keystone's service catalog.
         package enum Interface: String, CaseIterable, Sendable { case `public`, `internal`, admin }

@@ -6,7 +6,7 @@ internal import LinuxSystem
 ///
 /// Nova has no idempotency token, so concurrent agents can create two servers with the same identity
 /// (``MachineIdentity``). An agent that finds duplicates keeps the oldest and deletes the rest, so all agents keep the
-/// same one.
+/// same server.
 package struct OpenStackProvider: Provider {
     /// The options of a machine class.
     package static let options = [
@@ -76,7 +76,7 @@ package struct OpenStackProvider: Provider {
     }
 
     package func destroy(_ machine: MachineIdentity) async throws(ProviderError) {
-        // Includes servers that are being deleted: Nova can get stuck there, and a second request helps.
+        // Include servers that are already being deleted: a deletion can get stuck in Nova, and a second request helps.
         var ids = try await servers(of: machine).map(\.id)
         if ids.isEmpty {
             if let id = recentStarts[machine]?.id { ids = [id] } else { try recentStarts.requireNotPending(machine) }
@@ -133,7 +133,7 @@ package struct OpenStackProvider: Provider {
             if try await findExisting(machine)?.isTerminating == false { return }
             throw error
         }
-        // Deletes a duplicate before it boots; if that fails, the next listing does it.
+        // The lookup also deletes any duplicate server before it boots; if that fails, the next listing deletes it.
         _ = try? await findExisting(machine)
     }
 
@@ -169,7 +169,8 @@ package struct OpenStackProvider: Provider {
             let reply = try await nova.call("POST", path, body: #"{"\#(action)":null}"#)
             if reply.response.isSuccess { return }
             guard [404, 409].contains(reply.response.status) else { throw reply.error }
-            // Another agent may have been quicker; if not, Nova is still building or waking it.
+            // Another agent may already have performed the action; if not, Nova is still building or resuming the
+            // server.
             if isInTargetState(try await findExisting(machine)) { return }
             attempt += 1
         } while try await nova.configuration.timeouts.pause(after: attempt - 1)
@@ -230,7 +231,8 @@ package struct OpenStackProvider: Provider {
 
     /// Reads all pages; returns nil if the list changed meanwhile.
     ///
-    /// It uses markers instead of the `next` links, which may point to another host that must not get the token.
+    /// It requests each page by a marker (the ID of the last item read). It does not follow the `next` links, which may
+    /// point to another host that must not get the token.
     private func pagesOnce<Item: Decodable>(
         _ path: String,
         id: (Item) -> String

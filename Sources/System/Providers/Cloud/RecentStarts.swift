@@ -2,8 +2,8 @@ internal import Synchronization
 
 /// Recently requested machines that an eventually consistent cloud may not list yet.
 ///
-/// While a machine is here, its absence from a listing proves nothing. Other agents do not know these entries, but find
-/// such a machine later by its identity.
+/// While a machine has an entry here, it may exist even if a listing omits it. Other agents do not know these entries,
+/// but find such a machine later by its identity.
 final class RecentStarts: Sendable {
     struct Entry {
         /// The cloud's ID for the machine; nil until a response has returned it.

@@ -9,9 +9,10 @@ package struct SpotNotice: Sendable {
     private let address: String
     private let http: any HTTPClient
 
-    /// `address` is the URL of the metadata service, without a path.
+    /// Creates a reader; `address` is the URL of the metadata service, without a path.
     package init(address: String) {
-        // A separate client, so that it never queues behind provider calls: the notice gives only two minutes.
+        // Use a separate client, so that polling never queues behind provider calls: EC2 gives only two minutes'
+        // notice.
         self.init(
             address: address,
             http: CurlClient(timeLimit: .seconds(5), responseLimitBytes: 16 << 10, threadLimit: 2)

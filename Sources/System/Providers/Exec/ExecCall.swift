@@ -10,7 +10,7 @@ struct ExecCall {
     private var secrets: [(variable: String, file: String, text: String)] = []
     /// The name of the folder for this call's secret files.
     ///
-    /// It contains the agent's PID, so that a killed agent's leftovers can be told from files in use.
+    /// It contains the agent's PID, so that files left by a killed agent can be distinguished from files in use.
     private let secretsName = "\(Self.prefix)\(ProcessControl.id)-\(UInt64.random(in: .min ... .max))"
 
     private static let prefix = ".call-"

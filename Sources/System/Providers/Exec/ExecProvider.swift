@@ -13,7 +13,7 @@ package struct ExecProvider: Provider {
     package static let refusalStatus: Int32 = 69
     /// The limit on concurrent programs; waiting for a slot does not count towards the timeout.
     package static let programLimit = 64
-    /// How long a program may run unless the file says otherwise.
+    /// How long a program may run unless the provider's configuration file sets `timeout`.
     package static let defaultTimeout = Duration.seconds(120)
 
     private let startProgram: String
@@ -43,7 +43,7 @@ package struct ExecProvider: Provider {
 
     /// Reads settings whose keys were checked against ``keys``; returns nil after reporting a problem to `reader`.
     ///
-    /// Without `defaultFolder` the file must name a folder.
+    /// Without `defaultFolder` the settings must contain `folder`.
     package init?(_ settings: DocumentMapping, reader: inout DocumentReader, defaultFolder: String? = nil) {
         let problemCount = reader.problems.count
         let start = reader.program("start", of: settings, example: "/usr/local/sbin/start-machine")
@@ -75,7 +75,7 @@ package struct ExecProvider: Provider {
     }
 
     package func list(of clusterID: String) async throws(ProviderError) -> [FoundMachine] {
-        // An empty answer would say that all machines are gone.
+        // Throw instead of returning an empty list, which would mean that all machines are gone.
         guard let listProgram else { throw ProviderError(.refused, "there is no program `list`; name one") }
         let result = try await run(listProgram, ExecCall(listing: clusterID))
         guard result.output.count < Self.outputLimit else {

@@ -9,7 +9,7 @@ internal import Waiting
 enum LocalLock {
     /// The name of the lock for addresses and the bridge, which cannot collide with a machine's name.
     ///
-    /// It must be taken after a machine's lock.
+    /// A caller that also needs a machine's lock must take the machine's lock first.
     static let network = "."
 
     static func holding<Result>(

@@ -19,7 +19,7 @@ extension LocalMachine {
     mutating func startAgent(_ program: String, _ launch: Launch, settings: [String], after delay: Duration) throws {
         let identityFile = "\(folder)/node.pem"
         let configuration = "\(folder)/agent.yaml"
-        // Keep an existing identity file, because the agent replaces the initial one with its own key.
+        // Keep an existing identity file, because the agent replaces the initial key with a key of its own.
         if !FileSystem.exists(identityFile) {
             try FileSystem.writeAtomically(launch.identity, to: identityFile, mode: 0o600)
         }
@@ -64,14 +64,15 @@ extension LocalMachine {
             // Give the agent time to notify its peers.
             try await waitUntil(within: .seconds(3), every: .milliseconds(5)) { !agent.isAlive }
         }
-        // Kill the shims before their containers, or they would record the jobs as exited.
+        // Kill the shims (the containers' supervisor processes) before their containers. Otherwise the shims would
+        // record the jobs as exited.
         let deadline = ContinuousClock.now + .seconds(30)
         var survivors = Set(agent.map { [$0] } ?? [])
         while true {
             survivors = survivors.union(try namespaceProcesses()).filter(\.isAlive)
             for process in survivors { Self.send(SIGKILL, to: process) }
-            // Containers with their own network are found only through their cgroup, and frozen ones can only be killed
-            // there.
+            // Containers with their own network are found only through their cgroup, and frozen containers can be
+            // killed only through it.
             let slice = try slice()
             for name in try slice.names() { try await slice.cgroup(name).kill() }
             guard let first = survivors.first else { break }

@@ -43,7 +43,7 @@ struct LocalMachine: Sendable {
         case .stopping, .removing: return .stopping
         case .starting, .running:
             if record.process?.isAlive == true { return .running }
-            // Somebody may have stopped it since the record was read.
+            // Read the record again, because another caller may have stopped the machine in the meantime.
             guard let reloaded = try? LocalMachine(at: folder) else { return .stopping }
             guard reloaded.record == record else { return reloaded.condition }
             return .failed(record.phase == .starting ? "its start was interrupted" : "its agent ended: \(lastLogLine)")
@@ -52,7 +52,7 @@ struct LocalMachine: Sendable {
 
     private var lastLogLine: String {
         guard let file = try? OwnedDescriptor(opening: log, O_RDONLY) else { return "it has no log" }
-        // Fails for a shorter file, which is then read from its beginning.
+        // Seek to the last 16 KiB. The seek fails for a shorter file, which is then read from its beginning.
         lseek(file.rawValue, -16384, SEEK_END)
         let line = Programs.lastLine(of: (try? file.read(upTo: 16384)) ?? [])
         return line.isEmpty ? "its log is empty" : line

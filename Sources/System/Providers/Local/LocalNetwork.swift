@@ -16,7 +16,7 @@ struct LocalNetwork {
         bridge = existingBridge ?? "glb" + hexDigits(stableHash(folder), count: 12)
     }
 
-    /// Addresses that no machine may have: the subnet's first, and the caller's own.
+    /// Addresses that no machine may have: the subnet's first address, and those of the calling agent's host.
     var reserved: [IPv4Address] { [firstAddress] + ownAddresses }
 
     private var firstAddress: IPv4Address { IPv4Address(rawValue: subnet.address.rawValue + 1) }
@@ -60,8 +60,9 @@ struct LocalNetwork {
         let namespace = machine.resourceName
         let address = machine.record.address
         let port = "glm\(machine.record.id)"
-        // The port gets a high MAC address, since a bridge without its own takes the lowest of its ports. The machine's
-        // MAC address is derived from its IP address, so that old ARP entries stay valid.
+        // The port gets a high MAC address, because a bridge without a fixed MAC address adopts the lowest address
+        // among its ports. The machine's MAC address is derived from its IP address, so that old ARP entries stay
+        // valid.
         try await Self.ip([
             "netns add \(namespace)",
             "link add \(port) address \(Self.macAddress("fe:ff", address)) type veth"
@@ -79,8 +80,9 @@ struct LocalNetwork {
     /// Removes a machine's namespace with its port, if they are there.
     static func disconnect(_ machine: LocalMachine) async throws {
         guard FileSystem.exists(NetworkNamespace.path(machine.resourceName)) else { return }
-        // Delete the veth pair now, because the kernel would do so asynchronously. Use the inner end, since the bridge
-        // port may be in another agent's namespace. A failed start may never have created the pair.
+        // Delete the veth pair now, because the kernel would do so asynchronously. Delete it by the end in the
+        // machine's namespace, because the end on the bridge may be in another agent's namespace. A failed start may
+        // never have created the pair.
         _ = try? await ip(["link delete eth0"], in: machine.resourceName)
         try await remove(namespaces: [machine.resourceName])
     }

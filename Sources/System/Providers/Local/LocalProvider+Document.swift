@@ -6,7 +6,7 @@ extension LocalProvider {
 
     /// Reads settings whose keys were checked against ``keys``; returns nil after reporting a problem to `reader`.
     ///
-    /// Without `defaultFolder` the file must name a folder.
+    /// Without `defaultFolder` the settings must contain `folder`.
     package init?(_ settings: DocumentMapping, reader: inout DocumentReader, defaultFolder: String? = nil) {
         let problemCount = reader.problems.count
         let example = defaultFolder == nil ? "/var/lib/godwit-local" : nil

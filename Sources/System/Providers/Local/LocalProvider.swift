@@ -68,7 +68,7 @@ package struct LocalProvider: Provider {
                 if existing != nil { try await local.halt() }
                 try await boot(&local, launch, after: delay, in: folder)
             } catch {
-                // If this fails as well, the outcome is uncertain.
+                // Undo the failed start. If that fails as well, the caller gets an `uncertain` error.
                 if existing == nil { try await remove(local, from: folder) } else { try await suspend(local) }
                 throw ProviderError(.refused, "\(error)")
             }
@@ -102,7 +102,7 @@ package struct LocalProvider: Provider {
         }
     }
 
-    /// Destroys all machines in its folder, whoever owns them.
+    /// Destroys all machines in the provider's folder, regardless of their cluster.
     package func destroyAll() async throws {
         guard FileSystem.exists(folder) else { return }
         for machine in try LocalMachine.all(in: folder) { try await destroy(machine.identity) }

@@ -15,10 +15,10 @@ struct PilotRecord: Codable, Equatable, Sendable {
         var canDeleteRecord = false
     }
 
-    /// How long an unanswered submission may still reach the batch system.
+    /// How long a job may take to appear in the queue after an `sbatch` call that returned no answer.
     static let visibilityDelay = Duration.seconds(180)
 
-    /// The time when `sbatch` returned a job ID or, until then, when it was started.
+    /// The time when `sbatch` returned a job ID; before it has returned, the time when it was started.
     var since: Timestamp
     /// The batch job's ID; nil until `sbatch` has returned it.
     var id: String?

@@ -62,8 +62,8 @@ package struct PilotScript: Sendable {
 
     /// The batch script; `folder` has the pilot's initial identity file and an empty configuration.
     ///
-    /// The agent is not started with `srun`. When the grace time of a preemption begins, Slurm sends SIGTERM to job
-    /// steps, which would also reach the containers.
+    /// The agent is not started with `srun`. With `srun` it would be a job step, and Slurm sends SIGTERM to job steps
+    /// when the grace time of a preemption begins. That signal would also reach the containers.
     func text(_ launch: Launch, timeLimit: Duration, folder: String) -> String {
         var defaultSettings = [
             "cluster.voter=never", "listen.port=0", "metrics.enabled=false",

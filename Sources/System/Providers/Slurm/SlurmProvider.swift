@@ -68,7 +68,7 @@ package actor SlurmProvider: Provider {
                 try store(PilotRecord(since: now(), id: id, isCancelled: isCancelled), of: machine)
             }
         } catch {
-            // A later list tells whether an uncertain submission has made a job.
+            // If the outcome of the submission is unknown, a later listing shows whether it created a job.
             guard error.kind != .uncertain else { return }
             bestEffort("remove a pilot's folder") { try FileSystem.removeAll(pilotFolder) }
             throw ProviderError(error.kind == .refused ? .refused : .uncertain, error.description)
@@ -89,7 +89,7 @@ package actor SlurmProvider: Provider {
             try store(record, of: machine)
             try FileSystem.removeAll("\(pilotFolder)/node.pem")
         } catch {
-            // A full disk must not keep a pilot running.
+            // If the job ID is known, cancel the job anyway, so that a full disk cannot keep a pilot running.
             guard record.id != nil else { throw ProviderError(.uncertain, "\(error)") }
         }
         clustersWithoutPilots.remove(machine.clusterID)
