@@ -16,7 +16,7 @@ package protocol IncomingArchive: Sendable {
     func write(_ bytes: [UInt8]) async throws
     /// Checks that the archive is complete and consistent.
     func finish() async throws -> ArchivedImage.Content
-    /// Verifies every region, and stores the archive as a checkpoint of a job on this node.
+    /// Verifies all data, and stores the archive as a checkpoint of a job on this node.
     func adopt(
         as job: JobID,
         _ generation: CheckpointGeneration,

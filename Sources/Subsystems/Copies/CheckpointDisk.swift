@@ -3,9 +3,9 @@ import Synchronization
 
 /// Distinguishes this node's checkpoint folder from the empty mount point of a disk that is not mounted.
 ///
-/// A marker inside the folder and one beside it hold the same random ID. If they differ, the disk is missing. New
-/// markers are written if the agent has no ID yet, or if the folder contains checkpoints, which were then copied from
-/// the previous disk.
+/// A marker file inside the folder and a marker file beside it hold the same random ID. If the IDs differ, the disk is
+/// missing. New markers are written if there is no outer marker yet. They are also rewritten if the IDs differ but the
+/// folder contains checkpoints, because that means the data was copied to a new disk.
 package final class CheckpointDisk: Sendable {
     let folder: String
     private let lock = Mutex(())

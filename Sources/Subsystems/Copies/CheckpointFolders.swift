@@ -2,7 +2,7 @@
 package struct CheckpointFolders: Sendable, Equatable {
     /// CRIU's images.
     package var images: String
-    /// The archive of the writable layer.
+    /// The archive of the container's writable file system layer.
     package var layer: String
     /// The folder that contains both.
     package var root: String

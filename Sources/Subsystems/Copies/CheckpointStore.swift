@@ -7,8 +7,8 @@ package import ClusterModel
 package protocol CheckpointStore: Sendable {
     /// Compresses the images and the writable layer, and stores them atomically and durably.
     ///
-    /// Cancellation deletes what was written. `onGrowing` is called once `growing` can serve the checkpoint, which
-    /// happens only for an encrypted one.
+    /// Cancellation deletes what was written. `onGrowing` is called as soon as the partly written checkpoint can be
+    /// opened with `growing(job:generation:)`. That is possible only for an encrypted checkpoint.
     func store(
         _ request: CheckpointRequest,
         folders: CheckpointFolders,
@@ -16,7 +16,7 @@ package protocol CheckpointStore: Sendable {
         moment: CheckpointMoment,
         onGrowing: @escaping @Sendable () -> Void
     ) async throws -> CheckpointRecord
-    /// Explains that the checkpoint disk is not mounted, with the remedy; nil if it is.
+    /// Returns an error message with a remedy if the checkpoint disk is not mounted.
     ///
     /// While the disk is absent, nothing can be stored, and a checkpoint that is not found does not count as lost.
     func mountProblem() async -> String?

@@ -24,7 +24,8 @@ package struct CopyCheck: Sendable, Equatable {
     }
 }
 
-// A holder verifies its copy when a user asks, or when another node has received damaged data from it.
+// A holder is a node that stores a copy of a checkpoint. It verifies its copy when a user asks, or when another node
+// has received damaged data from it.
 extension CopyKeeper {
     /// The interval between progress messages.
     private static var progressInterval: Duration { .milliseconds(250) }
@@ -65,7 +66,8 @@ extension CopyKeeper {
     {
         let result: ImageVerification
         do {
-            // Any rate limit makes the store use one thread, so that the check does not slow jobs down.
+            // The rate of 1 TiB/s is never reached. It is set because any rate limit makes the store use a single
+            // thread, so that the check does not slow jobs down.
             result = try await images.examine(job: job, generation: generation, bytesPerSecond: 1 << 40) { read in
                 progress.withLock { if read.checked > $0.checked { $0 = read } }
             }

@@ -33,15 +33,15 @@ package struct CheckpointKeyController: LeaderController {
 
     /// Returns the proposals that bring the keys up to date.
     ///
-    /// A single node proposes them before it serves requests. The key therefore precedes every job in the log, and any
-    /// node that takes a checkpoint has it.
+    /// A single-node cluster proposes them before it serves requests. The encryption key therefore precedes every job
+    /// in the Raft log, so every node has the key by the time it takes a checkpoint.
     package static func steps(
         _ state: ClusterState,
         at time: Timestamp,
         secret: (Int) throws -> [UInt8]
     ) throws -> [LeaderStep] {
         let primaryKeyNumber = try state.keyring.map { try GossipKeyring.decode($0.secret.bytes.span).sendingNumber }
-        // A single node has no gossip key yet, so use the number that its first one will have.
+        // A single node has no gossip key yet, so use the number that its first gossip key will have.
         let gossipKey = primaryKeyNumber ?? GossipKeyring.firstNumber
         var steps: [LeaderStep] = []
         // Once secrets are encrypted in the state, the controller of `Secrets` creates the keys.

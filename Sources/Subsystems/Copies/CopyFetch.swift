@@ -7,8 +7,8 @@ import Transport
 
 /// Fetches one copy of a checkpoint by driving the `CopyTransfer` state machine.
 ///
-/// It carries out the effects in order, and feeds their results back as events. A copy is stored only if its index
-/// matches the catalog and every region matches that index.
+/// The state machine emits effects, which this actor executes in order and whose results it feeds back as events. A
+/// copy is stored only if its index matches the catalog and every region (block) of its data matches that index.
 actor CopyFetch {
     private var core: CopyTransfer
     private let sources: [NodeID]
@@ -24,7 +24,7 @@ actor CopyFetch {
     private let link: any PeerLink
     private let onCorruptSource: @Sendable (NodeID, String) async -> Void
     private let wakeups = OperationEvents<Bool>()
-    /// The transfer that began while the checkpoint was being written; nil once it is taken over.
+    /// The transfer that began while the checkpoint was being written; nil once this fetch has taken it over.
     private var earlyTransfer: Task<EarlyCopy?, Never>?
     /// The bytes that the early transfer has written, until the index shows whether they are usable.
     private var earlyByteCount: UInt64 = 0
@@ -53,7 +53,8 @@ actor CopyFetch {
         metrics: CopyMetrics? = nil,
         onCorruptSource: @escaping @Sendable (NodeID, String) async -> Void
     ) {
-        // Doubled because the index file may also hold an outline, which lets a node without the key verify the copy.
+        // The limit is doubled because the index file may also hold an outline: a second description of the data, with
+        // which a node that lacks the encryption key can verify the copy.
         indexLimit = 2 * ImageIndex.encodedByteLimit(raw: raw)
         core = CopyTransfer(sources: sources, limits: limits, now: .now)
         self.sources = sources

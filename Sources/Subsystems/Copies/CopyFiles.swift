@@ -11,7 +11,7 @@ package protocol CopyData: Sendable {
     func read(from offset: UInt64, limit: Int) async throws -> [UInt8]
 }
 
-/// A stored checkpoint, opened for another node; it cannot be deleted until this is released.
+/// A stored checkpoint, opened for another node; it cannot be deleted while this object exists.
 package protocol OutgoingCopy: CopyData {
     /// The key number and digest by which the catalog identifies the checkpoint.
     var seal: ImageSeal { get }
@@ -33,7 +33,7 @@ package protocol IncomingCopy: Sendable {
     func begin(index: [UInt8], seal: ImageSeal) async throws -> UInt64
     /// Writes data, which for a growing checkpoint arrives before the index.
     func write(_ bytes: [UInt8], at offset: UInt64) async throws
-    /// Checks every region and makes the copy durable.
+    /// Verifies all data against the index, and makes the copy durable.
     func finish() async throws -> CheckpointRecord
 }
 

@@ -11,7 +11,7 @@ import Telemetry
 
 // Garbage collection and scrubbing of the checkpoints on this node's disk.
 extension CopyKeeper {
-    /// Sweeps periodically, separately from reconciliation because deleting large files is slow.
+    /// Calls `sweep` periodically, in a loop of its own so that deleting large files does not delay fetches.
     func sweepUntilCancelled() async {
         while !Task.isCancelled {
             await sweep()
@@ -19,7 +19,7 @@ extension CopyKeeper {
         }
     }
 
-    /// Deletes checkpoints that the state has deleted, and reports those that are missing from the disk.
+    /// Deletes the files of checkpoints that were removed from the cluster state, and reports missing files.
     ///
     /// It acts only on a difference that two consecutive sweeps have found, so operations in progress can finish.
     func sweep() async {
@@ -132,7 +132,7 @@ extension CopyKeeper {
         return running
     }
 
-    /// Reports a damaged copy, and deletes it if another node has one; otherwise marks it as damaged.
+    /// Reports a damaged copy, and deletes it if another node has a copy; otherwise marks the checkpoint as damaged.
     ///
     /// - Returns: whether another node has a copy.
     package func actOnDamage(_ job: JobID, _ generation: CheckpointGeneration, reason: String) async -> Bool {

@@ -5,16 +5,16 @@ import Replication
 import Transport
 
 extension CopyKeeper {
-    /// Refuses a checkpoint to a node outside the sites of its job's data, even to a leader.
+    /// Refuses to send a checkpoint to any node, even the leader, outside the sites allowed to hold the job's data.
     nonisolated func requireResidency(of id: JobID, for call: RPCCall) async throws {
         if let job = try await replica.job(id) { try await replica.requireResidency(of: job, on: node, for: call) }
     }
 
-    /// Refuses a checkpoint to a node that will neither keep it nor run its job.
+    /// Refuses to send a checkpoint to a node that will neither store a copy of it nor run its job.
     ///
     /// Encryption is not enough: before state format 8, every node had the key. A checkpoint that is still being
-    /// written is exempt, because it is encrypted with its job's own key and is sent before the leader has chosen its
-    /// holders.
+    /// written is exempt, because it is encrypted with its job's own key and is sent before the leader has chosen the
+    /// nodes that will store it. A user-owned node (`isOwned`) must still be allowed to hold the job's checkpoints.
     nonisolated func requireCheckpointAccess(of caller: NodeID, isOwned: Bool, for request: CopyRequest) async throws {
         guard !request.isGrowing || isOwned else { return }
         // Retry, because the caller may have applied the log entry with its assignment before this node has.

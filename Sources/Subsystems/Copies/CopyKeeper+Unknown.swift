@@ -4,7 +4,7 @@ package import ClusterState
 import Logging
 import Replication
 
-// Checkpoints on this node that are in no catalog.
+// Unknown checkpoints: they are on this node's disk, but the cluster state has no record of them.
 extension CopyKeeper {
     /// The checkpoints that stay until an administrator adopts or deletes them; nil while that cannot be determined.
     package func unknownCheckpoints() async throws -> [CheckpointRecord]? {
@@ -18,7 +18,9 @@ extension CopyKeeper {
         }
     }
 
-    /// The stored checkpoints with this verdict; nil while the disk is unmounted or the local replica lags.
+    /// The stored checkpoints that the cluster state classifies as `verdict`: current, deleted or unknown.
+    ///
+    /// Returns nil while the disk is unmounted or the local replica lags.
     func checkpoints(_ verdict: DataVerdict, among stored: [CheckpointRecord]) async -> [CheckpointRecord]? {
         guard await images.mountProblem() == nil else { return nil }
         do { try await unknownJobs.update(checkpointed: Set(stored.map(\.job))) } catch { logSaveFailure(error) }

@@ -14,11 +14,11 @@ import Waiting
 
 /// Fetches checkpoints from the nodes that hold copies.
 package protocol CopySource: Sendable {
-    /// Returns when a generation is on this node; throws a `RestoreProblem`.
+    /// Fetches a checkpoint of the job unless it is already on this node; throws a `RestoreProblem`.
     func obtain(_ job: JobID, _ generation: CheckpointGeneration) async throws
     /// Reports that the local copy is damaged, and returns whether another node has one.
     func reportDamagedCopy(_ job: JobID, _ generation: CheckpointGeneration, reason: String) async -> Bool
-    /// Announces a checkpoint that is being written to its likely holders, so that they can start copying.
+    /// Tells the nodes that will probably store a checkpoint that it is being written, so that they can start copying.
     func offer(_ job: JobID, _ generation: CheckpointGeneration) async
 }
 
@@ -85,7 +85,7 @@ package actor CopyKeeper: CopySource, Service {
     nonisolated let full = Mutex(false)
     /// The transfers of checkpoints that other nodes are still writing.
     let early: EarlyCopies
-    /// The jobs with data on this node that the state has never had.
+    /// The jobs with data on this node that the cluster state has never contained.
     package nonisolated let unknownJobs: UnknownJobs
 
     package init(
@@ -193,7 +193,7 @@ package actor CopyKeeper: CopySource, Service {
         fetches[key] = (fetch, false)
         Task(name: "copy.keep") {
             let outcome: CopyTransferOutcome
-            // The copy may be here already, if only its report was lost.
+            // The copy may be here already, if an earlier fetch succeeded but its report to the leader was lost.
             if let conflict = await conflict(with: key) {
                 outcome = await abandon(fetch, because: conflict)
             } else {
@@ -211,7 +211,7 @@ package actor CopyKeeper: CopySource, Service {
         return await fetch.run()
     }
 
-    /// Cancels a fetch, and deletes the data that arrived early.
+    /// Cancels a fetch, and deletes any data that arrived while the checkpoint was still being written.
     private func abandon(_ fetch: CopyFetch, because reason: String) async -> CopyTransferOutcome {
         await fetch.cancel()
         _ = await fetch.run()
@@ -303,7 +303,7 @@ package actor CopyKeeper: CopySource, Service {
 
     /// Declines a copy, so that the leader asks another node.
     ///
-    /// It may ask this node again later.
+    /// The leader may ask this node again later.
     private func decline(_ key: Key, because reason: String) async {
         metrics?.declined.increment()
         logger.warning(
@@ -371,7 +371,7 @@ package actor CopyKeeper: CopySource, Service {
 
     package func obtain(_ job: JobID, _ generation: CheckpointGeneration) async throws {
         let key = Key(job: job, generation: generation)
-        // Wait for a running fetch, because two cannot write the same generation.
+        // Wait for a running fetch, because two fetches cannot write the same generation.
         try await waitUntil(every: .milliseconds(20)) { fetches[key] == nil }
         if let conflict = await conflict(with: key) { throw RestoreProblem.unavailable(reason: conflict) }
         if await images.contains(job: job, generation: generation) { return }

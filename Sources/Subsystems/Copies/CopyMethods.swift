@@ -19,7 +19,7 @@ extension Method<WireCopyFetchRequest, WireCopyFetchReply> {
 }
 
 extension Method<WireCopyOfferRequest, WireCopyOfferReply> {
-    /// Tells a node that a checkpoint is being written here, which it will probably be asked to keep.
+    /// Announces a checkpoint that is being written here to a node that will probably be asked to store a copy.
     static let copyOffer = Self(
         .copyOffer,
         place: .here,
@@ -89,7 +89,7 @@ extension CopyRequest {
         }
     }
 
-    /// Converts a request without validating it; an invalid one names a checkpoint that is not found.
+    /// Converts a request without validating it; an invalid request simply matches no checkpoint.
     init(_ wire: WireCopyFetchRequest) {
         self.init(
             job: JobID(rawValue: wire.job),

@@ -1,4 +1,4 @@
-/// Schedules the retries of copies that no holder could send, and decides when to decline them.
+/// Schedules the retries of failed fetches of checkpoint copies, and decides when to give up (decline the copy).
 struct CopyRetries {
     /// The delay between attempts.
     let pause: Duration
@@ -17,7 +17,8 @@ struct CopyRetries {
 
     /// Records a failed attempt, and returns whether to try again.
     ///
-    /// The timeout does not run while no holder is live, because no other node could fetch the copy either.
+    /// The timeout does not run while all nodes that have the checkpoint are down, because no other node could fetch
+    /// the copy either.
     mutating func failed(_ key: JobGeneration, hasHolder: Bool, now: ContinuousClock.Instant) -> Bool {
         let first = hasHolder ? failures[key]?.first ?? now : nil
         failures[key] = (first, now + pause)

@@ -23,7 +23,7 @@ struct CopyRequest: Sendable, Equatable {
 
 /// One message of a transfer.
 ///
-/// The first one carries the lengths, and the index is sent before the data.
+/// The first message carries the lengths, and the index is sent before the data.
 struct CopyPiece: Sendable, Equatable {
     var indexLength: UInt64 = 0
     var dataLength: UInt64 = 0
@@ -34,7 +34,7 @@ struct CopyPiece: Sendable, Equatable {
 /// Sends this node's checkpoints to other nodes within a common rate limit.
 ///
 /// Among several transfers of one checkpoint, the most advanced has priority, because the first complete copy is what
-/// protects the job. The others use the bandwidth that it leaves.
+/// protects the job. The other transfers use the remaining bandwidth.
 package final class CopySender: Sendable {
     /// A running transfer, numbered in the order of the requests.
     private struct Transfer: Sendable {
@@ -66,7 +66,7 @@ package final class CopySender: Sendable {
     private static let pieceByteCount = 256 << 10
     /// Bandwidth that has been unused for this long goes to transfers of lower priority.
     private static let idleTime: Duration = .milliseconds(10)
-    /// The longest that a transfer yields for one message, so that its receiver does not time out.
+    /// How long a transfer may delay one message in favor of other transfers, so that its receiver does not time out.
     private static let maximumYield: Duration = .seconds(2)
 
     /// `bytesPerSecond` limits all background transfers together; 0 means unlimited.

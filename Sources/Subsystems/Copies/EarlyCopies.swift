@@ -84,7 +84,7 @@ final class EarlyCopies: Sendable {
             for key in expiredTransfers.keys { transfers[key] = nil }
             return expiredTransfers
         }
-        // A transfer that is still running has a sender that no longer responds.
+        // An expired transfer may still be running if its sender has stopped responding.
         for transfer in expiredTransfers.values { transfer.task.cancel() }
     }
 

@@ -12,7 +12,7 @@ struct JobKeyProvider: Sendable {
     /// Returns the decrypted key for a job.
     let open: @Sendable (JobID, KeyUse) async throws -> CheckpointKey?
 
-    /// Loads the unencrypted keys into the keychain, and only the numbers of the encrypted ones.
+    /// Loads the cluster's keys into the keychain; for a key that is itself encrypted, only its number is loaded.
     func refresh() async {
         let keys = await known()
         let plainKeys = keys.filter { $0.shares == nil }.map { ($0.number, $0.secret.bytes) }
@@ -20,7 +20,7 @@ struct JobKeyProvider: Sendable {
         keychain.replace(with: Dictionary(plainKeys) { first, _ in first }, withheld: Set(encryptedKeyNumbers))
     }
 
-    /// Runs `body` with a job's key in the keychain; an unavailable key is not reported as damage.
+    /// Runs `body` with a job's key in the keychain; an unavailable key is not reported as a damaged checkpoint.
     func with<Result>(_ job: JobID, _ use: KeyUse, _ body: () async throws -> Result) async throws -> Result {
         let key: CheckpointKey?
         do { key = try await open(job, use) } catch {

@@ -1,4 +1,4 @@
-/// The event loop that drives one operation's state machine with the results of its effects and with its timer.
+/// The event loop of one operation, which feeds the results of I/O and timer expirations to its state machine.
 package struct OperationEvents<Event: Sendable>: Sendable {
     private let stream: AsyncStream<Event>
     private let continuation: AsyncStream<Event>.Continuation

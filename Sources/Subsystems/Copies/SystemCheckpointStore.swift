@@ -15,7 +15,8 @@ package struct SystemCheckpointStore: CheckpointStore {
     /// Whether every node can read checkpoints that share data with earlier ones.
     private let sharesData: @Sendable () async -> Bool
 
-    /// The limit for accepting copies; the rest of `spaceLimit` is reserved for this node's own checkpoints.
+    /// The space limit for accepting other nodes' checkpoints; the rest of `spaceLimit` is reserved for this node's own
+    /// checkpoints.
     private var copyLimit: ByteCount { ByteCount(rawValue: spaceLimit.rawValue / 5 * 4) }
 
     package init(
@@ -116,7 +117,7 @@ package struct SystemCheckpointStore: CheckpointStore {
         return ExtractedImages(hasLayer: FileSystem.exists(folders.layer), pages: pages.map(StoredPageSource.init))
     }
 
-    /// The smallest memory size for which starting a page server pays off.
+    /// The minimum memory size for a lazy restore; below it, starting a page server costs more time than it saves.
     private static let lazyMinimum = ByteCount.mebibytes(32)
 
     package func markDamaged(job: JobID, generation: CheckpointGeneration, reason: String) async throws {
@@ -225,7 +226,7 @@ package struct SystemCheckpointStore: CheckpointStore {
         return used.rawValue >= copyLimit.rawValue / 10 * 9 || !store.hasFreeSpace
     }
 
-    /// Runs `body` and throws a `RestoreProblem`, which says whether the checkpoint is at fault.
+    /// Runs `body`, and converts a store error to a `RestoreProblem`, which says whether the checkpoint is at fault.
     private func readingForRestore(
         _ job: JobID,
         _ generation: CheckpointGeneration,

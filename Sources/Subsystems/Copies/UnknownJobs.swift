@@ -11,7 +11,7 @@ package import Replication
 /// node notes the jobs on its disk that the new state lacks. Any other job on the disk was once in this state, so a
 /// missing record means that it was purged.
 package actor UnknownJobs {
-    /// The name and owner of a checkpoint's job, which its files do not contain.
+    /// The name and owner of a checkpoint's job, which the checkpoint's files do not contain.
     package struct Title: Sendable, Codable, Equatable {
         /// The job's name.
         package var name: String
@@ -38,7 +38,7 @@ package actor UnknownJobs {
         self.replica = replica
         self.path = path
         self.jobsWithLogs = jobsWithLogs
-        // Without notes, everything is compared again.
+        // If the saved notes are missing or unreadable, the whole disk is compared with the state again.
         let bytes = path.flatMap { try? FileSystem.read($0, limit: 1 << 28) }
         notes = bytes.flatMap { try? JSONDecoder().decode(Notes.self, from: Data($0)) } ?? Notes()
     }
@@ -56,9 +56,9 @@ package actor UnknownJobs {
     /// The name and owner of a job that has checkpoints here.
     package func title(of job: JobID) -> Title? { notes.titles[job] }
 
-    /// Identifies this node's state by its lineage and Raft member ID.
+    /// Identifies this node's state by its lineage (the ID of the cluster's history) and Raft member ID.
     ///
-    /// The member ID changes with each new database. A user-owned node has none, and uses 0.
+    /// The member ID changes with each new database. A user-owned node has no member ID, and uses 0.
     private var stateID: String {
         get async { await "\(replica.isView ? 0 : replica.member.rawValue)/\(replica.state.lineage)" }
     }
@@ -70,14 +70,14 @@ package actor UnknownJobs {
         guard await replica.isCurrent(on: node) else { return }
         let name = await stateID
         var unknownIDs: Set<JobID>?
-        // The database of a single node may have been replaced by an older copy.
+        // A single node compares once after every start, because its database may have been restored from a backup.
         if await replica.isAlone && !hasCompared || name != notes.state {
             guard try await replica.archiveGaps().isEmpty else { return }
             let jobsOnDisk = checkpointed.union(try await jobsWithLogs())
             let state = await replica.state
             let jobsWithoutRecord = jobsOnDisk.filter { state.job($0) == nil }
             unknownIDs = Set(try await replica.forgotten(among: jobsWithoutRecord.sorted()))
-            // The partial state of a user-owned node also lacks live jobs.
+            // A user-owned node receives only part of the state, so a job without a record there may still be live.
             if await replica.isView { unknownIDs?.formUnion(jobsWithoutRecord.intersection(checkpointed)) }
         }
         let state = await replica.state

@@ -4,7 +4,7 @@ import LinuxSystem
 
 /// Lists the objects below a prefix of S3-compatible storage, a page at a time (ListObjectsV2).
 package struct BucketListing: Sendable {
-    /// Storage may round times down to seconds.
+    /// S3 servers may round modification times down to seconds.
     static let timeResolution = Duration.seconds(1)
     private static let pageLimit = 1000
 

@@ -16,6 +16,8 @@ extension ClusterState {
 }
 
 extension JobRecord {
-    /// The account whose containers a node may reach for this job; nil if it may reach everything.
+    /// The job's account if the job is isolated from other accounts; otherwise nil.
+    ///
+    /// Connections that a node opens for an isolated job must not reach the containers of other accounts.
     package var isolatedAccount: AccountID? { specification.isIsolated ? shareAccount : nil }
 }

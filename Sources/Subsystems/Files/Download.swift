@@ -20,7 +20,7 @@ struct Download: Sendable {
         var failure: (any Error)?
     }
 
-    /// Downloads a file and returns its SHA-256; `name` identifies the source together with its login.
+    /// Downloads a file and returns its SHA-256; `name` is a cache key that identifies the source and the login.
     ///
     /// A cached file with the `expected` digest needs no request. Without a digest, the cache is revalidated.
     func fetch(

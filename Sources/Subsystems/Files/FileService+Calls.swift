@@ -9,7 +9,7 @@ import Secrets
 import Services
 import Synchronization
 
-// The inputs and results of function calls. File names can identify people, so no message contains one.
+// The inputs and results of function calls. File names can identify people, so messages never include them.
 extension FileService {
     /// An input that is on this node.
     private struct LocalInput {
@@ -241,7 +241,7 @@ extension FileService {
         return type.value.withLock { $0 }
     }
 
-    /// Deletes old results, and the inputs that an agent left behind when it ended.
+    /// Deletes old results, and the inputs that a stopped or crashed agent left behind.
     func cleanUpCalls() async {
         guard let nodeFiles else { return }
         await nodeFiles.keptOutputs.expireResults(now: now())

@@ -45,7 +45,7 @@ package struct Bucket: Sendable {
 extension FileService {
     /// Opens a bucket for a user.
     ///
-    /// A confined user may connect only where their isolated jobs may.
+    /// With `isConfined`, connections follow the same network policy as the user's isolated jobs.
     package func bucket(
         _ place: S3Location,
         key: [UInt8],
@@ -69,7 +69,7 @@ extension FileService {
         )
     }
 
-    /// Returns a check that additional data fits a folder's disk, within its reserve and the user's share.
+    /// Returns a check that additional data fits a folder's disk, without exceeding the user's disk quota.
     package func spaceCheck(in folder: String, of user: UserID) async -> @Sendable (DiskUse) throws -> Void {
         let isLimited = await replica.state.access.isEnforced(.privacy) && store.sharesDisk(with: folder)
         let share = isLimited ? await share(of: user) : nil

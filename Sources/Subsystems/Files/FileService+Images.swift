@@ -18,7 +18,7 @@ import Transport
 
 // Transfers of unpacked images between nodes.
 extension FileService {
-    /// The most nodes that are asked whether they have an image, in total and at once, and the most sources tried.
+    /// How many nodes are asked for an image in total and concurrently, and how many are tried as its source.
     private static let limits = (asked: 1024, atOnce: 64, tries: 4)
 
     func findImage(_ request: WireImageFindRequest, _ call: RPCCall) async throws -> WireImageFindReply {
@@ -50,7 +50,7 @@ extension FileService {
         return try await nodeFiles?.images.pinned(reference, access) ?? reference
     }
 
-    /// Gives access to the registries that a job with this `isolatedAccount` may reach.
+    /// Restricts `access` to the registries that an isolated job of `account` may reach; nil means no restriction.
     func connect(_ access: inout ImageAccess, for account: AccountID?) async {
         access.connectionRefusal = await replica.state.connectionRefusal(for: account, on: node)
         var probe = registries
@@ -112,7 +112,7 @@ extension FileService {
 
     // MARK: Fetching
 
-    /// Fetches a job's image from another node; if none supplies it, throws `notFound` with what was tried.
+    /// Fetches a job's image from another node; if none supplies it, throws `notFound` with details of the attempts.
     func fetchImageFromPeer(
         for job: JobRecord,
         pinned: PinnedImage?,

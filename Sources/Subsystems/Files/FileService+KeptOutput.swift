@@ -17,10 +17,10 @@ import Transport
 // Kept output is job output that stays on a node because it could not be stored at its destination. Users send their
 // requests to the leader, which authorizes them and instructs the nodes that have the output.
 extension FileService {
-    /// Bounds of one reply.
+    /// The maximum number of entries and bytes in one reply.
     private static let listLimit = (count: 1000, bytes: 512 << 10)
 
-    // MARK: Requests of users
+    // MARK: Requests from users
 
     func listKept(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
         let viewer = await replica.visibility
@@ -118,7 +118,7 @@ extension FileService {
         guard let job = try await replica.job(JobID(rawValue: kept.job)), job.submitter.rawValue == kept.user,
             let nodeFiles
         else { throw RPCFailure(.notFound, "the record of its job was deleted; use `godwit output fetch`") }
-        // An earlier attempt gets its own subfolder, so that it does not overwrite the output of a later one.
+        // An earlier attempt gets its own subfolder, so that it does not overwrite the output of a later attempt.
         let isLast = job.incarnation.rawValue == kept.incarnation
         let names = job.outputSubfolders + (isLast ? [] : ["attempt-\(kept.incarnation)"])
         let output = job.specification.files.output
@@ -268,7 +268,7 @@ extension FileService {
         return result
     }
 
-    // MARK: Requests of the leader
+    // MARK: Requests from the leader
 
     func answer(_ order: WireKeptOutputOrder, _ call: RPCCall) async throws -> WireKeptOutputReply {
         try await requireVoter(call)

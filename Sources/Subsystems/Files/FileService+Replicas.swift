@@ -8,7 +8,7 @@ import Replication
 import SwiftProtobuf
 import Transport
 
-// An upload is acknowledged only when a quorum of the voters has it, like an entry of the log.
+// An upload is acknowledged only when a quorum of the voters has it, like a Raft log entry.
 extension FileService {
     /// Copies a local upload to the other voters, and returns once a quorum has it.
     func replicate(_ digest: String, of owner: UserID) async throws {
@@ -60,7 +60,7 @@ extension FileService {
         let found = await holders(among: voters.map(\.node)) {
             _ = try await self.link.call(.fileFind, request, on: $0)
         }
-        // After a failure, the caller is told to upload it again.
+        // If the fetch fails, the user is asked to upload the file again.
         if let holder = found.first {
             await bestEffort("recover an upload") { try await fetch(digest, of: owner, from: holder) }
         }

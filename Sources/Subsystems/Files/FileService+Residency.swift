@@ -6,7 +6,7 @@ import Peers
 import Replication
 import Transport
 
-// Keeps the output of a job with restricted data inside its sites.
+// Data residency: if a job's data is restricted to certain sites, its output must not leave those sites.
 extension FileService {
     /// The client that stores a job's output; for a restricted job it reaches only the storage networks of its sites.
     func http(storingFor job: JobRecord) async -> any HTTPClient {

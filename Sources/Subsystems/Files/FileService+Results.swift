@@ -56,7 +56,7 @@ extension FileService {
 
     /// Finds a completed call.
     ///
-    /// A call that the user may not see gives the same error as a missing one.
+    /// A call that the user may not see gives the same error as a call that does not exist.
     private func completedCall(_ reference: String, _ call: RPCCall) async throws -> JobRecord {
         var found = try await replica.job(JobID(rawValue: reference))
         if found == nil { found = try? await replica.resolve(reference) }
@@ -78,7 +78,7 @@ extension FileService {
         guard job.state == .completed else {
             throw RPCFailure(.conflict, "\(name) is \(job.state.rawValue), and only a completed call has a result")
         }
-        // Check the data set grants of the function's owner, since the callers whom the owner allows need none.
+        // Check the data set grants of the function's owner, because permitted callers need no grants of their own.
         try await replica.requireDatasetAccess(to: job, for: call.request, as: job.submitter, at: now())
         if let output = job.specification.files.output {
             throw RPCFailure(.conflict, "\(name) was started by its trigger; its result is in \(output.destination)")

@@ -7,7 +7,7 @@ import Replication
 import Synchronization
 import Waiting
 
-// Enforces the ``StorageShare`` of users with isolated jobs.
+// Enforces the per-user disk quota of a node (the user's share, see ``StorageShare``) for owners of isolated jobs.
 extension FileService {
     /// Throws when the job is isolated and its owner has used up their share of this node's disk.
     package func requireSpace(for id: JobID, keeping folder: String?) async throws {

@@ -8,7 +8,7 @@ import Replication
 import Secrets
 import Synchronization
 
-// Stages inputs in from host paths and S3 prefixes, and stages the entries of `stageOut` out.
+// File staging: copies a job's inputs from host paths and S3 prefixes, and its `stageOut` files to their destinations.
 extension FileService {
     private static let objectLimit = 100_000
 
@@ -84,7 +84,7 @@ extension FileService {
         }
     }
 
-    /// Copies the matches in `folder` to their destinations.
+    /// Copies the files in `folder` that match the job's `stageOut` entries to their destinations.
     package func stageOut(
         _ matches: [OutputPlan.Match],
         from folder: String,
@@ -113,7 +113,8 @@ extension FileService {
                     &report
                 )
             } catch let error where !(error is CancellationError) {
-                // Name the entry by number, because messages of site-restricted jobs are truncated at their first path.
+                // Name the entry by number, because the messages of a site-restricted job are cut off at the first
+                // path, so that no file name leaves the site.
                 if job.specification.allowedSites != nil {
                     throw FileProblem("entry \(match.entry + 1) of `stageOut` cannot be copied: \(error)")
                 }

@@ -26,7 +26,7 @@ extension FileService: JobSupplier {
         await connect(&access, for: job.isolatedAccount)
         if job.specification.isIsolated { access.requireSpace = spaceCheck(of: job.submitter) }
         if let name = files.registryLogin { access.login = (name, { try await self.secret(name, of: job) }) }
-        // A node that only fetches the image for another node is not given the login.
+        // A node that only fetches the image for another node gets no registry login, so it cannot check for updates.
         if access.login != nil, access.pull == .newer, !job.needsSecretsAndFiles(on: node) { access.pull = .missing }
         if let digest = files.imageDigest {
             access.upload = (
@@ -82,7 +82,7 @@ extension FileService: JobSupplier {
         return (files + secretFiles, environment)
     }
 
-    /// Fails the start of a job whose output could not be written to a place in storage.
+    /// Throws if the S3 location for a job's output is not writable, so that the job fails before it starts.
     func probe(_ place: S3Location, for job: JobRecord, secret: [UInt8], named name: String) async throws {
         do {
             try await ObjectStorage(secret: secret, named: name).probe(

@@ -14,7 +14,7 @@ import TLS
 import Transport
 
 // Files that users upload with a job. The leader receives them, and other nodes fetch them by their SHA-256. A transfer
-// can resume from any holder, because the receiver verifies the digest before it uses the file.
+// can resume from any node that has the file, because the receiver verifies the digest before it uses the file.
 extension FileService {
     private static let pieceBytes = 256 << 10
 
@@ -102,7 +102,7 @@ extension FileService {
     /// Returns the requested job, or throws unless the calling node is a voter or needs the job's files.
     func authorizedJob(_ id: String, _ call: RPCCall) async throws -> JobRecord {
         let caller = try call.request.callingNode()
-        // The caller may have applied more of the log than this node.
+        // The caller may have applied more of the Raft log than this node.
         let state = try await replica.wait(within: .seconds(2)) { state in
             guard let job = state.job(JobID(rawValue: id)) else { return false }
             return await replica.votes(caller) || job.needsSecretsAndFiles(on: caller)
@@ -134,8 +134,8 @@ extension FileService {
             }
             let peers = await nearestPeers(for: job)
             let site = await replica.state.node(node)?.site
-            // Nodes of this site are cheapest, and every voter gets the file soon. A file that was uploaded to a
-            // user-owned node exists only there at first.
+            // Ask nodes at this site first, since transfers from them are cheapest. Then ask the voters, which receive
+            // every upload, and user-owned nodes, since a file uploaded to such a node exists only there at first.
             let queriedNodes =
                 peers.filter { $0.record.site == site && $0.record.owner == nil }.prefix(16).map(\.name)
                 + peers.filter { $0.votes || $0.record.owner != nil }.map(\.name)

@@ -40,7 +40,9 @@ package final class FileService: Service {
     let registries = RegistryProbe()
     let retries = TransferRetries()
     let logger: Logger
-    /// The kept output that a command is storing or discarding.
+    /// The IDs of the kept outputs that a user's command is storing or discarding right now.
+    ///
+    /// Kept output is job output that stayed on a node because it could not be stored at its destination.
     let busyOutputs = Mutex<Set<String>>([])
     /// Serializes the measuring of users' disk usage.
     let measuring = AsyncMutex()
@@ -67,7 +69,7 @@ package final class FileService: Service {
         self.now = now
     }
 
-    /// Collects unneeded files periodically and, on a voter, fetches the uploads of all live jobs.
+    /// Deletes unneeded files periodically and, on a voter, fetches the uploads of all live jobs.
     package func run() async throws {
         await cancelWhenGracefulShutdown { [self] in
             var nextCollection = ContinuousClock.now + .seconds(60)

@@ -79,7 +79,7 @@ package final class FileStore: Sendable {
         FileSystem.status(other + "/.")?.device == FileSystem.status(FileSystem.parent(of: folder) + "/.")?.device
     }
 
-    /// The share that limits a user's writes, in addition to the store's reserve.
+    /// The disk quota that limits a user's writes, in addition to the store's reserve.
     subscript(shareOf user: UserID) -> StorageShare? {
         get { shares.withLock { $0[user] } }
         set { shares.withLock { $0[user] = newValue } }
@@ -127,7 +127,7 @@ package final class FileStore: Sendable {
         )
     }
 
-    /// Stores a finished partial file under its SHA-256, and returns that; a file with a wrong digest is deleted.
+    /// Stores a finished partial file under its SHA-256, and returns the digest; a file with a wrong digest is deleted.
     @discardableResult
     func commit(_ entry: Entry, of owner: UserID, expecting expected: String?) async throws -> String {
         try await tryOnThread { [self] in
@@ -226,7 +226,7 @@ package final class FileStore: Sendable {
         for owner in user.map({ [$0.rawValue] }) ?? (try? FileSystem.list(folder)) ?? [] {
             for name in (try? FileSystem.list("\(folder)/\(owner)")) ?? [] {
                 let entry = entry(name, of: UserID(rawValue: owner))
-                // This keeps the file for a while after its last job, which may be restarted.
+                // Mark a needed file as used, so that it outlives its last job for a while in case of a restart.
                 if needed.contains(entry) { touch(entry) }
                 guard !needed.contains(entry), let used = FileSystem.status(entry.path)?.modified else { continue }
                 let size = (try? FileSystem.tree(at: entry.path))?.reduce(ByteCount.zero) { $0 + $1.status.size }

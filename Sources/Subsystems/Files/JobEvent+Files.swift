@@ -18,7 +18,7 @@ extension JobEvent {
         Self(.transferred, code: "storingOutput", "Its output is being stored in \(place): \(progress).")
     }
 
-    /// `action` says what the user did with the output that a node had kept.
+    /// `action` says what the user did with output that had stayed on a node because it could not be delivered.
     static func keptOutputHandled(by user: UserID, _ action: String) -> Self {
         Self(.transferred, code: "keptOutputHandled", user: user, "\(user) \(action).")
     }

@@ -7,7 +7,7 @@ import LinuxSystem
 import HTTPClient
 import Synchronization
 
-/// S3-compatible storage, as a user's secret describes it.
+/// A client for S3-compatible storage, whose endpoint and credentials come from a user's secret.
 struct ObjectStorage: Sendable {
     /// Larger files use a multipart upload with parts of at least this size; an interruption repeats one part.
     var partBytes: Int64 = 64 << 20
@@ -22,7 +22,7 @@ struct ObjectStorage: Sendable {
     private let key: AWSKey
     private let region: String
     private let endpoint: String
-    /// The answer that named the bucket's real region, so that later requests go there at once.
+    /// The response that named the bucket's real region, saved so that later requests go there directly.
     private let redirection = Shared<HTTPResponse?>(nil)
 
     /// Parses a secret with `NAME=value` lines that use the environment variable names of the AWS CLI.
@@ -196,7 +196,7 @@ struct ObjectStorage: Sendable {
 
     /// Computes `Content-MD5`, the only checksum that all S3-compatible servers support.
     ///
-    /// It also satisfies Object Lock.
+    /// Buckets with S3 Object Lock require a checksum, and accept `Content-MD5`.
     private static func checksum(_ path: String, _ part: Range<Int64>) throws -> String {
         let reader = try PartReader(path, part)
         let digest = try RunningDigest(.md5)
@@ -212,7 +212,8 @@ struct ObjectStorage: Sendable {
         let permit = WritePermit.current
         @Sendable func read(_ count: Int) throws -> [UInt8] {
             let bytes = try reader.read(upTo: count)
-            // Recheck the permit before the last bytes, which publish the object long after the request began.
+            // Check again that the job may still write its output before sending the last bytes. They make the object
+            // visible, possibly long after the request began.
             if !bytes.isEmpty, reader.isAtEnd { try permit?.requireBlocking() }
             return bytes
         }

@@ -7,9 +7,9 @@ package final class Progress: Sendable {
 
     package init() {}
 
-    /// The bytes so far.
+    /// The number of bytes transferred so far.
     package var done: Int64 { bytes.withLock(\.done) }
-    /// The bytes in all, if they are known.
+    /// The total number of bytes, if known.
     package var total: Int64? { bytes.withLock(\.total) }
 
     /// Sets the bytes so far and the total.

@@ -4,9 +4,12 @@ import FoundationEssentials
 import LinuxSystem
 import HTTPClient
 
-/// Asks a registry for the digest of a tag with HEAD, which skopeo cannot do and Docker Hub does not count as a pull.
+/// Asks a container registry for the digest of a tag with an HTTP HEAD request.
 ///
-/// It covers the common case only: HTTPS, anonymously or with the job's login. Everything else is left to skopeo.
+/// Docker Hub does not count a HEAD request as a pull, but skopeo cannot send such a request.
+///
+/// The probe covers the common case only: HTTPS, anonymously or with the job's login. Everything else is left to
+/// skopeo.
 struct RegistryProbe: Sendable {
     private static let manifestTypes = [
         "application/vnd.oci.image.index.v1+json", "application/vnd.oci.image.manifest.v1+json",

@@ -25,7 +25,7 @@ struct ResultDelivery {
     /// Stores the result, and returns warnings for the call.
     func store(at destination: JobOutput.Destination, modified: Timestamp?) async throws -> [String] {
         let newFiles = try await tryOnThread { [folder] in
-            // The program has removed or replaced its output folder.
+            // If the program has removed or replaced its output folder, treat the result as empty.
             if FileSystem.status(folder)?.kind != .folder {
                 try FileSystem.removeAll(folder)
                 try FileSystem.createFolder(folder)
@@ -48,7 +48,8 @@ struct ResultDelivery {
             name.isEmpty ? [:] : try? await Self.content(userFiles.content(of: name, in: path, under: context))
         let staleFiles = existingFiles?.filter { newFiles[$0.key] == nil }
         let obstacle = await obstacle(toDeleting: staleFiles)
-        // A repeated delivery keeps the files, because new ones would trigger a downstream function again.
+        // A repeated delivery keeps the existing files, because replacing them would trigger a downstream function
+        // again.
         let isRepeated = staleFiles?.isEmpty == true && existingFiles?.values.contains { $0 == modified } == true
         let overwritten = try await userFiles.deliver(
             folder,

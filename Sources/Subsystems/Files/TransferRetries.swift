@@ -7,7 +7,7 @@ package struct TransferRetries: Sendable {
 
     package init(pauses: [Duration] = [1, 2, 4, 8, 15].map { .seconds($0) }) { self.pauses = pauses }
 
-    /// Runs `body` until it succeeds or the attempts are used up; `bytesSoFar` returns the bytes transferred so far.
+    /// Runs `body` until it succeeds or the attempts are used up; `bytesSoFar` reports the transfer's progress.
     package func run<Value>(bytesSoFar: () -> Int64 = { 0 }, _ body: () async throws -> Value) async throws -> Value {
         var remainingPauses = pauses[...]
         var furthestOffset = bytesSoFar()

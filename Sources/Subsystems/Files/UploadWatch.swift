@@ -1,7 +1,7 @@
 import JobModel
 import ClusterState
 
-/// Tells a voter which jobs may have uploads that it lacks, without visiting every live job each time.
+/// Finds the jobs whose uploaded files a Raft voter may still have to copy, without scanning all live jobs each time.
 struct UploadWatch {
     private static let retryPause = Duration.seconds(60)
 
@@ -11,8 +11,8 @@ struct UploadWatch {
 
     /// Returns the jobs whose uploads must be checked.
     ///
-    /// The first call returns all jobs with files. Later calls return new jobs, and failed ones that are due for a
-    /// retry.
+    /// The first call returns all jobs with files. Later calls return new jobs, and jobs whose copy failed and is due
+    /// for a retry.
     mutating func jobsToCheck(in state: ClusterState, now: ContinuousClock.Instant) -> [JobRecord] {
         defer { previousState = state }
         guard let previousState else { return Array(state.jobs(in: .needingFiles)) }

@@ -27,7 +27,9 @@ package struct TriggerReport: Sendable, Equatable {
 actor FunctionRunner {
     /// The wait after a failure, unless the trigger's interval is shorter.
     private static let failurePause = Duration.seconds(2)
-    /// The longest delay after a failed listing, since the event that prompted it will not be sent again.
+    /// The maximum delay before a failed listing is retried.
+    ///
+    /// It is short because the change event that prompted the listing will not be sent again.
     private static let outageInterval = Duration.seconds(10)
 
     private(set) var report = TriggerReport()
@@ -125,7 +127,8 @@ actor FunctionRunner {
     private func makeCalls(of originalRecord: JobRecord) async -> Duration? {
         let state = await dependencies.replica.state
         let now = dependencies.now()
-        // Stop if the function was updated: the backlog belongs to this version, and the new one gets its own runner.
+        // Stop if the function was updated: the backlog belongs to this version, and the new version gets its own
+        // runner.
         guard let function = state.job(id), function.function?.version == originalRecord.function?.version,
             let settings = function.specification.function
         else { return nil }

@@ -26,7 +26,9 @@ package struct FunctionDependencies: Sendable {
     }
 }
 
-/// Keeps one runner for each function while this agent leads.
+/// Keeps one runner for each function while this agent is the leader.
+///
+/// A ``FunctionRunner`` watches the source of the function's trigger, and calls the function for each new file.
 package actor FunctionService: Service {
     private struct Slot {
         let runner: FunctionRunner
@@ -34,7 +36,7 @@ package actor FunctionService: Service {
         let task: Task<Void, Never>
     }
 
-    /// The most fingerprints of existing files in the log entry that creates a trigger.
+    /// How many already existing files a new trigger remembers individually, all in one Raft log entry.
     private static let skippedLimit = 10_000
 
     private let dependencies: FunctionDependencies
@@ -69,7 +71,9 @@ package actor FunctionService: Service {
     /// Asks for an early listing of a function's source.
     package func hint(_ function: JobID) async { await slots[function]?.runner.hint() }
 
-    /// Lists a new function's source; returns the number of matching objects, and all objects marked as handled.
+    /// Lists a new function's source, and returns the number of objects that its trigger selects.
+    ///
+    /// `objects` marks every listed object as handled, for a trigger that skips existing files.
     @concurrent
     package nonisolated func survey(_ function: JobRecord) async throws -> (count: Int, objects: HandledObjects) {
         var count = 0
@@ -184,7 +188,7 @@ extension Reason.Code {
 }
 
 extension Subsystem {
-    /// Makes the calls of functions' triggers.
+    /// Calls functions when their triggers find new files.
     package static func functions(_ service: FunctionService) -> Subsystem {
         Subsystem("functions", services: [service], problems: { await service.problems() })
     }

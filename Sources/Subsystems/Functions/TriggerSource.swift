@@ -4,13 +4,13 @@ package import JobModel
 
 /// Lists the folders, buckets and DICOM servers that trigger functions; used only on the leader.
 package protocol TriggerSource: Sendable {
-    /// Hands every finished object of a function's trigger to `page`, in any order, whatever its suffix.
+    /// Passes every completely written object in the trigger's source to `page`, unordered and not filtered by suffix.
     ///
     /// It throws unless the listing was complete. The error's description is shown to the owner and stored, so it
     /// must name no file.
     func list(_ function: JobRecord, page: ([SourceObject]) -> Void) async throws -> ListingSummary
 
-    /// Calls `hint` whenever a new listing may show more, until the task is cancelled.
+    /// Calls `hint` whenever a new listing may find new files, until the task is cancelled.
     ///
     /// It returns at once for a source without events. If it returns later, it is called again after a pause.
     func watch(_ function: JobRecord, hint: @escaping @Sendable () -> Void) async
@@ -20,7 +20,7 @@ package protocol TriggerSource: Sendable {
 package struct ListingSummary: Sendable, Equatable {
     /// The number of files that are still being written, and of DICOM studies that are not yet stable.
     package var unfinished = 0
-    /// Entries that get no call.
+    /// The entries for which the function is not called.
     package var skipped = SkippedFiles()
     /// The time until the first unfinished file may be ready, by which the next listing must run.
     package var settlesIn: Duration?

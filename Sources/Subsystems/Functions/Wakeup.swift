@@ -2,7 +2,7 @@
 struct Wakeup: Sendable {
     private let signal = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
 
-    /// Asks for a pass; several requests during one pass cause one more.
+    /// Asks for a pass; several requests during one pass cause only one further pass.
     func wake() { signal.continuation.yield() }
 
     /// Runs until the task is cancelled.

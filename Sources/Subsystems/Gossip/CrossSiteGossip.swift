@@ -5,6 +5,8 @@ import SWIM
 import Synchronization
 
 /// Sends the datagrams of the cross-site gossip pool over the links between sites, or by UDP if there is no route.
+///
+/// That pool (a SWIM group) is also called the common pool.
 final class CrossSiteGossip: Sendable {
     /// A member of the cluster, and its own address.
     struct Entry: Sendable {
@@ -31,8 +33,9 @@ final class CrossSiteGossip: Sendable {
         self.routes = routes
     }
 
-    /// A placeholder in the discard prefix 100::/64, for a node that shares its address with an older node at another
-    /// site.
+    /// A placeholder address for a node that has the same private address as an older node at another site.
+    ///
+    /// It lies in the IPv6 discard prefix 100::/64, so it cannot collide with a real address.
     private static func alias(_ node: NodeID) -> MemberEndpoint {
         MemberEndpoint(ipv6High: 0x0100 << 48, low: MemberKey(node).rawValue, port: 1)
     }
@@ -57,7 +60,7 @@ final class CrossSiteGossip: Sendable {
     /// The node with this endpoint in the common pool.
     func node(at endpoint: MemberEndpoint) -> NodeID? { table.withLock { $0.nodes[endpoint]?.node } }
 
-    /// The link of the common pool, whose shell runs on `eventLoop`.
+    /// Creates the transport of the common pool, which delivers received datagrams on `eventLoop`.
     func link(beside port: any GossipLink, eventLoop: any EventLoop) -> any GossipLink {
         Link(gossip: self, port: port, eventLoop: eventLoop)
     }
@@ -79,8 +82,8 @@ final class CrossSiteGossip: Sendable {
                 return port.send(bytes, to: destination)
             }
             // With an alias, UDP would deliver the datagram or its reply to the other node that has this address.
-            let isAliased = destination == alias(entry.node) || gossip.endpoint(of: gossip.own) == alias(gossip.own)
-            if isAliased || entry.site != gossip.site, gossip.routes.send(bytes, to: entry.node) { return }
+            let usesAlias = destination == alias(entry.node) || gossip.endpoint(of: gossip.own) == alias(gossip.own)
+            if usesAlias || entry.site != gossip.site, gossip.routes.send(bytes, to: entry.node) { return }
             guard let endpoint = entry.endpoint,
                 entry.site == gossip.site || !gossip.table.withLock({ $0.local.contains(endpoint) })
             else { return }

@@ -5,7 +5,7 @@ import SWIM
 import Synchronization
 import Transport
 
-/// The transport of encrypted datagrams: a UDP port, or an in-memory one in tests.
+/// The transport of encrypted datagrams: a UDP port, or an in-memory transport in tests.
 protocol GossipLink: Sendable {
     /// Starts delivering incoming datagrams on the event loop of the ``MembershipShell``; called once.
     func start(_ receive: @escaping @Sendable (_ bytes: [UInt8], _ source: MemberEndpoint) -> Void)
@@ -17,7 +17,7 @@ protocol GossipLink: Sendable {
     func close() async
 }
 
-/// The reliable transport for probes and state exchanges: calls over mutual TLS, or in-memory ones in tests.
+/// The reliable transport for probes and state exchanges: calls over mutual TLS, or in-memory calls in tests.
 ///
 /// Any failure is thrown. ``MembershipShell`` cancels the task when the pool's timeout expires.
 protocol GossipStreams: Sendable {
@@ -32,7 +32,8 @@ protocol GossipStreams: Sendable {
 
 /// The UDP port that all gossip pools of an agent share.
 ///
-/// The port itself is the link of the common pool. Each other pool gets a link from `lane(for:)`.
+/// A pool is one SWIM group. The port itself is the link of the common pool, which spans all sites. Each other pool
+/// gets a link from `lane(for:)`.
 final class GossipPort: GossipLink {
     /// The listening address, with the port that was actually bound.
     let endpoint: MemberEndpoint
@@ -70,9 +71,9 @@ final class GossipPort: GossipLink {
         endpoint = MemberEndpoint(socket.address)
     }
 
-    /// Opens the port on the event loop that the shell will use.
+    /// Opens the port on the event loop that the ``MembershipShell`` will use.
     ///
-    /// `datagramByteLimit` is that of the membership's configuration.
+    /// `datagramByteLimit` is the limit in the SWIM configuration, without the encryption overhead.
     /// - Throws: `GossipSocketError` if the address cannot be bound.
     static func open(
         _ address: DatagramAddress,

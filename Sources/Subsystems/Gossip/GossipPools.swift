@@ -133,7 +133,7 @@ actor GossipPools {
         }
     }
 
-    /// Whether this node must stand in for its site's gateway, which starts only after the grace period.
+    /// Whether this node must act as its site's gateway, because no gateway has been available for the grace period.
     private func mustStandIn(_ plan: PoolPlan, _ nodes: [GossipNode], _ now: ContinuousClock.Instant) async -> Bool {
         guard plan.home != .common, !plan.isGateway, let home = pools[plan.home]?.shell else { return false }
         let gateways = Set(nodes.filter(\.plan.isGateway).map(\.plan.node))
@@ -211,7 +211,9 @@ actor GossipPools {
         }
     }
 
-    /// Contacts cluster members that the pool lacks, as after a partition that outlasted the records of dead members.
+    /// Contacts cluster members that are missing from the pool.
+    ///
+    /// Members go missing when a partition lasts so long that SWIM declares them dead and then forgets them.
     private func contactMissingMembers(
         _ name: PoolName,
         _ nodes: [GossipNode],
@@ -300,7 +302,7 @@ actor GossipPools {
     func leave() async {
         bridgeTimer?.cancel()
         bridgeTimer = nil
-        // The site's pool first, so that the gateways can still relay the news.
+        // Leave the site's pool first, so that the gateways can still relay the departure to the common pool.
         for pool in pools.sorted(by: { $0.key > $1.key }) {
             pool.value.joinTask?.cancel()
             await pool.value.shell.leave()

@@ -29,7 +29,7 @@ package final class GossipService: Service, GossipStreams {
     private let registry: MetricsRegistry
     private let logger: Logger
     private let now: @Sendable () -> Timestamp
-    /// Returns this node's current facts.
+    /// Returns the facts that this node gossips about itself, such as its capabilities and load.
     private let summary: @Sendable () async -> NodeFactsSummary
 
     private struct State {
@@ -115,7 +115,7 @@ package final class GossipService: Service, GossipStreams {
     package func run() async throws {
         await cancelWhenGracefulShutdown {
             var version: UInt64 = 0
-            var oneSite = Memoized<NodeRecord, Bool>()
+            var singleSiteCache = Memoized<NodeRecord, Bool>()
             while !Task.isCancelled {
                 if let stalePools = self.state.withLock({ $0.boundAddress == $0.address ? nil : $0.pools.take() }) {
                     // The socket is bound to the old address. Wait a second, so that the new incarnation (the time in
@@ -133,7 +133,7 @@ package final class GossipService: Service, GossipStreams {
                 }
                 // With several sites, keep polling even when idle, since only gossip shows that a gateway is missing.
                 let records = await self.replica.state.members
-                let isOneSite = oneSite.value(of: records) { $0.allSatisfy { $0.site == self.facts.site } }
+                let isOneSite = singleSiteCache.value(of: records) { $0.allSatisfy { $0.site == self.facts.site } }
                 try? await self.replica.idleBackoff.wait(.milliseconds(500), wakingOn: isOneSite ? .jobs : nil)
             }
         }
@@ -150,7 +150,8 @@ package final class GossipService: Service, GossipStreams {
     private func follow(_ pools: GossipPools) async {
         let cluster = await replica.state
         let records = cluster.members
-        // This node's endpoint in the pool depends on its position in the list.
+        // Wait until this node is in the node list. When nodes share an address, the order in which they joined decides
+        // their endpoints in the pool.
         guard crossSite == nil || cluster.node(facts.node) != nil else { return }
         // This runs twice a second, so the result is cached unless a name could not be resolved.
         let known = state.withLock { $0.cachedNodes }.flatMap {
@@ -262,7 +263,7 @@ package final class GossipService: Service, GossipStreams {
         return resolved.ipAddress.flatMap { DatagramAddress(numeric: $0, port: UInt16(clamping: port)) }
     }
 
-    // MARK: Streams of the membership
+    // MARK: Reliable transport for SWIM
 
     @concurrent func probe(node: NodeID, endpoint: MemberEndpoint) async throws {
         _ = try await peers.ping(node, timeout: .seconds(3))

@@ -7,8 +7,9 @@ import Transport
 
 /// Creates the first gossip keyring, and advances key rotations.
 ///
-/// Every agent has a new key before it is used, and uses it before older keys are removed. The keyring itself shows the
-/// next step, so a new leader continues a rotation. A revoked node is excluded by rotating to a key that it never gets.
+/// A rotation has three steps: distribute the new key to all agents, start encrypting with it, and remove the older
+/// keys. The keyring itself shows the next step, so a new leader continues a rotation. A revoked node is excluded by
+/// rotating to a key that it never gets.
 struct KeyringController: LeaderController {
     let name = "keyring"
     /// The delay between two steps of a rotation.
@@ -19,7 +20,7 @@ struct KeyringController: LeaderController {
     private let revocationDelay: Duration = .seconds(3)
 
     func steps(_ view: LeaderView) throws -> [LeaderStep] {
-        // Without a keyring no gossip runs, and a single node needs none.
+        // Without a keyring no gossip runs, and a single node needs no gossip.
         guard view.state.members.count > 1 || view.state.keyring != nil,
             let keyring = try next(view.state.keyring, view.state.revocations, now: view.now, secret: view.secret)
         else { return [] }
@@ -40,7 +41,7 @@ struct KeyringController: LeaderController {
         var keyring = try GossipKeyring.decode(storedKeyring.secret.bytes.span)
         let isRotating = keyring.keyNumbers.count > 1
         if isRotating, now - storedKeyring.time < stepDelay { return nil }
-        // A node that was revoked since the last step knows every key, even a new one, so the rotation restarts.
+        // A node that was revoked since the last step knows every key, including the new key, so the rotation restarts.
         let isCompromised = revocations.contains { revocation in
             let revocationEffective = revocation.time + revocationDelay
             return storedKeyring.time < revocationEffective && revocationEffective <= now
@@ -52,18 +53,19 @@ struct KeyringController: LeaderController {
             return keyring
         }
         guard isRotating else { return nil }
-        let newest = keyring.keyNumbers.max() ?? keyring.sendingNumber
-        if keyring.sendingNumber != newest {
-            try keyring.use(newest)
+        let newestKeyNumber = keyring.keyNumbers.max() ?? keyring.sendingNumber
+        if keyring.sendingNumber != newestKeyNumber {
+            try keyring.use(newestKeyNumber)
         } else {
-            for number in keyring.keyNumbers where number != newest { try keyring.remove(number) }
+            for number in keyring.keyNumbers where number != newestKeyNumber { try keyring.remove(number) }
         }
         return keyring
     }
 
     /// Whether a revocation may concern a node.
     ///
-    /// A serial number counts, because it may belong to a user, a node or an intermediate CA.
+    /// A revocation by serial number counts, because the certificate may belong to a user, a node or an intermediate
+    /// CA.
     private static func mayConcernNode(_ subject: ClusterState::Revocation.Subject) -> Bool {
         guard case .identity(let uri) = subject else { return true }
         return PeerIdentity.node(inURI: uri) != nil || subject.authority != nil

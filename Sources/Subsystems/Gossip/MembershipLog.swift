@@ -3,7 +3,7 @@ import Logging
 import SWIM
 import Transport
 
-/// Logs the events of a gossip pool, and limits frequent ones to one line in ten seconds.
+/// Logs the events of a gossip pool, and limits frequent events to one line every ten seconds.
 struct MembershipLog {
     private let logger: Logger
     private let pool: PoolName
@@ -93,7 +93,7 @@ struct MembershipLog {
             case .factsChanged: (.trace, "member.factsChanged")
             case .forgotten: (.debug, "member.forgotten")
             }
-        // Changes to members of other sites are logged there, and are only a detail here.
+        // Nodes at other sites log the changes to their own members, so log those changes here only for debugging.
         logger.log(
             level: other == nil ? level : min(level, .debug),
             message,

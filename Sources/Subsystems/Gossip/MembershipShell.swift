@@ -234,7 +234,8 @@ actor MembershipShell {
         return try membership.answerExchange(request.span, now: now)
     }
 
-    /// Publishes this node's facts, at the rate that `NodeFactsRateLimiter` allows.
+    /// Publishes this node's facts (its address, capabilities and load), at the rate that `NodeFactsRateLimiter`
+    /// allows.
     func setFacts(_ facts: NodeFactsSummary) {
         let now = now
         guard factsLimiter.mustPublish(facts, memberCount: membership.liveCount, now: now) else { return }
@@ -260,7 +261,7 @@ actor MembershipShell {
     /// Sets whether this pool's changes are copied to the agent's other pool.
     func setBridging(_ isBridging: Bool) { membership.setBridging(isBridging) }
 
-    /// The changes since the last call, with facts shortened for other pools.
+    /// The changes since the last call, with the nodes' load removed, because other pools do not need it.
     func takeChanges() -> [PoolEntry] {
         membership.takeChanges().map { claim in
             var claim = claim
@@ -269,7 +270,7 @@ actor MembershipShell {
         }
     }
 
-    /// Disseminates entries from the agent's other pool in this one.
+    /// Disseminates entries from the agent's other pool in this pool.
     func disseminate(_ entries: [PoolEntry]) {
         guard isOpen, !isClosed, !entries.isEmpty else { return }
         membership.mergeBridged(entries, now: now)
@@ -324,7 +325,7 @@ actor MembershipShell {
         runEffects()
     }
 
-    /// Sets the timer to the membership's deadline; one that fires too early does no harm.
+    /// Sets the timer to the membership's deadline; a timer that fires too early does no harm.
     private func schedule() {
         guard !isClosed, let deadline = membership.deadline else { return }
         let at = Self.deadline(deadline)

@@ -16,7 +16,7 @@ package struct NodeFactsSummary: Sendable, Equatable {
         package var used = VCPUCount.zero
         package var memoryTotal = ByteCount.zero
         package var memoryUsed = ByteCount.zero
-        /// Containers that run.
+        /// The number of running containers.
         package var containerCount = 0
     }
 
@@ -78,7 +78,7 @@ package struct NodeFactsSummary: Sendable, Equatable {
         "kernel", "runc",
     ]
 
-    /// The most bytes of `encoded`.
+    /// The maximum size of the encoded facts, in bytes.
     static let byteLimit = 512
     private static let deviceLimit = 16
     /// Byte limits of the text fields, so that all fields fit together.

@@ -1,7 +1,9 @@
 import SWIM
 
 extension SeenMember {
-    /// The node's facts, without the load if it is at another site; nil before it has sent any.
+    /// The facts that the node gossips about itself; nil until it has sent them.
+    ///
+    /// They omit the load if the node is at another site.
     var facts: NodeFactsSummary? {
         guard !member.facts.bytes.isEmpty else { return nil }
         return try? NodeFactsSummary.decode(member.facts.bytes.span)

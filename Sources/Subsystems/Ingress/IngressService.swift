@@ -84,7 +84,7 @@ package actor IngressService: Service, ProxyTrafficSource {
         await proxy.detach()
     }
 
-    /// Ends the proxy, when the node has left the cluster.
+    /// Stops the proxy; called when the node has left the cluster.
     package func remove() async { await proxy.stop() }
 
     package func takeTraffic() async -> [JobID: ProxyTraffic]? {
@@ -141,7 +141,8 @@ package actor IngressService: Service, ProxyTrafficSource {
         for await _ in subscription.changes {
             _ = subscription.take()
             let state = await replica.state
-            // The proxy sees the responses, so it serves a restricted service only within that service's sites.
+            // The proxy sees the responses, so a service whose data is restricted to certain sites is served only by
+            // ingress nodes at those sites.
             let localNode = state.node(node)
             let services = state.services.filter {
                 $0.allowedSites == nil || localNode?.isInAllowedSites($0.allowedSites) == true

@@ -51,8 +51,8 @@ extension ProxyConfiguration {
 extension ProxyTraffic {
     /// Extracts a service's traffic from a sample; nil if there is nothing to report.
     ///
-    /// A retiring instance is always listed. It counts as drained only if it is enabled neither in the sample nor in
-    /// `configuration`.
+    /// A retiring instance (an instance that is being shut down) is listed even without traffic. It counts as drained
+    /// only if it is enabled neither in the sample nor in `configuration`.
     init?(of service: ServiceView, _ sample: PoolSample, configuration: ProxyConfiguration) {
         self.init()
         waiting = sample.waiting

@@ -5,7 +5,7 @@ import Placement
 import Replication
 import Waiting
 
-/// Estimates work, and admits and withdraws deadlines after their submission.
+/// Re-estimates how much work submitted jobs need, and grants or withdraws their deadline guarantees accordingly.
 ///
 /// `EstimatePlan` and `DeadlineReview` make the decisions.
 struct DeadlineReviewController: LeaderController {
@@ -16,7 +16,7 @@ struct DeadlineReviewController: LeaderController {
     private var estimates: EstimatePlan?
     private var review = DeadlineReview()
     /// The state in which the last pass admitted a deadline; nil if it admitted none.
-    @BoxedOptional private var basis: ClusterState?
+    @BoxedOptional private var admissionState: ClusterState?
 
     init(submissions: AsyncMutex) { self.submissions = submissions }
 
@@ -26,7 +26,7 @@ struct DeadlineReviewController: LeaderController {
         var commands = estimates?.commands(state, suspects: view.unresponsiveNodes, now: view.now) ?? []
         for command in commands { _ = state.apply(command) }
         commands += review.commands(state, suspects: view.unresponsiveNodes, now: view.now)
-        basis = commands.contains { Self.admits($0, in: view.state) } ? view.state : nil
+        admissionState = commands.contains { Self.admits($0, in: view.state) } ? view.state : nil
         return commands.map { .propose($0) }
     }
 
@@ -41,15 +41,15 @@ struct DeadlineReviewController: LeaderController {
     }
 
     func propose(_ commands: [Command], to replica: Replica, in term: Term) async throws -> [Outcome] {
-        guard let basis else { return try await replica.propose(commands, in: term) }
+        guard let admissionState else { return try await replica.propose(commands, in: term) }
         return try await submissions.run { () async throws -> [Outcome] in
             // A submission may have been guaranteed the same capacity meanwhile. A later pass then decides again.
             let state = await replica.state
-            let isOutdated = state.changedJobs(since: basis).contains { id in
+            let isOutdated = state.changedJobs(since: admissionState).contains { id in
                 guard let job = state.job(id), !job.sharesDeadline, state.isDeadlineAdmitted(of: job) else {
                     return false
                 }
-                let before = basis.job(id)
+                let before = admissionState.job(id)
                 return job.admission != before?.admission || job.sharedVerdict != before?.sharedVerdict
             }
             guard isOutdated else { return try await replica.propose(commands, in: term) }

@@ -43,7 +43,7 @@ struct ChangesHandler: Sendable {
         var last = await snapshot(replica.state)
         try await replies.send(.with { $0.topics = ["jobs", "services", "nodes", "machines", "audit"] })
         while true {
-            // This polls, since neither a suspect node nor the loss of the leader changes the state.
+            // Poll, because the replicated state does not change when a node becomes suspect or the leader is lost.
             try await Task.sleep(for: Self.pollInterval)
             let changed = subscription.take()
             let state = await replica.state
@@ -78,7 +78,7 @@ struct ChangesHandler: Sendable {
         let jobs = changed.compactMap(state.job).filter { visibility.includes($0) }
         return .with { message in
             message.topics = ["jobs"] + (jobs.contains { $0.specification.service != nil } ? ["services"] : [])
-            // A task may have ended and left the state since the last message.
+            // List no IDs if a changed job is gone from the state, as happens when an array task ends.
             guard changed.allSatisfy({ state.job($0) != nil }) else { return }
             message.jobIds = Set(jobs.map(\.id) + jobs.compactMap(\.parent)).sorted().map(\.rawValue)
         }

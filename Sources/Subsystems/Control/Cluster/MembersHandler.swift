@@ -23,7 +23,7 @@ struct MembersHandler: Sendable {
     func clusterMembers(_ request: WireClusterMembersRequest, _ call: RPCCall) async throws -> WireClusterMembersReply {
         let age = await replica.age(on: node)
         let state = await replica.state
-        let group = await replica.status
+        let raftStatus = await replica.status
         let moment = replica.clock()
         let gossipMembers = await gossip?.members() ?? []
         var reply = WireClusterMembersReply()
@@ -37,7 +37,7 @@ struct MembersHandler: Sendable {
             wire.role = record.role.rawValue
             wire.address = record.address
             wire.state = record.state.rawValue
-            wire.consensus = consensusRole(of: member, group)
+            wire.consensus = consensusRole(of: member, raftStatus)
             wire.isCordoned = record.isCordoned
             wire.isDraining = record.isDraining
             wire.version = record.version
@@ -49,9 +49,9 @@ struct MembersHandler: Sendable {
             wire.joinedUnixSeconds = record.joined.seconds
             if record.node == node.node {
                 wire.lastHeardSeconds = 0
-            } else if let contact = group.peers.first(where: { $0.id == member })?.contact {
+            } else if let contact = raftStatus.peers.first(where: { $0.id == member })?.contact {
                 wire.lastHeardSeconds = contact.duration(to: moment).inSeconds
-            } else if member == group.leader, let contact = group.lastLeaderContact {
+            } else if member == raftStatus.leader, let contact = raftStatus.lastLeaderContact {
                 wire.lastHeardSeconds = contact.duration(to: moment).inSeconds
             } else {
                 wire.lastHeardSeconds = -1
@@ -61,36 +61,36 @@ struct MembersHandler: Sendable {
         return reply
     }
 
-    private func consensusRole(of member: RaftMemberID, _ group: ReplicaStatus) -> String {
-        if member == group.leader { return "leader" }
-        if group.membership.isVoter(member) { return "voter" }
-        return group.membership.contains(member) ? "learner" : ""
+    private func consensusRole(of member: RaftMemberID, _ raftStatus: ReplicaStatus) -> String {
+        if member == raftStatus.leader { return "leader" }
+        if raftStatus.membership.isVoter(member) { return "voter" }
+        return raftStatus.membership.contains(member) ? "learner" : ""
     }
 
     func clusterVoters(_ request: WireClusterVotersRequest, _ call: RPCCall) async throws -> WireClusterVotersReply {
         let age = await replica.age(on: node)
         let state = await replica.state
-        let group = await replica.status
+        let raftStatus = await replica.status
         let moment = replica.clock()
         var reply = WireClusterVotersReply()
         reply.ageSeconds = age
         reply.answeredBy = node.node.rawValue
-        reply.leader = replica.name(of: group.leader, on: node, state) ?? ""
-        reply.term = group.term.rawValue
-        reply.commitIndex = group.committed
-        reply.appliedIndex = group.applied
-        let members = group.membership.members.map { member in
+        reply.leader = replica.name(of: raftStatus.leader, on: node, state) ?? ""
+        reply.term = raftStatus.term.rawValue
+        reply.commitIndex = raftStatus.committed
+        reply.appliedIndex = raftStatus.applied
+        let members = raftStatus.membership.members.map { member in
             var wire = WireConsensusMember()
             wire.member = member.rawValue
             wire.node = replica.name(of: member, on: node, state) ?? ""
             wire.site = state.node(withMember: member.rawValue)?.site.rawValue ?? ""
-            wire.role = consensusRole(of: member, group)
-            wire.isLeaving = group.membership.outgoingVoters.contains(member)
+            wire.role = consensusRole(of: member, raftStatus)
+            wire.isLeaving = raftStatus.membership.outgoingVoters.contains(member)
             wire.lastContactSeconds = -1
-            if member == group.member, group.isLeader {
-                wire.matchIndex = group.lastIndex
+            if member == raftStatus.member, raftStatus.isLeader {
+                wire.matchIndex = raftStatus.lastIndex
                 wire.lastContactSeconds = 0
-            } else if let peer = group.peers.first(where: { $0.id == member }) {
+            } else if let peer = raftStatus.peers.first(where: { $0.id == member }) {
                 wire.matchIndex = peer.match
                 wire.lastContactSeconds = peer.contact.duration(to: moment).inSeconds
             }

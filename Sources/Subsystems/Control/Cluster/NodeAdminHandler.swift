@@ -117,7 +117,7 @@ struct NodeAdminHandler: Sendable {
         return reply
     }
 
-    /// Takes this node out of the cluster; its own agent answers and then exits.
+    /// Takes this node out of the cluster; the agent replies and then exits.
     func leave(_ request: WireNodeLeaveRequest, _ call: RPCCall) async throws -> WireNodeLeaveReply {
         let state = await replica.state
         if state.node(NodeID(rawValue: request.node)) == nil {

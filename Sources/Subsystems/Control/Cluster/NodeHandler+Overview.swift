@@ -70,7 +70,7 @@ extension ClusterState {
         let running = jobs(in: .startedParents).count {
             !$0.role.isAlwaysActive && $0.shownState == .running
         }
-        // The records of a function, a service and its versions never run.
+        // Functions, services and service versions are stored as queued jobs that never run, so subtract them.
         let serviceRecordCount = jobs(in: .services).reduce(0) { $0 + 1 + ($1.service?.versions.count ?? 0) }
         return jobCount(in: .queued) - running - serviceRecordCount - count(of: .functions)
     }

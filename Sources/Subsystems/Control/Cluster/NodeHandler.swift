@@ -71,7 +71,7 @@ struct NodeHandler: Sendable {
     func nodeShow(_ request: WireNodeShowRequest, _ call: RPCCall) async throws -> WireNodeShowReply {
         let viewer = await replica.visibility
         guard request.node.isEmpty || request.node == node.node.rawValue else {
-            // That node's agent is unreachable, so the answer comes from the replicated state.
+            // A request about another node is handled here only if that node is unreachable. Use the replicated state.
             let state = await replica.state
             if let record = state.node(NodeID(rawValue: request.node)) {
                 var reply = WireNodeShowReply()

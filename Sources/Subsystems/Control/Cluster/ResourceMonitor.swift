@@ -23,7 +23,7 @@ package actor ResourceMonitor: Service {
     /// A GPU scan occupies a thread, so a machine without GPUs is scanned only once in this many readings.
     private static let readingsPerGPUScan = 12
 
-    /// Reads once, so that there is something to show from the start.
+    /// Takes the first reading immediately, so that values are available before `run` starts.
     package init(inventory: GPUInventory, period: Duration = .seconds(5)) async {
         self.inventory = inventory
         self.period = period

@@ -24,7 +24,8 @@ extension StatusHandler {
 
         /// Whether a node does not answer; nil when it was not asked.
         ///
-        /// A node that answers this agent may still be rejected by the others.
+        /// A node that answers this agent also counts as silent if it is outside the Raft group or the leader cannot
+        /// reach it.
         func isSilent(_ node: NodeID) -> Bool? {
             answers[node].map { $0.pingError != nil || $0.isOutsideGroup || outOfContact.contains(node.rawValue) }
         }
@@ -39,18 +40,18 @@ extension StatusHandler {
     }
 
     /// Asks the other agents for their status: voters first, then workers that take no jobs, then the rest.
-    func survey(_ state: ClusterState, _ group: ReplicaStatus, for call: RPCCall) async -> Survey {
+    func survey(_ state: ClusterState, _ raftStatus: ReplicaStatus, for call: RPCCall) async -> Survey {
         guard let others = others?.fanOut(for: call) else { return Survey() }
         let nodes = state.members.filter {
             $0.state.isLive && $0.node != node.node && !state.isExpectedOffline($0.node)
         }
         func rank(_ record: NodeRecord) -> Int {
-            if group.membership.isVoter(RaftMemberID(rawValue: record.member)) { return 0 }
+            if raftStatus.membership.isVoter(RaftMemberID(rawValue: record.member)) { return 0 }
             return record.role == .worker && !record.takesJobs ? 1 : 2
         }
         let queriedNodes = nodes.sorted { (rank($0), $0.node) < (rank($1), $1.node) }.map(\.node)
         var survey = Survey(answers: await others.statuses(of: queriedNodes))
-        if let leader = group.leader, let name = state.node(withMember: leader.rawValue)?.node,
+        if let leader = raftStatus.leader, let name = state.node(withMember: leader.rawValue)?.node,
             let health = survey.answers[name]?.status?.health
         {
             survey.outOfContact = Set(health.silentVoters + health.suspectNodes)
@@ -59,23 +60,23 @@ extension StatusHandler {
     }
 
     /// The health of the quorum and the nodes, from this agent's view and the survey.
-    func health(_ state: ClusterState, _ group: ReplicaStatus, _ survey: Survey) async -> WireClusterHealth {
+    func health(_ state: ClusterState, _ raftStatus: ReplicaStatus, _ survey: Survey) async -> WireClusterHealth {
         let moment = replica.clock()
         var health = WireClusterHealth()
         health.answeredBy = node.node.rawValue
-        health.voterCount = UInt32(group.membership.voters.count)
-        health.learnerCount = UInt32(group.membership.learners.count)
+        health.voterCount = UInt32(raftStatus.membership.voters.count)
+        health.learnerCount = UInt32(raftStatus.membership.learners.count)
         let gossipSuspects = await liveness.gossip?.suspects() ?? []
-        let outOfContact = Set(group.peers.filter { $0.contact.duration(to: moment) > .seconds(2) }.map(\.id))
-        let silentVoters = group.membership.voters.filter { voter in
-            guard voter != group.member else { return false }
+        let outOfContact = Set(raftStatus.peers.filter { $0.contact.duration(to: moment) > .seconds(2) }.map(\.id))
+        let silentVoters = raftStatus.membership.voters.filter { voter in
+            guard voter != raftStatus.member else { return false }
             // Only the leader is in contact with every voter.
-            if group.isLeader, outOfContact.contains(voter) { return true }
+            if raftStatus.isLeader, outOfContact.contains(voter) { return true }
             // A voter has no record if its node has rejoined under another Raft member ID.
             guard let record = state.members.first(where: { $0.member == voter.rawValue }) else { return true }
             if record.state == .lost { return true }
-            // For a voter outside the survey, gossip decides. A known leader proves that a quorum answers.
-            return survey.isSilent(record.node) ?? (group.leader == nil && gossipSuspects.contains(record.node))
+            // If the voter was not asked, use gossip, but only while there is no leader: a leader implies a quorum.
+            return survey.isSilent(record.node) ?? (raftStatus.leader == nil && gossipSuspects.contains(record.node))
         }
         health.silentVoters = silentVoters.compactMap { replica.name(of: $0, on: node, state) }.sorted()
         health.votersAnswering = health.voterCount - UInt32(min(silentVoters.count, Int(health.voterCount)))
@@ -95,7 +96,7 @@ extension StatusHandler {
         health.drainingNodes = reachable.filter(\.isDraining).map(\.node.rawValue)
         health.cordonedNodes = reachable.filter { $0.isCordoned && !$0.isDraining }.map(\.node.rawValue)
         let candidates = (reachable + nodes.filter { $0.state == .joining }).filter { state.access.mayVote($0.node) }
-        let knownVoters = group.membership.voters.filter { state.node(withMember: $0.rawValue) != nil }
+        let knownVoters = raftStatus.membership.voters.filter { state.node(withMember: $0.rawValue) != nil }
         health.futureVoters = Self.futureVoters(candidates, Raft.Membership(voters: knownVoters))
         let unreachable = Set(health.suspectNodes + health.lostNodes)
         health.revokedNodes = nodes.filter { record in
@@ -111,13 +112,13 @@ extension StatusHandler {
                 && Self.isLostToRevocation(record, since: revocation?.time, lossDelay: delay, now: now())
         }.map(\.node.rawValue)
         health.expiringCertificates = expiredCertificates(survey)
-        if !group.isLeader, let contact = group.lastLeaderContact {
+        if !raftStatus.isLeader, let contact = raftStatus.lastLeaderContact {
             let silence = contact.duration(to: moment)
-            health.leaderlessSeconds = group.leader == nil ? silence.inSeconds : 0
+            health.leaderlessSeconds = raftStatus.leader == nil ? silence.inSeconds : 0
         }
-        // Report the partition timeout of the suspect nodes, whose jobs are at risk. Without a leader, report that of
-        // this node's site.
-        let suspectRecords = group.leader == nil ? [] : nodes.filter { suspects.contains($0.node.rawValue) }
+        // The partition timeout is how long jobs keep running on a node that is cut off. Report the longest timeout
+        // among the suspect nodes. Without suspects or a leader, report the timeout of this node's site.
+        let suspectRecords = raftStatus.leader == nil ? [] : nodes.filter { suspects.contains($0.node.rawValue) }
         let timeout =
             suspectRecords.map(state.partitionTimeout(assumedFor:)).max()
             ?? state.sites[node.site].partitionTimeout.shorter

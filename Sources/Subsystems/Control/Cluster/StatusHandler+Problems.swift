@@ -46,7 +46,9 @@ extension StatusHandler {
         return sorted.prefix(problemLimit) + [Problem(rest)]
     }
 
-    /// Reports too few voters compared with those that administrators named, counting learners soon to be promoted.
+    /// Reports a problem if the cluster is short of voters because nodes named as voters are unavailable.
+    ///
+    /// Learners that will soon be promoted count as voters.
     static func tooFewVoters(_ state: ClusterState, _ reply: WireStatusReply, site: SiteID) -> Problem? {
         let namedVoters = state.access.voters.sorted()
         let wantedCount = VoterPlan.wantedCount(at: namedVoters.map { state.node($0)?.site ?? site })
@@ -80,7 +82,9 @@ extension StatusHandler {
         ]
     }
 
-    /// Warns that older agents can restore a job with a wrong result, because they do not warn of it themselves.
+    /// Warns that older agents can restore a job with a wrong result.
+    ///
+    /// The older agents give no such warning themselves.
     static func upgradeWarnings(_ state: ClusterState) -> [String] {
         guard !state.mayUse(.fileRollback), state.activeJobs.contains(where: \.specification.comparesFiles)
         else { return [] }

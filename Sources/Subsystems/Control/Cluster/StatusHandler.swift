@@ -78,7 +78,7 @@ struct StatusHandler: Sendable {
         return reply
     }
 
-    /// Security settings that are not enforced, jobs without a network, and voters that administrators have not named.
+    /// Warns of unenforced security settings, jobs without a network, and voters that no administrator has named.
     static func warnings(_ state: ClusterState, voters: [String]) -> [String] {
         var lines: [String] = []
         let unenforcedSettings = SecuritySetting.allCases.filter { !state.access.isEnforced($0) }

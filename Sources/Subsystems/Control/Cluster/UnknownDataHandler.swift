@@ -165,7 +165,7 @@ struct UnknownDataHandler: Sendable {
         var entries: [CatalogEntry] = []
         for report in reports {
             entries += try JSONDecoder().decode([CatalogEntry].self, from: report.record).suffix(32).filter { entry in
-                // A lost key's number may have been reused, so the key must predate the checkpoint.
+                // A new key may have reused the number of a lost key, so accept only a key older than the checkpoint.
                 let key = entry.seal.flatMap { state.checkpointKey($0.key) }
                 return entry.node == report.node && key.map { $0.time <= entry.taken } == true
             }
@@ -181,9 +181,11 @@ struct UnknownDataHandler: Sendable {
         return "job '\(await replica.state.job(adoption.job)?.specification.name ?? item.name)' resumes from it"
     }
 
-    /// Recreates a forgotten job under its old ID, because the key of its checkpoints is derived from that ID.
+    /// Builds a submission for a job that is missing from the cluster state.
     ///
-    /// The specification is copied from the owner's job `like`. One supplied by a node could be forged.
+    /// The job keeps its old ID, because the encryption key of its checkpoints is derived from that ID.
+    ///
+    /// The specification is copied from the job named by `like`, since a node could supply a forged specification.
     private func submission(for item: WireUnknownItem, like: String) async throws -> Submission {
         let id = JobID(rawValue: item.name)
         guard isLabel(id.rawValue), id.lineage == nil else {

@@ -11,7 +11,7 @@ import Transport
 /// Makes direct calls of functions, and shows calls to their callers and owners.
 struct CallHandler: Sendable {
     private static let waitLimit = 60.0
-    /// Leaves room in a reply for its other fields.
+    /// The size limit of a list of calls, which leaves space in the RPC frame for the reply's other fields.
     private static let listLimitBytes = 900 << 10
 
     let jobs: SubmitHandler
@@ -192,7 +192,7 @@ struct CallHandler: Sendable {
 
     /// Decrypts the call's specification, which holds its file names.
     ///
-    /// Returns nil if the user may not see them or the call is archived.
+    /// Returns nil if the user may not see the file names, or if the call is archived.
     private func open(_ record: JobRecord, for call: RPCCall) async throws -> JobSpecification? {
         guard record.caller == call.user || JobSecrets.showsSecrets(of: record, to: call.peer),
             !record.hasRedactedFields
@@ -200,7 +200,7 @@ struct CallHandler: Sendable {
         return try await jobs.secrets.unsealed(record)
     }
 
-    /// Waits until the call has ended or the time has passed.
+    /// Describes the function call, after waiting up to `seconds` for it to end.
     private func reply(
         about record: JobRecord,
         after seconds: Double,

@@ -91,7 +91,9 @@ struct FunctionHandler: Sendable {
         return reply
     }
 
-    /// Lists a new source, which proves that it can be read, and returns the existing files if they are to be skipped.
+    /// Lists the files in a trigger's new source, and returns them if the trigger is set to skip existing files.
+    ///
+    /// The listing also verifies that the source can be read.
     ///
     /// The listing precedes the reply, so every file that arrives after the reply counts as new.
     private func listExistingFiles(

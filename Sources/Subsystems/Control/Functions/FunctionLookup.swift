@@ -4,7 +4,7 @@ import JobModel
 import TLS
 import Transport
 
-// Finds the functions that a request may see. A hidden function gives the same error as a missing one.
+// Finds the functions that the requesting user may see. A hidden function gives the same error as a missing function.
 extension ClusterState {
     /// The functions that the user may call, or may see under the privacy setting.
     func functions(for call: RPCCall) -> [JobRecord] {

@@ -83,7 +83,7 @@ extension JobRecord {
         return wire
     }
 
-    /// A generic message for the caller, because the job's own may reveal the owner's paths, images and secrets.
+    /// A generic message for the caller, because the job's message may reveal the owner's paths, images and secrets.
     private var messageForCaller: String {
         guard state == .failed else {
             return state == .cancelled ? "It was cancelled by its owner or an administrator." : ""

@@ -24,7 +24,8 @@ struct CancelHandler: Sendable {
         let record = try await lookup.ownJob(request.job, call)
         let state = await replica.state
         let jobGrace: Duration? = requestedGrace == nil ? state.stopGracePeriod(of: record) : nil
-        // Agents before state format 9 need an explicit grace period. In their clusters, jobs cannot set one.
+        // Agents before state format 9 need an explicit grace period. While the cluster has such agents, jobs cannot
+        // declare their own grace period, so the default is sent.
         let grace: Duration? = jobGrace == nil ? requestedGrace ?? ContainerSetup.defaultGracePeriod : nil
         let id = record.id
         _ = try await replica.commit(.job(.requestCancel(job: id, grace: grace, by: call.user, time: now())))
@@ -65,7 +66,8 @@ struct CancelHandler: Sendable {
         _ = try await replica.commit(.flow(command))
         let state = await replica.state
         let stoppingJobs = lookup.children(in: range, state)
-        // Reply at once if a job has a long grace period, because the client does not know it and would time out.
+        // Reply at once if a job has a long grace period, because the client does not know that period and would time
+        // out.
         if !waits
             || grace == nil && stoppingJobs.contains(where: { state.stopGracePeriod(of: $0) ?? .zero > .seconds(30) })
         {

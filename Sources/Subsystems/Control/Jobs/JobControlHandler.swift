@@ -59,17 +59,17 @@ struct JobControlHandler: Sendable {
         return reply
     }
 
-    /// Changes deadlines or declared work one job at a time, so that each admission counts the earlier ones.
+    /// Changes deadlines or declared work one job at a time, so that each admission check sees the earlier changes.
     private func changeObjectives(
         _ update: ObjectiveUpdate,
         _ request: WireJobSteerRequest,
         _ call: RPCCall
     ) async throws -> WireJobSteerReply {
-        let others = [
+        let otherSettings = [
             request.hasPriority, request.hasAccount, request.hasQueue, request.hasReservation,
             request.hasLongestRunSeconds, request.hasAtOnce,
         ]
-        guard !others.contains(true) else {
+        guard !otherSettings.contains(true) else {
             throw RPCFailure(.invalid, "change the other settings first, and the deadline or work in a second update")
         }
         let jobs = try await selectedJobs(by: request, call, replica.state)
@@ -104,7 +104,7 @@ struct JobControlHandler: Sendable {
         reply.refusalReasons.append(reason.wire)
     }
 
-    /// Returns the jobs that have changed.
+    /// Commits the control command for the jobs, and returns the IDs of the jobs that it changed.
     private func apply(_ control: JobControl, for jobs: [JobID]) async throws -> Set<JobID> {
         let commands = Self.commands(control, for: jobs)
         if control.verb == .release || control.verb == .resume {
@@ -134,7 +134,7 @@ struct JobControlHandler: Sendable {
         if request.hasQueue { control.queue = QueueID(rawValue: request.queue) }
         if request.hasReservation { control.reservation = ReservationID(rawValue: request.reservation) }
         if request.hasLongestRunSeconds {
-            // Zero means "no limit" in the command, so a requested zero becomes a limit that is too short.
+            // Zero means "no limit" in the command, so turn a requested zero into 1 ms, which is rejected as too short.
             control.timeLimit =
                 try Duration(limit: request.longestRunSeconds).map { max($0, .milliseconds(1)) } ?? .zero
         }
@@ -188,7 +188,7 @@ struct JobControlHandler: Sendable {
         guard !jobs.isEmpty else {
             throw RPCFailure(.notFound, "no job\(owner == nil ? "" : " of yours") matches; `godwit job list` shows all")
         }
-        // A command on a parent also applies to its children.
+        // Drop jobs whose parent is selected too, because a command on a parent also applies to its children.
         return jobs.filter { job in job.parent.map { !seen.contains($0) } ?? true }
     }
 

@@ -93,7 +93,7 @@ struct JobDetailHandler: Sendable {
         let rows = await summaries.summaries(all, summaries.statuses(of: [gang], for: call))
         if gang.state.mayHaveContainer { reply.job = rows[0] }
         reply.members = rows.dropFirst().map { row in
-            // Shorten each row, so that the members of the largest gang fit into one RPC frame.
+            // Shorten each row, so that all members of the largest multi-node job (gang) fit into one RPC frame.
             var member = row
             member.message = String(row.message.prefix(200))
             member.waitsFor = ""

@@ -63,7 +63,7 @@ struct JobListHandler: Sendable {
             reply.nextPageToken = pageEnd.map { JobOrder.Key(sortKey: $0).token } ?? ""
         }
         func isWanted(_ job: JobRecord) -> Bool {
-            // An array's row covers its tasks without a container, and a gang's row covers its members.
+            // Array tasks without a container, and members of a multi-node job, appear only in their parent's row.
             states.contains(job.shownState) && job.role.isListed && (array != nil || job.role.countsAsJob)
                 && viewer.includes(job)
                 && (array.map { job.parent == $0 }

@@ -4,7 +4,7 @@ import Replication
 
 /// The nodes that a job has run on, in order; its logs and usage samples remain on them.
 ///
-/// The job's record names only the last node. The others are read from its history.
+/// The job's record names only the last node. Earlier nodes are read from the job's history.
 struct JobNodeHistory: Equatable {
     /// One uninterrupted period on a node.
     struct Stay: Equatable {
@@ -44,19 +44,20 @@ struct JobNodeHistory: Equatable {
             for name in Self.nodes(of: decision) where knownNodes.contains(name) {
                 let keeper = machines.keeper(of: name, since: decision.time)
                 if keeper == name { unfetched.insert(name) }
-                let place = keeper ?? name
-                add(place, since: decision.time)
-                if decision.kind == .migrated { nodesWithData.insert(place) }
+                let dataNode = keeper ?? name
+                add(dataNode, since: decision.time)
+                if decision.kind == .migrated { nodesWithData.insert(dataNode) }
                 if decision.kind == .restarted, decision.cause == Reason(.nodeLost, node: name) { lost.insert(name) }
             }
         }
         if let last = record.node {
             let moment = record.ended ?? history.last?.time ?? record.submitted
-            // A migration keeps the start time, and may lead to a new machine with the name of an earlier one.
+            // Machine names are reused, so the lookup needs the time at which the job reached this machine. A migration
+            // does not update the job's start time, so take the time of the migration if it is later.
             let arrival = history.last { $0.kind == .migrated && $0.reason?.node == last }?.time ?? .epoch
-            let place = machines.keeper(of: last, since: max(record.incarnationStarted ?? moment, arrival)) ?? last
-            add(place, since: moment)
-            nodesWithData.insert(place)
+            let dataNode = machines.keeper(of: last, since: max(record.incarnationStarted ?? moment, arrival)) ?? last
+            add(dataNode, since: moment)
+            nodesWithData.insert(dataNode)
         }
         separateStays()
     }
@@ -97,7 +98,8 @@ struct JobNodeHistory: Equatable {
 extension Replica {
     /// The nodes to ask for a job's output or usage samples.
     ///
-    /// They differ because only the output is collected from a machine before it is stopped.
+    /// The two lists differ: before an autoscaled machine stops, its output is copied to another node, but its usage
+    /// samples are not.
     nonisolated func nodeHistory(of record: JobRecord, forOutput: Bool) async throws -> JobNodeHistory {
         let history = try await decisions(of: record.id, after: 0, limit: 10_000).map(\.decision)
         let state = await self.state

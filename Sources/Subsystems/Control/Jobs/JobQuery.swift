@@ -42,7 +42,7 @@ struct JobQuery {
     /// The keys of the first matching jobs in the state.
     func firstKeys(in state: ClusterState, limit: Int) -> [JobOrder.Key] {
         var topKeys = TopK(limit, by: order.precedes)
-        // Groups are sorted by submission, so in that order only the jobs up to the end of the page are read.
+        // Groups are stored in submission order, so a search in that order can stop at the end of the page.
         let isSorted = order.field == .submitted
         // Parent jobs are stored in the waiting group, even those that are shown as running.
         let waiting: [JobGroup] = states.contains(.queued) ? [.waiting] : [.startedParents, .services, .functions]
@@ -63,7 +63,7 @@ struct JobQuery {
         return topKeys.elements
     }
 
-    /// The matching jobs that wait to start, oldest first; an array stands for its tasks.
+    /// The matching jobs that wait to start, oldest first; a job array is listed once instead of each of its tasks.
     func waitingJobs(in state: ClusterState) -> [JobID] {
         var found: [JobID] = []
         for group in [JobGroup.interrupted, .waiting] {

@@ -2,7 +2,9 @@ import ControlMessages
 import FoundationEssentials
 import JobModel
 
-/// Merges several logs by time. A source waits until its batch is used up, so memory does not grow with the logs.
+/// Merges several logs by time.
+///
+/// Each source waits until its batch of lines has been merged, so memory use does not grow with the logs.
 actor LogMerger {
     private struct Source {
         var lines: ArraySlice<WireLogLine> = []

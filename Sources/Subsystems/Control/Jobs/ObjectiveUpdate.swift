@@ -3,7 +3,7 @@ import ControlMessages
 import JobModel
 import Transport
 
-/// The deadline and the work that a `job update` request asks for.
+/// The deadline and the declared work (CPU time or run time) that a `job update` request asks for.
 struct ObjectiveUpdate: Sendable {
     private enum Deadline {
         case after(Duration)
@@ -11,7 +11,7 @@ struct ObjectiveUpdate: Sendable {
         case daily(TimeOfDay)
     }
 
-    /// The most jobs in one request, since each is admitted by itself.
+    /// The most jobs in one request, since each job needs its own admission check.
     static let jobLimit = 100
     private static let tenYears = Duration.seconds(10 * 365 * 86400)
 
@@ -51,7 +51,7 @@ struct ObjectiveUpdate: Sendable {
         return .milliseconds(Int64((seconds * 1000).rounded()))
     }
 
-    /// The change of one job, without a verdict.
+    /// Builds the change for one job; the admission check adds its verdict later.
     func change(of job: JobRecord, by user: UserID, at now: Timestamp) throws(Refusal) -> ObjectiveChange {
         var change = ObjectiveChange(job: job.id, by: user, time: now)
         change.cpuTime = cpuTime

@@ -43,7 +43,7 @@ extension OutputHandler {
             }
             for try await (id, position, failure) in group {
                 positions[id] = position
-                // A tail may omit some lines with the last timestamp, so treat all of those as sent.
+                // With `--tail` the count may be too low, so treat every line with the last timestamp as sent.
                 if request.tailLines > 0 { positions[id]?.count = .max }
                 firstFailure = firstFailure ?? failure
             }

@@ -104,7 +104,7 @@ struct OutputHandler: Sendable {
             for place in nodeHistory.nodes {
                 let buffer = BufferingSink()
                 try await read(place, nodeRequest, buffer)
-                // With `follow`, the last node streams the lines of the current stay below.
+                // With `follow`, omit the lines since the job last arrived on its node; they are streamed below.
                 let earlier = buffer.all.filter { line in
                     !request.follow || place != last.node || !StaySink.contains(last, line)
                 }
@@ -154,7 +154,7 @@ struct OutputHandler: Sendable {
         let replica = replica
         try await containerLogs.read(query, isOver: { await replica.state.job(record.id)?.state.isFinal ?? true }) {
             lines in
-            // Check again: a job may be restricted to sites later, when its dependencies are met or through a volume.
+            // Check data residency again: a job can inherit a site restriction later, from a dependency or a volume.
             if request.follow, let job = await replica.state.job(record.id) {
                 try await replica.requireResidency(of: job, on: node.node, for: call)
             }

@@ -4,9 +4,10 @@ import Synchronization
 
 /// Recognises log lines that another node has already supplied.
 ///
-/// Two nodes keep the same log if the leader changed while it fetched the output of a machine.
+/// The leader has a machine's logs copied before the machine stops. If the leader changes during that copy, two nodes
+/// can end up with the same log.
 final class SentLines: Sendable {
-    /// For each incarnation, the time of the newest line from each node.
+    /// For each incarnation (run attempt) of the job, the time of the newest line from each node.
     private let newestTimes = Mutex<[UInt32: [NodeID: Double]]>([:])
 
     /// Returns the lines that are new, and remembers them.

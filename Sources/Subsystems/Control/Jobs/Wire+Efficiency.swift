@@ -3,7 +3,7 @@ import ControlMessages
 import JobModel
 
 extension JobRecord {
-    /// What the job has used; nil before its end, and if that was not measured.
+    /// The job's resource usage; nil if the job has not ended or its usage was not measured.
     var wireEfficiency: WireJobEfficiency? {
         guard let ended, let peak = peakUsage else { return nil }
         var use = WireJobEfficiency()
@@ -15,7 +15,7 @@ extension JobRecord {
             let containerCount = role.isGang ? specification.memberCount : 1
             use.meanVcpus = min(use.peakVcpus, ledger.total.inSeconds / seconds / Double(containerCount))
         }
-        // A job that ended early might have needed more.
+        // Suggest resources only for a completed job, because a job that ended early might have needed more.
         guard state == .completed else { return use }
         var cpuTime: Duration?
         if case .cpuTime = specification.objective, role.isRunnable, !specification.hasFixedCPUs {

@@ -26,7 +26,7 @@ extension JobRecord {
             return
         }
         if state != .completed { summary.progress = 1 - remainingTime / totalTime }
-        // A node predicts the end of a single job itself.
+        // For a single-node job, keep the end time that its node has already predicted.
         guard state.mayHaveContainer, summary.predictedEndUnixSeconds == 0 || summary.condition.isEmpty else { return }
         var estimator = WorkEstimator()
         estimator.used.runTime = runTime(at: now)

@@ -69,7 +69,7 @@ extension JobRecord {
         case .cpuTime(let amount, _): return min(1, consumed.inSeconds / max(amount.inSeconds, 1e-9))
         case .iterations(let count, _, _, _): return Double(completedIterations) / Double(max(count, 1))
         case .deadline:
-            // Only the job's end shows that all is done.
+            // The CPU time is only an estimate, so show at most 99% until the job ends. -1 means unknown.
             return specification.estimate.map { min(0.99, consumed / $0.cpuTime.expected) } ?? -1
         case nil: return -1
         }
@@ -163,7 +163,7 @@ extension DocumentProblem {
 }
 
 extension Visibility {
-    /// Whether the viewer sees the job of a summary.
+    /// Whether the viewer may see the job that the summary describes.
     func includes(_ job: WireJobSummary) -> Bool {
         includes(
             owner: UserID(rawValue: job.user),

@@ -3,10 +3,10 @@ import ControlMessages
 import JobModel
 
 extension JobRecord {
-    /// The verdict that users see, which for an array or workflow is that on the whole.
+    /// The admission verdict that users see; for an array or workflow, it covers all of its jobs together.
     var shownAdmission: AdmissionSummary? { hasAdmittedDeadline ? admission : sharedVerdict ?? admission }
 
-    /// Adds the deadline of an array or workflow, and whether it is expected to hold.
+    /// Adds the deadline of an array or workflow, and whether the deadline is expected to be met.
     func addSharedDeadline(to summary: inout WireJobSummary, now: Timestamp) {
         guard let deadline = sharedDeadline else { return }
         summary.deadlineUnixSeconds = deadline.seconds

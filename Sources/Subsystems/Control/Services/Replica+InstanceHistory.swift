@@ -3,9 +3,9 @@ import JobModel
 import Replication
 
 extension Replica {
-    /// How many of a service's oldest live instances are read, and how many of its newest ones.
+    /// History is read for this many of a service's oldest live instances, and for this many of its newest instances.
     private static let instanceLimit = 32
-    /// The most events of each instance, so that one in a crash loop does not hide the others.
+    /// The maximum number of events per instance, so that an instance in a crash loop does not hide the others.
     private static let eventLimit = 4
 
     /// The last restarts, migrations, warnings and ends of a service's instances; empty for any other job.

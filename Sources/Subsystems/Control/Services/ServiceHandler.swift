@@ -122,7 +122,9 @@ struct ServiceHandler: Sendable {
         return reply.describing(service, existing == nil ? "created" : "updated", state)
     }
 
-    /// Refuses a file of another project; returns a warning if the service has had no project so far.
+    /// Refuses a service file whose project differs from that of the existing service.
+    ///
+    /// If only the file names a project, this returns a warning instead.
     private static func checkProject(of file: JobSpecification, replacing service: ServiceView) throws -> String? {
         guard !service.isRemoving else { return nil }
         guard let project = service.record.specification.project else {

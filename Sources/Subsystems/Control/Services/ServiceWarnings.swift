@@ -4,7 +4,7 @@ import Replication
 
 // Warnings about a missing ingress node or secret, which can affect a service even if its instances are ready.
 extension ClusterState {
-    /// Says that no ingress node serves these routes; nil if one does.
+    /// Returns a warning if no ingress node is available to serve these routes.
     func missingIngressMessage(for routes: [ServiceRoute], within sites: [SiteID]?) -> String? {
         guard !routes.isEmpty else { return nil }
         let ingressNodes = nodes.filter { $0.isIngress && $0.state != .left && $0.isInAllowedSites(sites) }
@@ -16,7 +16,7 @@ extension ClusterState {
         return "no node\(place) serves its routes; an administrator sets `ingress.http` on one"
     }
 
-    /// Says which secret a version of a service needs and its owner lacks; nil if there is none.
+    /// Returns a warning if the service version needs a secret that its owner does not have.
     func missingSecretMessage(for version: JobRecord) -> String? {
         version.specification.neededSecrets.first { secrets.secret($0, of: version.submitter) == nil }
             .map { SecretTable.missingSecretMessage(for: $0, owner: version.submitter) }

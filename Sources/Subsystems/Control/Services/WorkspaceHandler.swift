@@ -35,7 +35,7 @@ struct WorkspaceHandler: Sendable {
     func open(_ request: WireWorkspaceOpenRequest, _ call: RPCCall) async throws -> WireWorkspace {
         if await ownWorkspace(request.workspace, of: call.user) == nil {
             do { try await create(request, call) } catch {
-                // Another request may have created it meanwhile.
+                // Another request may have created the work space meanwhile.
                 guard await ownWorkspace(request.workspace, of: call.user) != nil else { throw error }
             }
         }
@@ -133,7 +133,7 @@ struct WorkspaceHandler: Sendable {
         }
     }
 
-    /// A work space of the caller; administrators also find those of others, by ID or as `USER/NAME`.
+    /// Finds one of the caller's work spaces; administrators may also name another user's, by ID or as `USER/NAME`.
     private func find(_ reference: String, _ call: RPCCall) async throws -> ServiceView {
         if let found = await ownWorkspace(reference, of: call.user) { return found }
         let other = await replica.state.workspaces.first {

@@ -7,7 +7,7 @@ import Jobs
 import Replication
 import Waiting
 
-/// Keeps changes to jobs from breaking the admitted deadlines of others.
+/// Prevents a change to one job from breaking a deadline that admission control has guaranteed to another job.
 struct DeadlineGuard: Sendable {
     let replica: Replica
     let controller: NodeController
@@ -29,24 +29,26 @@ struct DeadlineGuard: Sendable {
     /// Changes a job's objective if admission control agrees or `allowsInfeasible` is set, and returns the verdict.
     func change(_ update: ObjectiveChange, of name: String, allowsInfeasible: Bool) async throws -> AdmissionSummary? {
         try await controller.submissions.run {
-            var judged = update
-            judged.verdict = try await controller.estimator.verdict(after: update)
+            var updateWithVerdict = update
+            updateWithVerdict.verdict = try await controller.estimator.verdict(after: update)
             let outcome = "'\(name)' was not updated"
-            if let verdict = judged.verdict, verdict.verdict == .infeasible, !allowsInfeasible {
+            if let verdict = updateWithVerdict.verdict, verdict.verdict == .infeasible, !allowsInfeasible {
                 throw Refusal(
                     .conflict,
                     "\(outcome). \(verdict.reason) Allow more time, or add --allow-infeasible to go without a guarantee.",
                     reason: .infeasible(Reason(.deadlineTooEarly))
                 )
             }
-            let command = Command.steer(.changeObjective(judged))
+            let command = Command.steer(.changeObjective(updateWithVerdict))
             try await controller.estimator.requireDeadlinesKept(by: [command], outcome: outcome, remedy: "Ask for less")
             _ = try await replica.commit(command)
-            return judged.verdict
+            return updateWithVerdict.verdict
         }
     }
 
-    /// Withdraws the guarantees of resumed or restarted jobs, so that they take no capacity from admitted deadlines.
+    /// Withdraws the deadline guarantees of resumed or restarted jobs.
+    ///
+    /// Otherwise these jobs could take capacity that other jobs need for their guaranteed deadlines.
     func withdrawGuarantees(of resumedJobs: [JobID]) async {
         // A refusal is expected if the job has ended, or if older agents do not know the command.
         for command in await replica.state.withdrawals(ofReturning: resumedJobs, now: now()) {

@@ -79,10 +79,10 @@ package struct JobLookup: Sendable {
         guard record.role.isTask, let (name, index) = splitIndex(record.specification.name) else {
             return (record, nil)
         }
-        let newest = try await replica.resolve("\(record.submitter)/\(name)")
-        if let parent = record.parent, newest.tasks?.rounds.contains(parent) != true {
+        let newestArray = try await replica.resolve("\(record.submitter)/\(name)")
+        if let parent = record.parent, newestArray.tasks?.rounds.contains(parent) != true {
             return (try await replica.resolve(parent.rawValue), index)
         }
-        return (newest, index)
+        return (newestArray, index)
     }
 }

@@ -48,7 +48,7 @@ package struct JobSecrets: Sendable {
 
     /// Refuses a repeated submission whose private values differ.
     ///
-    /// The state machine cannot check this, because it sees them only encrypted.
+    /// The state machine cannot check this, because it sees those values only in encrypted form.
     func requireSameValues(_ specification: JobSpecification, as job: JobID) async throws {
         guard let record = await replica.state.job(job) else { return }
         let storedSpecification = try await unsealed(record)

@@ -44,7 +44,7 @@ package struct JobSummaries: Sendable {
     func summary(_ record: JobRecord) async -> WireJobSummary {
         let status = await status(of: record)
         var summary = await summaries([record], status.map { [record.id: $0] } ?? [:])[0]
-        // Only jobs near the head of the queue have a wait reason in their records.
+        // Only jobs near the head of the queue have a wait reason in their records, so compute the reason here.
         if summary.hasEstimate, record.awaitsFirstPlacement, record.role.isRunnable,
             await replica.state.waitingJobCount > 1 || record.role.isSummarizedByParent,
             let wait = await controller.estimator.reasons(for: [record.id])[0]
@@ -164,7 +164,9 @@ package struct JobSummaries: Sendable {
     }
 }
 
-/// One job of a list; it holds no record, because copying one costs as much as summarizing it.
+/// One row of a job list.
+///
+/// It does not hold the `JobRecord`, because copying a record costs as much as building its summary.
 struct JobRow {
     let sortKey: JobSortKey
     var summary: WireJobSummary

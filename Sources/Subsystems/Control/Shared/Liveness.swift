@@ -35,7 +35,7 @@ package struct Liveness: Sendable {
         self.now = now
     }
 
-    /// Describes the partition of a job's site and its effect on the job; empty if there is no partition.
+    /// Describes the network partition of a job's site and its effect on the job; empty if there is no partition.
     func partitionMessage(_ record: JobRecord) async -> String {
         let state = await replica.state
         let raftStatus = await replica.status
@@ -43,7 +43,8 @@ package struct Liveness: Sendable {
         if let since = state.sites[site].cutOffSince {
             return CutOff(site, since: since, state, fencing).sentence(for: record)
         }
-        // The partitioned site gets no log entries, and cannot tell whether the other side has a leader.
+        // A site that is cut off receives no Raft log entries, so its replica does not record the partition. Infer the
+        // partition from the time since the last contact with a leader.
         guard site == node.site, raftStatus.leader == nil, state.knownSites.count > 1,
             let silence = raftStatus.lastLeaderContact?.duration(to: replica.clock()),
             silence >= SitePlan.silenceLimit(fencing)
@@ -97,7 +98,9 @@ package struct Liveness: Sendable {
         return holders.filter { holder in contacts[holder].map { isSilent(since: $0, at: moment) } ?? false }
     }
 
-    /// Whether the last contact is older than half the partition timeout, after which a node freezes its jobs.
+    /// Whether the last contact is older than half the partition timeout.
+    ///
+    /// When the full timeout has passed, a node that is cut off freezes its jobs.
     private func isSilent(since contact: ContinuousClock.Instant, at moment: ContinuousClock.Instant) -> Bool {
         contact.duration(to: moment) > fencing.partitionTimeout / 2
     }

@@ -226,7 +226,9 @@ struct ShareHandler: Sendable {
         }
     }
 
-    /// Commits a change, serialized with other changes and admission control, since each reads the previous result.
+    /// Commits a change, serialized with other changes and with admission control.
+    ///
+    /// Each of these operations must see the state that the previous operation produced.
     private func change(_ command: @escaping @Sendable (ClusterState) throws -> ShareCommand) async throws {
         try await controller.submissions.run { _ = try await replica.commit(.share(command(replica.state))) }
     }

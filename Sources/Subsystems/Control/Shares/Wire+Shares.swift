@@ -6,7 +6,7 @@ import Transport
 
 // MARK: Requests
 
-/// Checks a number from a request; returns nil for a negative one, which removes a limit.
+/// Checks a number from a request; returns nil for a negative number, which means "remove the limit".
 private func bounded(_ number: Double, atMost maximum: Double) throws -> Double? {
     guard number <= maximum else { throw RPCFailure(.invalid, "\(number) is too large; use a smaller number") }
     return number < 0 ? nil : number

@@ -31,10 +31,10 @@ package struct AdmissionChain: Sendable {
         let checks: [Check]
         /// The job's owner; nil if that is the caller.
         var owner: UserID?
-        /// Whether nothing is submitted.
+        /// Whether this is a dry run (`job plan`), which submits nothing.
         var isPlan = false
 
-        /// `job submit` and `edit`, also for each job of a workflow.
+        /// A job from `job submit` or `job edit`; each job of a workflow is checked separately.
         static let submission = Entry(checks: Check.allCases)
 
         /// A plan by a user who may submit.
@@ -89,8 +89,9 @@ package struct AdmissionChain: Sendable {
         let owner = entry.owner ?? call.user
         var job = specification
         var account = UnixUser?.none
-        // A new cluster keeps an old state format so that older agents can join. Raise it now, because that format
-        // neither keeps jobs private nor records what they use. A plan needs only the rules of privacy.
+        // A new cluster keeps an old state format so that older agents can join. Upgrade the format now, because the
+        // old format neither keeps jobs private nor records their resource usage. A dry run records nothing, so it
+        // needs an upgrade only for privacy.
         var feature: StateFeature? = .jobMeasurements
         if entry.isPlan { feature = await replica.visibility.isRestricted ? .privacy : nil }
         if let feature, let formatUpgrade = await replica.state.versionRaise(for: feature) {
@@ -160,7 +161,8 @@ package struct AdmissionChain: Sendable {
             case .datasets:
                 guard job.usesDatasets else { continue }
                 job.allowedSites = nil
-                // The state machine checks a deferred job, together with the jobs that write its data.
+                // A job that starts later may read data that other jobs have yet to write, so leave the check to the
+                // state machine, which sees those jobs too.
                 guard !job.startsOnEvent else { continue }
                 let state = await replica.state
                 _ = try state.admitDatasets(of: [job], for: owner, at: now())
@@ -190,7 +192,7 @@ package struct AdmissionChain: Sendable {
         }
     }
 
-    /// The submission for an imported checkpoint, without the account, queue and addresses of its origin.
+    /// The submission for an imported checkpoint, without the account, queue and notifications of the original job.
     func imported(_ job: JobSpecification, as id: JobID, at time: Timestamp, _ call: RPCCall) async throws -> Submission
     {
         var strippedJob = job
@@ -210,7 +212,7 @@ package struct AdmissionChain: Sendable {
         return try await secrets.sealed(submission)
     }
 
-    /// Applies submissions to a copy of the state, and throws what `submit` would.
+    /// Applies submissions to a copy of the state, and throws any error that a real submission would throw.
     ///
     /// A name that is already in use is not an error, and is only mentioned in the returned remark. `job edit` plans a
     /// job while the old one still exists, and job files of other systems get an unused name at submission.

@@ -15,7 +15,7 @@ struct JobFileContents {
     /// The deadline of the whole workflow.
     var deadline: Workflow.Deadline?
 
-    /// The only job, unless it has a workflow, an array, a schedule, dependencies or a delayed start.
+    /// The file's single job; nil if the file has a workflow, an array, a schedule, dependencies or a delayed start.
     var single: JobSpecification? { workflow == nil ? jobs.first { !$0.hasFlow } : nil }
 }
 

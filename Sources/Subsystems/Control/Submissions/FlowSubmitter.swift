@@ -165,14 +165,16 @@ struct FlowSubmitter: Sendable {
         return result
     }
 
-    /// The message for a deadline that the leader judges later.
+    /// The message for a deadline whose admission check the leader runs later.
     static func laterAdmission(of job: JobSpecification) -> String {
         job.schedule == nil
             ? "Its deadline is checked once it is ready to run and its work is known."
             : "The deadline of each run is checked when the run begins."
     }
 
-    /// Adds the verdict on the deadline of a whole array or workflow, unless it was admitted with new machines.
+    /// Adds the admission verdict for the deadline of a whole array or workflow.
+    ///
+    /// Nothing is added if the deadline is already admitted on the basis of machines that autoscaling will start.
     func judged(_ submissions: [Submission]) async -> [Submission] {
         guard submissions[0].admission?.verdict.isAdmitted != true,
             var verdict = await controller.estimator.sharedVerdict(on: submissions)

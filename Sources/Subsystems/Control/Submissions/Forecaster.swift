@@ -26,12 +26,12 @@ struct Forecaster: Sendable {
         let suspects = await gossip?.suspects() ?? []
         let trial = await dryRun(of: job, by: user, suspects: suspects, isThorough: isThorough)
         let state = await replica.state
-        // A job that must wait is judged on the node that it is expected to get later.
-        let place = (trial.start?.node ?? trial.laterNode).flatMap(state.node)
-        let admission = await controller.admission(of: job, on: place, beside: trial.competitors, at: moment)
+        // For a job that must wait, run the admission check against the node that it is expected to get later.
+        let expectedNode = (trial.start?.node ?? trial.laterNode).flatMap(state.node)
+        let admission = await controller.admission(of: job, on: expectedNode, beside: trial.competitors, at: moment)
         var forecast = SubmissionForecast(admission, trial)
         // On a standalone agent even a waiting job will run on this node, so its paths can be checked here.
-        if state.isStandalone { forecast.node = place?.node }
+        if state.isStandalone { forecast.node = expectedNode?.node }
         return await controller.estimator.completed(forecast, for: job, by: user)
     }
 
@@ -51,7 +51,7 @@ struct Forecaster: Sendable {
         isThorough: Bool
     ) async -> DryRun {
         var dryRun = await controller.estimator.dryRun(of: job, by: user, suspects: suspects, isThorough: isThorough)
-        // A standalone agent does not register its full disk, so the scheduler does not know of it.
+        // A standalone agent does not record a full disk in the state, so the scheduler's dry run has missed it.
         if await replica.state.isStandalone, let problem = controller.settings.diskProblem() {
             dryRun.hold(because: .fullDisk(node.node, problem: problem))
         }

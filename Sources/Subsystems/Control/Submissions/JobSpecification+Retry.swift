@@ -2,7 +2,7 @@ import ClusterState
 import JobModel
 
 extension JobSpecification {
-    /// Whether this request asks for the same job as a stored one with its idempotency key.
+    /// Whether this specification describes the same job as `stored`, which has the same idempotency key.
     ///
     /// Fields that admission fills in, or that `job update` changes, are ignored. Encrypted values are compared by
     /// `JobSecrets`.
@@ -10,7 +10,7 @@ extension JobSpecification {
         var job = withoutValues()
         job.scheduling = stored.scheduling
         job.allowedSites = stored.allowedSites
-        // A deadline that is a date or a time of day is also closer at each attempt.
+        // Ignore the deadline: a date or time of day is stored as the time remaining, which shrinks with each attempt.
         job.copyDeadlineAndWork(from: stored)
         job.array?.atOnce = stored.array?.atOnce
         job.resources.memory = resources.memory ?? stored.resources.memory

@@ -12,13 +12,13 @@ import Transport
 
 /// Finds out before a job is accepted whether its image or a mount source is missing.
 ///
-/// A path counts as missing only if every node that could supply it says so. Unreachable nodes, older agents and
-/// autoscaled machines that have not started yet are all assumed to have it.
+/// A path counts as missing only if every node that could supply it reports it as missing. Unreachable nodes, older
+/// agents and autoscaled machines that have not started yet are all assumed to have it.
 struct PathCheck: Sendable {
     /// A path without which a job cannot start.
     struct MissingPath {
         var path: String
-        /// The node that lacks it; nil if several were asked.
+        /// The node that lacks the path; nil if several nodes were asked.
         var node: NodeID?
 
         /// The error message, which refers to the job as `subject`.

@@ -156,8 +156,8 @@ struct RestartHandler: Sendable {
             let job = try await job(of: step, in: workflow)
             guard job.state.isFinal, restarted.includesDependency(job) else { continue }
             var dependent = try await resubmission(job, after: submissions, restart.forDependent)
-            // Clear the stale result of a live array, which is not resubmitted. The state machine rechecks the array
-            // when the dependent is submitted.
+            // An array that is still running restarts in place, so the dependency still shows its old result. Clear
+            // that result; the state machine rechecks the array when the dependent job is submitted.
             for (position, awaited) in (dependent.flow?.awaited ?? []).enumerated() where restarted.contains(awaited) {
                 dependent.flow?.awaited?[position].end = nil
             }
@@ -170,7 +170,8 @@ struct RestartHandler: Sendable {
     /// The submissions that restart a workflow's ended steps.
     ///
     /// The steps are visited in dependency order. With `onlyFailed`, a completed step is kept unless a step that it
-    /// depends on runs again. An ended workflow gets a new parent record, and a live one adopts the new steps.
+    /// depends on runs again. An ended workflow gets a new parent record, and a running workflow becomes the parent of
+    /// the new steps.
     private func resubmission(workflow record: JobRecord, _ restart: RestartOptions) async throws -> [Submission] {
         var steps = record.flow?.steps ?? []
         var submissions = [Submission]()

@@ -4,7 +4,7 @@ import ClusterState
 import LinuxSystem
 import Replication
 
-/// Starts the runs of schedules, and fails jobs that are too late for their `notAfter`.
+/// Starts the runs of schedules, and fails jobs that have not started by their `notAfter` time.
 ///
 /// This is the only place that reads time zone files.
 struct ScheduleController: LeaderController {
@@ -13,7 +13,7 @@ struct ScheduleController: LeaderController {
     private static let zoneFolder = BundledPrograms.substitute(for: "/usr/share/zoneinfo") ?? "/usr/share/zoneinfo"
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
-        // Upgrade the state format if an older release left schedules or failed starts.
+        // Upgrade an older release's state format if the state contains schedules, or jobs that failed to start.
         if let formatUpgrade = view.state.versionRaise(for: .extendedSchedules),
             view.state.count(of: .scheduled) > 0
                 || view.state.jobs(in: .interrupted).contains(where: {
@@ -49,7 +49,9 @@ struct ScheduleController: LeaderController {
         return (ScheduleStatus(due: first, zone: rules), sentence)
     }
 
-    /// Warns if this node lacks the time zone of a schedule that the caller sees; its saved rules may be old.
+    /// Warns if this node lacks the time zone file for a schedule that the caller may see.
+    ///
+    /// The schedule then uses the zone rules saved at its submission, which may be out of date.
     static func warnings(_ state: ClusterState, on node: NodeID) -> [String] {
         let viewer = state.visibility(for: .present)
         let names = Set(state.jobs(in: .scheduled).filter(viewer.includes).compactMap(\.specification.schedule?.zone))

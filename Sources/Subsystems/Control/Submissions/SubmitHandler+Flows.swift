@@ -21,7 +21,8 @@ extension SubmitHandler {
     ) async throws -> WireJobSubmitReply {
         let key = request.idempotencyKey
         var dryRun: DryRun?
-        // A retried request is not checked again: its runs may be over, and its names may now mean other jobs.
+        // Do not check a retried request again: the last scheduled run may have passed by now, and the job names in the
+        // request may now refer to other jobs.
         var record = try await replica.job(submittedBy: call.user, withKey: key)
         if let record {
             guard work.workflow == record.specification.name || work.jobs[0].isRetry(of: record.specification) else {
@@ -32,7 +33,8 @@ extension SubmitHandler {
             }
             if work.workflow == nil { try await secrets.requireSameValues(work.jobs[0], as: record.id) }
         } else {
-            // The deadline of an array or workflow may be admitted, so it is serialized with the other admissions.
+            // The deadline of an array or workflow may get a guarantee, so the submission is serialized with the other
+            // admissions.
             (record, dryRun) =
                 work.deadline == nil && (work.jobs[0].array == nil || work.jobs[0].objective == nil)
                 ? try await submit(new: work, request, call)
@@ -103,8 +105,8 @@ extension SubmitHandler {
         let size = await sizeWarning(work)
         guard verdict?.verdict == .infeasible else { return size }
         let name = work.workflow ?? work.jobs[0].name
-        let late = "'\(name)' may miss its deadline, which is not guaranteed; allow more time"
-        return size.isEmpty ? late : "\(late); \(size)"
+        let deadlineWarning = "'\(name)' may miss its deadline, which is not guaranteed; allow more time"
+        return size.isEmpty ? deadlineWarning : "\(deadlineWarning); \(size)"
     }
 
     /// A warning about the first job that is larger than every node; empty if there is none.
@@ -144,7 +146,8 @@ extension SubmitHandler {
             if let problem = await controller.reasonItCannotRun(job) {
                 return (.noEligibleNode, "'\(job.name)' can never run here: \(problem).")
             }
-            // Skip dependent jobs, whose paths may be created later, and confined users, since the check runs as root.
+            // Skip jobs with dependencies, whose paths may be created later. Also skip jobs that must run as a given
+            // Unix user: the check runs as root, and would reveal paths that this user cannot see.
             guard checksPaths, submission.account == nil, job.after == nil, ContinuousClock.now < checkDeadline,
                 checkedPaths.insert(job.pathsOnNode).inserted
             else { continue }
@@ -157,7 +160,9 @@ extension SubmitHandler {
 }
 
 extension AdmissionSummary {
-    /// The verdict for a job that is accepted even if it is late; clients take `infeasible` for a refusal.
+    /// The verdict to report for a job that is accepted although it may miss its deadline.
+    ///
+    /// `infeasible` becomes `bestEffort`, because clients interpret `infeasible` as a rejection.
     fileprivate var asAccepted: AdmissionSummary {
         var result = self
         if verdict == .infeasible { result.verdict = .bestEffort }

@@ -38,7 +38,8 @@ struct SubmitHandler: Sendable {
             throw RPCFailure.neverRuns(specification.name, on: node.node, problem)
         }
         let token = try await checks.token(hash: request.tokenHash, call)
-        // Only jobs with an objective get a guarantee and must be serialized. The others can share a log write.
+        // Only jobs with an objective (a deadline) get a guarantee, so only their admissions must be serialized. Other
+        // submissions run concurrently and can share a write to the Raft log.
         var reply =
             specification.objective == nil
             ? try await submit(specification, request, by: call.user, as: account, token: token)
@@ -65,8 +66,8 @@ struct SubmitHandler: Sendable {
         let moment = now()
         let forecast = await forecaster.forecast(for: specification, by: user, at: moment)
         var admission = forecast.admission
-        let basis = specification.estimate.map { " " + $0.sentence(about: specification) } ?? ""
-        admission.reason += basis
+        let estimateNote = specification.estimate.map { " " + $0.sentence(about: specification) } ?? ""
+        admission.reason += estimateNote
         // A retried request must not be refused because of the job that its first attempt created.
         let isRetry = await replica.state.job(submittedBy: user, withKey: request.idempotencyKey) != nil
         if admission.verdict == .infeasible, specification.plannedObjective == nil {
@@ -79,7 +80,7 @@ struct SubmitHandler: Sendable {
             let checksPaths = request.refuseMissing && account == nil
             let pathProblem =
                 isInfeasible || !checksPaths ? nil : await missingPathMessage(specification, on: forecast.node)
-            if let reason = isInfeasible ? forecast.refusal + basis : pathProblem {
+            if let reason = isInfeasible ? forecast.refusal + estimateNote : pathProblem {
                 let cause = forecast.isLate ? Reason(.deadlineTooEarly) : forecast.obstacle?.reason
                 let missing = Reason(.missingPath, node: forecast.node)
                 throw RPCFailure.infeasible(specification.name, cause: isInfeasible ? cause : missing, reason)
@@ -182,7 +183,10 @@ struct SubmitHandler: Sendable {
         await paths.missingPath(of: specification, on: place)?.message(for: "the job")
     }
 
-    /// The reply to a retried submission whose job may already be archived, or must not pass admission again.
+    /// Answers a retried submission from the job that the first attempt created.
+    ///
+    /// Returns nil unless that job has ended, and so may be archived, or has an objective, which must not pass
+    /// admission control twice.
     func replyToRetry(
         of specification: JobSpecification,
         key: String,
@@ -214,7 +218,7 @@ struct SubmitHandler: Sendable {
 }
 
 extension Reason.Code {
-    /// The job would end after its deadline, or make an admitted one late.
+    /// The job would end after its deadline, or make another job miss its admitted deadline.
     static let deadlineTooEarly = Self(rawValue: "deadlineTooEarly")
     /// The node lacks the job's image or a folder that it mounts.
     static let missingPath = Self(rawValue: "missingPath")

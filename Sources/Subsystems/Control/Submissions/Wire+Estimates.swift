@@ -4,10 +4,10 @@ import JobModel
 import SwiftProtobuf
 
 extension WireJobPlanReply {
-    /// The most jobs of a workflow whose estimates the admission message names.
+    /// The admission message describes the estimates of at most this many jobs of a workflow.
     private static let describedLimit = 5
 
-    /// Adds what the user's completed runs say about the planned jobs.
+    /// Adds estimates of CPU time and run time for the planned jobs, based on the user's completed runs.
     mutating func addEstimates(for jobs: [JobSpecification], of user: UserID, from history: RunHistory) {
         if !sizeWarning.isEmpty { warnings.append(sizeWarning) }
         for job in jobs {

@@ -71,7 +71,8 @@ struct AuthorityHandler: Sendable {
 
     /// The connected nodes whose certificates come from this CA.
     ///
-    /// It waits briefly: a node is disconnected while its route changes, but renews its lease every second.
+    /// It waits up to 3 seconds for such a node to connect. A node is briefly disconnected while its network route
+    /// changes, but reconnects soon, because it renews its lease every second.
     private func nodes(certifiedBy authority: String) async throws -> [NodeID] {
         guard let trust, await replica.state.nodes.count > 1 else { return [] }
         var nodes: [NodeID] = []

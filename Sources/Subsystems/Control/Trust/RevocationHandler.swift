@@ -51,7 +51,7 @@ struct RevocationHandler: Sendable {
         reply.warnings = warnings
         if voter == nil { reply.warnings += await replica.state.revocationWarnings }
         // Hold jobs only after the revocation, so that the user cannot submit more. The role "read" is a placeholder,
-        // since the URI contains none.
+        // since the identity URI contains no role.
         if case .user(let cluster, let owner, _) = try? PeerIdentity(uri: request.identity, organizationalUnit: "read"),
             cluster == call.peer.cluster, await replica.state.mayUse(.jobControl)
         {

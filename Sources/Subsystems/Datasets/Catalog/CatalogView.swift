@@ -5,7 +5,7 @@ import Transport
 
 /// The data set catalog as one caller may see it, whether or not `privacy` is enforced.
 struct CatalogView {
-    /// Most versions in one reply.
+    /// The maximum number of versions in one reply.
     static let versionLimit = 1000
 
     let state: ClusterState
@@ -117,7 +117,7 @@ struct CatalogView {
         return wire
     }
 
-    /// Whether the caller may see a job's details, which anyone who may see one of its outputs can.
+    /// Whether the caller may see a job's details; access to one of the job's output data sets is enough.
     func seesJob(_ record: ProvenanceRecord) -> Bool {
         state.visibility(for: viewer).includes(owner: record.user, account: record.account)
             || record.outputs.contains { sees($0.name) }
@@ -133,7 +133,9 @@ extension DatasetVersion {
 }
 
 extension JobRecord {
-    /// Whether this counts as a job in the totals shown to users, which exclude parent records and gang members.
+    /// Whether this counts as a job in the totals shown to users, which exclude parent records.
+    ///
+    /// The individual members of a multi-node job (gang) are excluded too.
     var countsAsJob: Bool { role.isRunnable && role.countsAsJob }
 }
 

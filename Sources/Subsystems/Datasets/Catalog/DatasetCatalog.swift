@@ -59,7 +59,7 @@ struct DatasetCatalog: Sendable {
             until: seconds > 0 ? Timestamp(seconds: seconds) : nil
         )
         var reply = try await manage(.grant(grant), name: Self.grantedName(request.name), call: call)
-        // Only warn, because a user with a newly issued certificate is unknown too.
+        // An unknown user causes only a warning, because a user with a newly issued certificate is unknown too.
         if case .user(let user) = grant.grantee, await !replica.state.knows(user: user, at: now()) {
             reply.warnings = [
                 "The cluster knows no user '\(user)', and whoever gets that name will have access. If it is mistyped, "
@@ -99,7 +99,7 @@ struct DatasetCatalog: Sendable {
             let jobs = count == 1 ? "one job" : "\(count) jobs"
             throw RPCFailure(.conflict, "removing \(reference) would stop \(jobs); wait, or give --force")
         }
-        // In the newer state format, readers of a removed data set keep access to the logs of their jobs.
+        // Upgrade the state format first, so that readers of a removed data set keep access to the logs of their jobs.
         let state = await replica.state
         if reference.number == nil, state.datasets[reference.name]?.grants.isEmpty == false,
             let formatUpgrade = state.versionRaise(for: .grantsAfterRemoval)

@@ -6,7 +6,8 @@ import Transport
 
 /// Builds one page of a lineage reply.
 ///
-/// It lists the versions with the jobs that produced them, then the live jobs that read them, then the ended ones.
+/// It lists the versions with the jobs that produced them, then the jobs that read them (readers): first the live
+/// readers, then the ended readers.
 struct LineagePage {
     /// Where the previous page ended; it is sent as the page token.
     private struct Position {

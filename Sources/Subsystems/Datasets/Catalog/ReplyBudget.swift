@@ -1,6 +1,6 @@
 import SwiftProtobuf
 
-/// Keeps a list of messages within the size of a frame.
+/// Keeps a list of messages within the size of one RPC frame.
 struct ReplyBudget {
     var byteCount: Int
 

@@ -25,7 +25,7 @@ extension Subsystem {
     }
 }
 
-/// Deletes expired grants, which stops their running jobs.
+/// Deletes expired grants, which stops the running jobs that depend on them.
 ///
 /// New uses are refused from the expiry time on, even before this controller runs.
 struct GrantExpiryController: LeaderController {

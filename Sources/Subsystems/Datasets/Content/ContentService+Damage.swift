@@ -8,7 +8,7 @@ import Logging
 import Replication
 import Synchronization
 
-// A node verifies its copies periodically, and when a receiver has rejected their data.
+// A node verifies its copies of data set versions periodically, and whenever a receiver reports corrupt data from it.
 extension ContentService {
     /// The least time between requested checks of one copy, so that requests cannot keep the disk busy.
     private static let verificationPause = Duration.seconds(3600)
@@ -77,7 +77,7 @@ extension ContentService {
             return false
         }
         logger.error("dataset.damaged", metadata: ["version": "\(version.id)"])
-        // The last copy is only marked, so that its intact files can still be downloaded.
+        // If this is the only copy, keep it and mark it as damaged, so that its intact files can still be downloaded.
         if await hasOtherSource(version) {
             try entry.beginRepair()
         } else {

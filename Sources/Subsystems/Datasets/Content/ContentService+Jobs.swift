@@ -78,7 +78,7 @@ extension ContentService: DatasetSupplier {
         return usable
     }
 
-    /// Makes an error that a restore attributes to the node and not to the checkpoint.
+    /// Makes an error that blames this node, so that a failed restore does not mark the job's checkpoint as damaged.
     private static func failure(_ reason: String) -> ContainerError {
         ContainerError(.imageMissing, reason.hasSuffix(".") ? reason : reason + ".", remedy: "")
     }

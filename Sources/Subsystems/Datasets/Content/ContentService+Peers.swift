@@ -78,7 +78,8 @@ extension ContentService {
 
     /// Fetches a version's manifest and stored files, unless this node has them.
     func fetch(_ version: DatasetVersion, for job: JobID?, _ progress: Progress, tries: TransferRetries) async throws {
-        // A separate lock from that of the entry, so that only one of many jobs loads the manifest.
+        // This lock lets only one of many concurrent jobs load the manifest. It must differ from the lock of the
+        // version's store entry, which `storeContent` takes.
         try await store.withLock(store.entry("fetch-" + version.content.manifest, of: version.id.name)) {
             guard !has(version) else { return }
             let manifest = try await manifest(of: version, for: job, tries: tries)
@@ -133,7 +134,7 @@ extension ContentService {
         return dataset
     }
 
-    /// Asks a source to verify its copy if it could not read it or has sent wrong bytes.
+    /// Asks the sending node to verify its copy if that node failed to read the copy or sent corrupt data.
     private func reportDamage(_ error: any Error, of request: WireDatasetReadRequest, to source: NodeID) async {
         guard (error as? ContentError)?.isMismatch == true || (error as? RPCFailure)?.code == .conflict else { return }
         var verifyRequest = request
@@ -141,7 +142,9 @@ extension ContentService {
         _ = try? await link.call(.datasetFind, verifyRequest, on: source)
     }
 
-    /// Tries the nodes that have a version: holders and caches of this site, then those of other sites.
+    /// Calls `body` with each node that has the version until one call succeeds.
+    ///
+    /// Nodes at this site come first. Nodes that keep a replica (holders) are preferred to those with a cached copy.
     private func fromPeers<Value>(
         _ version: DatasetVersion,
         for job: JobID?,

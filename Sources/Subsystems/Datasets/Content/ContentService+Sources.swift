@@ -91,7 +91,8 @@ extension ContentService {
             }
         }
         defer { reporter.cancel() }
-        // Omit file names from the errors of a restricted data set: they pass the leader, which may be at another site.
+        // Omit file names from the errors of a restricted data set: errors pass through the leader, which may be at
+        // another site.
         let digest = try await transferring(for: user, showsNames: dataset.sites == nil) {
             // Reuse digests only from this user's own earlier scan, which proved that the user can read those files.
             let earlier = dataset.versions.last { $0.content.origin == origin && $0.creator == user && $0.isUsable }
@@ -213,7 +214,7 @@ extension ContentService {
         }
     }
 
-    /// Asks the leader for the key of a version's bucket.
+    /// Asks the leader for the access key of a version's bucket.
     func key(named login: String, of version: DatasetVersion, for job: JobID) async throws -> [UInt8] {
         try await files.retryingDuringElections {
             guard let member = await replica.leader, let leader = await replica.state.node(withMember: member.rawValue)
@@ -271,7 +272,8 @@ extension [Manifest.Entry] {
         return map { entry in earlier[[UInt8](entry.path.utf8)].flatMap { $0.isListed(as: entry) ? $0 : nil } ?? entry }
     }
 
-    /// The bytes still to hash; each size is capped, because a server or a sparse file can claim any size.
+    /// The bytes still to hash; each size is capped to avoid overflow, because a server or a sparse file can claim any
+    /// size.
     fileprivate var unhashedSize: Int64 { reduce(0) { $0 + ($1.content.isEmpty ? Swift.min($1.size, 1 << 43) : 0) } }
 }
 

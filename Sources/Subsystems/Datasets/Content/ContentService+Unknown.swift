@@ -9,7 +9,8 @@ import Logging
 import Replication
 import Synchronization
 
-// Versions on this node that the catalog has no record of.
+// Data set versions that are on this node's disk but not in the catalog. An administrator can adopt (re-register) or
+// delete them.
 extension ContentService: UnknownDataStore {
     package var kind: WireUnknownItem.Kind { .dataset }
 

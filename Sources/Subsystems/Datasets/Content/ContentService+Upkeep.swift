@@ -29,7 +29,7 @@ extension ContentService: Service {
     }
 
     private static let fetchLimit = 4
-    /// How long a purge waits for the successor of a withdrawn version to link its files.
+    /// How long the deletion of a withdrawn version is delayed, so that its replacement can hard-link the shared files.
     private static let successorWait = Duration.seconds(30)
     /// A version that was used within this time is not evicted.
     private static let gracePeriod = Duration.seconds(60)
@@ -97,7 +97,7 @@ extension ContentService: Service {
             pause = .seconds(30)
         }
         for version in table.all.flatMap(\.versions) where version.holders.contains(node) && !has(version) {
-            // A repair is under way.
+            // Do not report the replica as missing while it is being repaired.
             if store.isBusy(entry(of: version)) { continue }
             guard await isCurrent else { return .seconds(5) }
             logger.warning("dataset.replica.missing", metadata: ["version": "\(version.id)"])
@@ -111,7 +111,7 @@ extension ContentService: Service {
     // MARK: Replicas
 
     private func beginFetches(in table: DatasetTable) -> [DatasetVersion] {
-        // Fetch one version per data set at a time, newest first, so that the others can hard-link its files.
+        // Fetch one version per data set at a time, newest first, so that the older versions can hard-link its files.
         let wanted = table.all.compactMap { $0.versions.last { $0.wantedHolders.contains(node) } }
         return upkeep.withLock { upkeep in
             let busyDatasets = upkeep.fetches.keys.map(\.name)
@@ -225,14 +225,16 @@ extension ContentService: Service {
 }
 
 extension ClusterState {
-    /// The stored versions without an active holder, whose last copy may be in a cache.
+    /// The versions stored in the cluster that have no replica on an active node, so a cache may have the last copy.
     fileprivate var versionsWithoutHolder: [DatasetVersionID] {
         datasets.all.flatMap(\.versions).filter { version in
             version.isStored && !version.holders.contains { node($0)?.state == .active }
         }.map(\.id)
     }
 
-    /// The number of usable versions that have no live holder, or lack replicas that nodes of their sites could hold.
+    /// The number of usable versions that have too few replicas.
+    ///
+    /// A version counts if no live node has a replica, or if an eligible node could take a missing replica.
     fileprivate var underReplicatedCount: Int {
         let eligibleNodes = members.filter(\.keepsReplicas)
         var count = 0

@@ -146,7 +146,7 @@ extension ContentService {
         return manifest.digest
     }
 
-    // MARK: Orders of the leader
+    // MARK: Requests from the leader
 
     func answerOrder(_ order: WireDatasetOrder, _ call: RPCCall) async throws -> WireDatasetTransferReply {
         try await replica.requireVoter(call)
@@ -173,7 +173,8 @@ extension ContentService {
             $0.name == name && $0.content.manifest == order.manifest
         }
         let entry = store.entry(order.manifest, of: name)
-        // A draft from before a withdrawal may have withdrawn files, and its purge may still be pending.
+        // An uncommitted version (draft) from before a withdrawal may contain withdrawn files, and may not have been
+        // deleted yet. Such a draft has a lower purge count than the data set, and is rejected.
         let purgeCount = try await dataset(name).purgeCount(for: order.manifest)
         guard
             let draft = matchingDrafts.last(where: { $0.content.origin == origin && $0.base ?? 0 == Int(order.base) }),

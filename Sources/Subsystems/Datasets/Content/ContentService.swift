@@ -22,10 +22,10 @@ import Waiting
 /// Each version has a manifest that lists its files and their digests. Its holders are the nodes that keep a replica,
 /// and other nodes may cache it.
 package final class ContentService: Sendable {
-    /// The leader's authorisation of a download, which it has audited and checked against the version's sites.
+    /// Permission for a download, which the leader grants after auditing it and checking the version's allowed sites.
     struct Ticket {
         let version: DatasetVersionID
-        /// The key of the version's bucket, if it has one.
+        /// The access key of the version's bucket, if it has one.
         let key: [UInt8]
         let expires = ContinuousClock.now + .seconds(3600)
     }
@@ -38,9 +38,9 @@ package final class ContentService: Sendable {
         var base: Int?
     }
 
-    /// The most transfers of one user at a time; each has a manifest in memory.
+    /// The maximum number of concurrent transfers per user; each transfer keeps a manifest in memory.
     private static let transferLimit = 8
-    /// The most tickets and drafts of one user; the oldest is dropped.
+    /// The maximum number of tickets, and of drafts, per user; beyond it the oldest is dropped.
     static let recordLimit = 64
 
     let node: NodeID
@@ -98,7 +98,7 @@ package final class ContentService: Sendable {
         return dataset
     }
 
-    /// Repeats a check for up to two seconds: the caller may have seen more of the log than this node.
+    /// Repeats a check for up to two seconds: the caller may have applied more of the Raft log than this node.
     func retryingCheck<Value>(_ check: (ClusterState) throws -> Value) async throws -> Value {
         if let state = try await replica.wait(within: .seconds(2), until: { (try? check($0)) != nil }) {
             return try check(state)
@@ -141,15 +141,15 @@ package final class ContentService: Sendable {
         }
     }
 
-    /// Lets a user commit a manifest.
+    /// Records a draft, which entitles its user to commit the manifest as a new version.
     func recordDraft(_ draft: Draft) {
         drafts.withLock { $0[draft.user] = ($0[draft.user, default: []] + [draft]).suffix(Self.recordLimit) }
     }
 
     /// Saves a manifest and, if `fill` is given, stores the files that are still missing.
     ///
-    /// `fill` must write the files that no other version on this node has, and repeat the space check as it does.
-    /// `output` is a folder owned by the agent that already has all the files, which are then hard-linked.
+    /// `fill` must write the files that no other version on this node has, and call `requireSpace` repeatedly while it
+    /// writes. `output` is a folder owned by the agent that already has all the files, which are then hard-linked.
     func storeContent(
         _ manifest: Manifest,
         of dataset: Dataset,
@@ -165,7 +165,8 @@ package final class ContentService: Sendable {
             try await entry.save(manifest, purgeCount: dataset.purgeCount(for: manifest.digest))
             guard let fill, !entry.hasTree else { return }
             let target = try entry.target(for: manifest)
-            // A committed version may also link from withdrawn ones, which until their purge have most of its files.
+            // A committed version may also hard-link files from withdrawn versions that are not yet deleted, because a
+            // version that replaces a withdrawn version shares most of its files.
             let isVersion = dataset.versions.contains { $0.keepsFiles && $0.content.manifest == manifest.digest }
             let siblings = dataset.versions.reversed().filter { isVersion || $0.isUsable }.map(self.entry(of:))
             var missing = try await store.prepare(target, siblings: siblings)
@@ -184,7 +185,7 @@ package final class ContentService: Sendable {
         try writer.finish()
     }
 
-    /// Throws unless the additional use fits the disk and the share of the data set's owner.
+    /// Throws unless the additional use fits the disk and the disk quota of the data set's owner.
     typealias SpaceCheck = @Sendable (DiskUse) throws -> Void
 
     /// Ensures that `additionalUse` fits, evicting cached versions if needed, and returns a check for later writes.

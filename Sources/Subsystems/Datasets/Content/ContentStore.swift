@@ -6,7 +6,9 @@ import Glibc
 import LinuxSystem
 import Waiting
 
-/// The manifests and files that this node has, each version in a folder `NAME/DIGEST` that only the agent can enter.
+/// This node's store of data set versions: their manifests (file lists) and their files.
+///
+/// Each version is in a folder `NAME/DIGEST` that only the agent can enter.
 ///
 /// Versions of one data set share identical files as hard links, so deleting a folder frees only the files that no
 /// other version needs.
@@ -24,7 +26,7 @@ package final class ContentStore: Sendable {
         var hasTree: Bool { FileSystem.exists(tree) }
         var hasManifest: Bool { FileSystem.exists(path + "/manifest") }
         var lastUse: Timestamp? { FileSystem.status(path)?.modified }
-        /// The data set's `purgeCount` when this was last written.
+        /// The data set's count of withdrawals and removals (`purgeCount`) when this entry was last written.
         var purgeCount: Int { (try? FileSystem.readLine(path + "/purges")).flatMap { Int($0) } ?? 0 }
 
         /// A marker file that exists until the upload is committed as a version.
@@ -95,7 +97,7 @@ package final class ContentStore: Sendable {
     private static let siblingLimit = 3
 
     let folder: String
-    /// The size limit for versions that this node neither holds nor needs for a job.
+    /// The size limit for versions that this node neither keeps as a replica nor needs for a job.
     let cacheLimit: ByteCount
     private let locks = KeyedLock<Entry>(limit: 10_000)
 
@@ -145,7 +147,7 @@ package final class ContentStore: Sendable {
         return try await tryOnThread { [others] in try target.prepare(linkingFrom: others) }
     }
 
-    /// Renames a folder into the trash, so that a partly deleted one is never mistaken for a complete one.
+    /// Renames a folder into the trash, so that a partly deleted folder is never mistaken for a complete version.
     func discard(_ path: String) throws {
         guard FileSystem.exists(path) else { return }
         try FileSystem.createFolder(trash, mode: 0o700)

@@ -4,12 +4,14 @@ import JobModel
 
 /// Finds the files to withdraw in the manifests of a data set, including copies under other names.
 ///
-/// A file is matched by content only if no unnamed file of the same version has that content. For example, the label
-/// files of two patients may be identical.
+/// The "named" files are those that the user has listed for withdrawal. Copies are matched by content only if no other
+/// file of the same version has that content, because unrelated files can be identical, such as the label files of two
+/// patients.
 struct FileSearch {
     /// The minimum size of a fingerprinted file.
     ///
-    /// Fingerprints are replicated to every site, and the content of a smaller file could be guessed from one.
+    /// A fingerprint is a digest prefix that recognizes a withdrawn file in later uploads. Fingerprints are replicated
+    /// to every site, and the content of a smaller file could be guessed from its fingerprint.
     private static let fingerprintedSize: Int64 = 1024
 
     private let paths: Set<String>
@@ -57,7 +59,9 @@ struct FileSearch {
     /// The first 64 bits of a digest.
     static func fingerprint(_ digest: String) -> UInt64? { UInt64(digest.prefix(16), radix: 16) }
 
-    /// The fingerprints of the files that match by content, up to one more than the limit to signal an overflow.
+    /// The fingerprints of the files that match by content.
+    ///
+    /// The list may exceed the limit by one entry, which tells the receiver that there were too many files.
     var fingerprints: [String] {
         largeFileDigests.subtracting(sharedDigests).prefix(WithdrawnFiles.limits.withdrawal + 1).map {
             String($0.prefix(16))

@@ -6,7 +6,7 @@ import SubsystemCore
 /// Chooses the nodes that keep a replica of each data set version (its holders), and replaces lost or draining ones.
 ///
 /// For a version with too few replicas, it asks the best candidates to fetch a copy. A holder that is still a member is
-/// dropped only when enough others have reported theirs, so a replacement never loses the last copy.
+/// dropped only when enough other nodes have reported complete replicas, so a replacement never loses the last copy.
 struct ReplicaController: LeaderController {
     private struct Attempt {
         var count: Int
@@ -21,7 +21,7 @@ struct ReplicaController: LeaderController {
     private var attempts: [DatasetVersionID: [NodeID: Attempt]] = [:]
     /// The inputs of the last pass if it had nothing to do or wait for.
     ///
-    /// Passes are skipped until they change.
+    /// Passes are skipped until these inputs change.
     private var lastIdleInputs: (datasets: DatasetTable, nodes: [NodeRecord])?
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {

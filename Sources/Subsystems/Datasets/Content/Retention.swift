@@ -5,7 +5,7 @@ import JobModel
 enum Retention: Equatable {
     /// This node keeps a replica of the version, or a job here needs it.
     case keep
-    /// The files may be evicted, but the holder of a version in S3 keeps its manifest.
+    /// The files may be evicted, but a node that holds a replica of an S3-backed version keeps the manifest.
     case cache(size: ByteCount, keepsManifest: Bool)
     /// No version refers to the entry: an upload is not committed yet, or the state lags or was restored.
     case unknown
@@ -31,7 +31,7 @@ enum Retention: Equatable {
 extension ContentStore.Entry {
     /// Decides the entry's retention.
     ///
-    /// A version that is missing from the state is never purged just because another one was.
+    /// A version that is missing from the state is never purged just because another version was withdrawn.
     func retention(in table: DatasetTable, on node: NodeID, needed: Set<DatasetVersionID> = []) -> Retention {
         let retention = Retention(of: digest, purgeCount: purgeCount, in: table[name], on: node, needed: needed)
         guard retention == .purge || retention == .unknown, !isDraft, let note else { return retention }
@@ -48,8 +48,8 @@ extension Dataset {
     /// Counts the withdrawals and removals after which nodes must delete an entry that no usable version refers to.
     ///
     /// Every withdrawal counts, since an unfinished upload hard-links files of older versions. An entry stores the
-    /// count when it is written, and is purged only once the count is higher. Files that are uploaded again are
-    /// therefore safe from a wrong clock or a lagging replica.
+    /// count when it is written, and is purged only once the count is higher. Because this compares counts rather than
+    /// times, neither a wrong clock nor a lagging replica can cause the deletion of files that were uploaded again.
     func purgeCount(for digest: String) -> Int {
         var count = removed == nil ? 0 : 1
         for version in versions {
@@ -63,9 +63,9 @@ extension Dataset {
 }
 
 extension DatasetVersion {
-    /// Whether its holders have its files, and not only its manifest.
+    /// Whether the cluster stores the version's files, and not only a manifest of files in S3 or a shared folder.
     var isStored: Bool { content.origin == .stored }
 
-    /// Whether a node is a holder, or is to become one.
+    /// Whether the node has a replica of this version, or has been asked to fetch a replica.
     func isKept(on node: NodeID) -> Bool { holders.contains(node) || wantedHolders.contains(node) }
 }

@@ -51,8 +51,8 @@ struct TransferHandler: Sendable {
         case .upload, .scan:
             let dataset = try state.dataset(name, for: user, to: .write, at: now)
             let all = try ranked(state.members.map(\.node), within: dataset.sites, in: state)
-            // An upload prefers a holder, which needs only the changed files. A scan prefers the agent that the user
-            // contacted, which is the most likely to reach the source.
+            // An upload prefers a node with a replica of the newest version, since it needs only the changed files. A
+            // scan prefers the agent that the user contacted, which is the most likely to reach the source.
             let holders = request.purpose == .upload ? dataset.newestUsable?.holders ?? [] : []
             let replicaNodesFirst = all.preferring { state.node($0)?.keepsReplicas == true }
             version = dataset.newestUsable
@@ -96,7 +96,7 @@ struct TransferHandler: Sendable {
 
     /// Returns the nodes that can serve a transfer, preferring the agent that the user has contacted and its site.
     ///
-    /// Throws if that agent is outside the sites, because the transfer passes through it.
+    /// Throws if that agent is outside the data set's allowed sites, because the transfer passes through it.
     private func ranked(_ nodes: [NodeID], within sites: [SiteID]?, in state: ClusterState) throws -> [NodeID] {
         let contactedNode = AuditedOperation.currentRequest?.origin.agent ?? service.node
         let allowedNodes = state.members.filter { $0.state == .active && $0.isInAllowedSites(sites) }
@@ -163,7 +163,7 @@ struct TransferHandler: Sendable {
         try await service.link.stream(.datasetScanOrder, order, from: node) { try await replies.send($0) }
     }
 
-    /// Gives the key of a version's bucket to the node of a job that reads it.
+    /// Gives the access key of a version's S3 bucket to a node that runs a job that reads the version.
     func login(_ request: WireDatasetReadRequest, _ call: RPCCall) async throws -> WireDatasetPiece {
         let caller = try call.request.callingNode()
         let state = await replica.state

@@ -8,7 +8,7 @@ import TLS
 import Transport
 
 extension RPCCall {
-    /// The user who asks.
+    /// The user who made the request.
     var requester: UserID { UserID(rawValue: peer.commonName) }
 }
 

@@ -50,8 +50,8 @@ struct ArchiveController: LeaderController {
 
     /// Merges the leader's configured limits into the current ones.
     ///
-    /// A default never replaces a value that was configured on another node. It only replaces the old default of 1,000
-    /// live jobs.
+    /// A setting that the leader has left at its default does not override a value that an earlier leader configured.
+    /// The exception is the old default of 1,000 live jobs, which is always replaced.
     func limits(after current: StateLimits) -> StateLimits {
         let defaults = StateLimits()
         var newLimits = current

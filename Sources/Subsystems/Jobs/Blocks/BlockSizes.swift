@@ -5,7 +5,7 @@ import ClusterState
 struct BlockSizes {
     /// How long a block should take.
     static let target = Duration.seconds(2)
-    /// No task starts later than this after its lease, so other jobs never wait much longer for the capacity.
+    /// A task must start within this time of being leased, which bounds how long other jobs wait for the capacity.
     static let lifetime = Duration.seconds(3)
     private static let retention = Duration.seconds(60)
 
@@ -19,7 +19,7 @@ struct BlockSizes {
         averages[array] = (0.8 * (average?.seconds ?? seconds) + 0.2 * seconds, (average?.count ?? 0) + 1, time)
     }
 
-    /// How many more tasks to lease with the next one.
+    /// How many additional tasks to lease together with the array's next task.
     ///
     /// The count stays below the number of measured tasks, so that a few quick tasks cannot cause a large lease.
     func followerCount(for array: JobID) -> Int {

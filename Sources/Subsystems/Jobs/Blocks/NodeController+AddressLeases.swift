@@ -4,9 +4,10 @@ import LinuxSystem
 import Replication
 
 extension NodeController {
-    /// Frees, in the background, the leased addresses that have neither a task nor a container any more.
+    /// Frees, in the background, the IP addresses leased for array tasks that no task or container uses any more.
     ///
-    /// The state ignores the release of a lease that a task has got meanwhile. The next tick repeats a failed write.
+    /// If a task has taken an address meanwhile, the state machine ignores its release. A failed write is retried on
+    /// the controller's next tick.
     func releaseIdleAddresses(_ state: ClusterState) {
         guard !isReleasingAddresses else { return }
         let idle = state.idleAddressLeases(on: node).filter { lease in

@@ -3,7 +3,7 @@ import ClusterState
 
 // Leases blocks (batches of short array tasks) to this node, and requeues unstarted tasks; see `BlockTaskDriver`.
 extension NodeController {
-    /// The command that leases more tasks to run after this one; empty unless the array's tasks are known to be short.
+    /// The command that leases more tasks to run after `record`; empty unless the array's tasks are known to be short.
     func leaseCommands(after record: JobRecord, _ state: ClusterState) -> [Command] {
         guard record.fitsBlock, record.resumption == nil, let array = record.parent,
             !record.usesAddressLease || state.has(.addressLeases),
@@ -54,7 +54,7 @@ extension NodeController {
         return true
     }
 
-    /// Reports the tasks that the previous agent started but had not yet reported, and requeues its other leased tasks.
+    /// After an agent restart, reports the tasks that had started unreported, and requeues the other leased tasks.
     func adoptBlocks(among found: [FoundContainer]) async {
         let state = await newestState
         var started: Set<JobID> = []

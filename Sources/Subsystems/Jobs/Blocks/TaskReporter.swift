@@ -40,17 +40,18 @@ import ClusterState
 
     /// Returns unstarted tasks to the queue.
     ///
-    /// The return is written before the batch's task ends, because applying an end would start the next leased task.
+    /// This command is written before the task ends in the same batch, because the state machine starts the next leased
+    /// task when it applies an end.
     func returnTasks(_ tasks: [JobID], of block: JobID) -> Write {
         returnCommands.append(.flow(.returnTasks(tasks, block: block, node: node, time: now())))
         defer { flushSoon() }
         return batch()
     }
 
-    /// Writes the batch as soon as the one before it is durable.
+    /// Writes the batch as soon as the previous batch is durable.
     func flushSoon() { openBatch?.timer.cancel() }
 
-    /// Stops writing; the next agent finds the unreported tasks through their containers.
+    /// Stops writing; after a restart, the agent finds the unreported tasks through their containers.
     func stop() {
         isStopped = true
         for write in writes { write.cancel() }

@@ -36,7 +36,9 @@ actor CheckpointShell {
         var cpuLimit: VCPUCount?
         /// The CPU time of the job's earlier containers.
         var earlierCPUTime: Duration
-        /// The first file journal segment that the job's oldest checkpoint needs.
+        /// The first segment of the file journal that the job's oldest checkpoint needs.
+        ///
+        /// The journal records writes to mounted files, so that a restore can roll them back.
         var oldestSegment: SegmentID?
     }
 
@@ -143,7 +145,7 @@ actor CheckpointShell {
             compress(moment)
         case .record(let stored): await onRecord(stored)
         case .stop where subject.specification.type.isCoscheduled:
-            // A gang member stays frozen, because no member may end before all have stored their parts.
+            // A member of a multi-node job stays frozen, because no member may end until all have stored checkpoints.
             events.send(.stopped)
         case .stop:
             begin(.stopping, then: .stopped) { [self] in try await host.stop(key, grace: .zero) }

@@ -74,7 +74,7 @@ import Telemetry
         }
     }
 
-    /// Whether only this node's copy was bad, and another one can be fetched.
+    /// Whether only this node's copy was bad, and another copy can be fetched.
     private func canRetryWithAnotherCopy(
         _ key: ContainerKey,
         _ generation: CheckpointGeneration,
@@ -87,10 +87,10 @@ import Telemetry
         return entry.state == .complete && exchange(&runner.hasDamagedCopy, with: false)
     }
 
-    /// How many other copies of a checkpoint are tried when the local one is damaged.
+    /// How many other copies of a checkpoint are tried when the local copy is damaged.
     private static let copyTries = 3
 
-    /// A service instance below this size is restored without post-copy.
+    /// A service instance below this size is restored without post-copy (loading memory on demand after it resumes).
     ///
     /// A request touches so many pages that faulting them in would be slower.
     private static let instancePostCopyMinimum = ByteCount.gibibytes(1)
@@ -127,7 +127,8 @@ import Telemetry
         } catch {
             return (.failed(reason: "\(error)", skippedCheckpoints: []), nil, nil, .checkpointUnavailable)
         }
-        // Roll back before the gang's barrier, so that no member runs while another is still rolling back files.
+        // Roll back before waiting for the other members of a multi-node job (gang), so that no member runs while
+        // another is still rolling back files.
         if let (outcome, code) = await rollBackFiles(to: candidate.generation, plan, of: record, on: host) {
             return (outcome, nil, nil, code)
         }
@@ -365,7 +366,7 @@ import Telemetry
                 host: host,
                 images: images,
                 logger: logger,
-                // Post-copy would tie the clone's life to another job's checkpoint.
+                // With post-copy, the running clone would depend on another job's checkpoint, which may be deleted.
                 lazyObstacle: "it is a clone",
                 onDamage: { [copies] in _ = await copies.reportDamagedCopy(source, $0, reason: $1) }
             )

@@ -3,7 +3,7 @@ package import JobModel
 import ClusterState
 
 extension JobRecord {
-    /// The automatic checkpoint interval of a job that sets none, based on the cost of a checkpoint.
+    /// The automatic checkpoint interval of a job that sets no interval, based on the cost of a checkpoint.
     ///
     /// It is nil before the first start, and for a job that never recovers from checkpoints. `memory` is the
     /// container's current usage.
@@ -12,8 +12,8 @@ extension JobRecord {
             !specification.resources.checkpointsGPUs, let firstStart = firstStarted
         else { return nil }
         let newestCheckpoint = catalog.last
-        // The first start, each retry and each iteration use one incarnation. Any further one follows a loss or a
-        // restore.
+        // The incarnation counts the job's containers. The first start, each retry and each iteration add one, so the
+        // remaining incarnations were caused by a lost container or a restore.
         let losses = Int(incarnation.rawValue) - 1 - retriesUsed - completedIterations
         return CostInterval(
             frozen: newestCheckpoint?.frozen,

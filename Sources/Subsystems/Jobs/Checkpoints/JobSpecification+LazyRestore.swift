@@ -3,7 +3,8 @@ import JobModel
 extension JobSpecification {
     /// The reason that the job needs all of its memory before it resumes; nil if post-copy is possible.
     ///
-    /// It applies to both restores and migrations.
+    /// With post-copy, a job resumes first and its memory is loaded afterwards. The result applies to both restores and
+    /// migrations.
     func lazyRestoreObstacle(hasUnixUser: Bool, on host: any CheckpointHost) -> String? {
         if resources.gpus > 0 { return "the GPU driver reads it at once" }
         if isPortable { return "the job has `checkpoint.portable`" }

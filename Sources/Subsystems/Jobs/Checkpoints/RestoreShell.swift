@@ -10,7 +10,8 @@ import Logging
 /// an event.
 actor RestoreShell {
     private var core: RestoreOperation
-    /// The job that owns the checkpoint; for a clone, this differs from the plan's job.
+    /// The job that owns the checkpoint; it differs from the plan's job when one service instance is cloned from
+    /// another.
     private let job: JobID
     private let plan: ContainerPlan
     private let host: any CheckpointHost
@@ -21,7 +22,7 @@ actor RestoreShell {
 
     private var folders: CheckpointFolders?
     private var extracted = ExtractedImages(hasLayer: false)
-    /// Why post-copy cannot be used; nil if it can.
+    /// Why post-copy (resuming before the memory is loaded) cannot be used; nil if it can.
     private(set) var lazyObstacle: String?
     private var currentTask: Task<Void, Never>?
     private var outcome: RestoreOutcome?

@@ -9,7 +9,7 @@ struct BlockRun {
     var key: ContainerKey
     /// The first task of the block, which identifies it.
     var block: JobID
-    /// The vCPUs that the policy gave to the block.
+    /// The vCPUs that the CPU policy gave to the block.
     var allocation: VCPUCount?
     var image: PreparedImage?
     /// The leased address, which stays in use until the task has stopped, even if the state has cancelled it.
@@ -20,7 +20,7 @@ struct BlockRun {
 ///
 /// The end of one task starts the next without waiting for the log, and ``TaskReporter`` writes the starts and ends in
 /// batches. A block holds one resource claim, which each task passes on. A task's container is removed only when its
-/// end is durable, so the next agent finds every unreported task. With `array.reuse`, the host runs the tasks as
+/// end is durable, so a restarted agent finds every unreported task. With `array.reuse`, the host runs the tasks as
 /// processes in a reused container; see ``ContainerPool``.
 @NodeActor struct BlockTaskDriver: ContainerBasedDriver {
     let runner: JobRunner
@@ -95,7 +95,7 @@ struct BlockRun {
         await controller.reconcile([job])
     }
 
-    /// Starts the next task of the block, and waits until this one's end is durable; false when the agent stops first.
+    /// Starts the block's next task, and waits until this task's end is durable; false if the agent stops first.
     @discardableResult
     private func reportEnd(_ key: ContainerKey, _ end: TaskRun.End) async -> Bool {
         let state = await newestState
@@ -113,7 +113,8 @@ struct BlockRun {
         guard let record = state.job(job), let block = record.lease ?? record.heldBlock,
             block.incarnation == key.incarnation
         else { return false }
-        // A task that may be retried keeps its `atOnce` slot, so the state machine must decide if another can start.
+        // A task that may be retried still counts against the array's concurrency limit (`atOnce`), so the state
+        // machine must decide whether another task can start.
         guard case .exited(let code) = exit, code == 0 || record.specification.retries.limit == 0, record.request == nil
         else { return false }
         var waiting = state.jobs(in: .blockQueue(block.first), after: block.first == job ? nil : record.sortKey)

@@ -4,7 +4,7 @@ import LinuxSystem
 import Logging
 import Waiting
 
-/// Runs a job in its own container, and writes its start and its exit to the log as they happen.
+/// Runs a job in its own container, and writes its start and its exit to the Raft log as they happen.
 @NodeActor struct ContainerDriver: ContainerBasedDriver {
     let runner: JobRunner
 
@@ -46,7 +46,7 @@ import Waiting
         await controller.allocateCPUs()
     }
 
-    /// Whether the state has the start; a repeated report is refused if the first one was applied.
+    /// Whether the cluster state has recorded the start, in which case only a duplicate report was refused.
     private func isStartRecorded(_ key: ContainerKey) async -> Bool {
         guard let record = await newestState.job(job) else { return false }
         return record.incarnation == key.incarnation && record.incarnationStarted != nil
@@ -80,7 +80,8 @@ import Waiting
             peak: end.peak
         )
         let outcomes = await report(end.hookCommands + [.job(exited)])
-        // The agent is stopping. The next one must find the container's folder, or it would run the job again.
+        // No outcome means that the agent is stopping. Keep the container's folder, or the restarted agent would run
+        // the job again.
         guard !outcomes.isEmpty else { return }
         if let refusal = outcomes.last?.refusal, refusal.code != .stale {
             logger.debug("container.exit.refused", metadata: ["container": "\(key)", "reason": "\(refusal)"])

@@ -3,7 +3,7 @@ import JobModel
 
 /// One way of running a job, like a task driver in Nomad.
 @NodeActor protocol JobDriver: RunnerComponent {
-    /// Starts an incarnation as the runner's operation; the driver reports its start and its end.
+    /// Starts one run (incarnation) of the job as the runner's current operation, and reports its start and its end.
     ///
     /// An externally managed job outlives the agent and leaves no container to adopt. For such a job this is called in
     /// every state from starting to stopping, and must continue a run that has already begun.
@@ -24,7 +24,8 @@ extension JobRunner {
 
     /// The driver that reports the exit of a container.
     ///
-    /// A task that was adopted, restored or migrated here is known to the log, so it ends as an ordinary container.
+    /// Only a task that this agent started in a block (a batch of leased array tasks) is reported in batches. A task
+    /// that was adopted, restored or migrated here is already in the Raft log, so it ends as an ordinary container.
     func driver(ofContainer key: ContainerKey) -> any ContainerBasedDriver {
         guard let blockRun, blockRun.key == key else { return ContainerDriver(runner: self) }
         return BlockTaskDriver(runner: self, block: blockRun.block)

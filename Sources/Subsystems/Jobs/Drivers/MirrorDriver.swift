@@ -40,7 +40,7 @@ import Waiting
         }
     }
 
-    /// Reads the journal, or prepares the folder of a job that has none; nil if that must wait.
+    /// Reads the journal, or prepares the folder of a job without a journal; nil if that must wait.
     private func openJournal(
         of record: JobRecord,
         _ key: ContainerKey,
@@ -114,7 +114,7 @@ import Waiting
             let time = min(max(end.time, record.stateSince), now())
             var commands = journal.progress.map { changes($0, to: record, at: time) } ?? []
             if journal.progress?.started != nil {
-                // Pass a lost job as failed, since hooks expect a lost one to continue elsewhere and store no output.
+                // Pass a lost job as failed, since hooks expect a lost job to continue elsewhere and store no output.
                 let exit = end.exit == .lost ? .exited(code: 1) : end.exit
                 for hook in controller.hooks {
                     commands += await hook.exited(key, with: exit, lastSample: nil, in: runner.hookContext)
@@ -123,7 +123,7 @@ import Waiting
             commands.append(
                 .job(.exited(job: job, incarnation: key.incarnation, exit: end.exit, consumed: nil, time: time))
             )
-            // The agent is stopping, and the next one needs the folder.
+            // No outcome means that the agent is stopping. Keep the folder, which the agent needs after its restart.
             guard await !report(commands).isEmpty else { return }
             // Wait until the local state shows the end. Otherwise the missing folder would cause a new submission.
             while await controller.mirroredJob(key) != nil { try? await Task.sleep(for: .milliseconds(200)) }

@@ -3,14 +3,14 @@ import JobModel
 
 import class Containers.WritePermit
 
-/// Runs a call of a warm function by posting its inputs to a service, without a container.
+/// Runs a function call by posting its inputs to an already running (warm) service, without starting a container.
 ///
 /// The job stays `starting` until its start and end are reported together, so nothing tries to checkpoint or migrate
 /// it. An agent that restarts meanwhile posts the call again, unless the responses were already stored.
 @NodeActor struct WarmCallDriver: JobDriver {
     let runner: JobRunner
 
-    /// The time limit of a call that sets none.
+    /// The time limit of a call without a time limit of its own.
     private static let defaultTimeLimit = Duration.seconds(3600)
 
     private struct WarmCallFailure: Error, CustomStringConvertible {
@@ -55,7 +55,7 @@ import class Containers.WritePermit
             commands.append(
                 .job(.exited(job: job, incarnation: key.incarnation, exit: exit, consumed: nil, time: now()))
             )
-            // The agent is stopping, and the next one needs the call's folder.
+            // No outcome means that the agent is stopping. Keep the call's folder, which it needs after its restart.
             guard await !report(commands).isEmpty else { return }
             await host?.discardInputs(of: job)
         }

@@ -14,7 +14,7 @@ struct GPULimitHook: JobHook {
             try await host.setGPULimit(share, on: device.sample.uuid, of: key)
             context.container?.gpus.hasDriverLimit = true
         } catch {
-            // A short program may have ended already.
+            // Do not warn if the call failed only because the container has already exited.
             guard context.isRunning else { return }
             Task(name: "job.note") { await context.note(.gpuLimitNotApplied("\(error)")) }
         }

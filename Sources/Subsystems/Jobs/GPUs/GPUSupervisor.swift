@@ -4,7 +4,7 @@ import ServiceLifecycle
 package import SubsystemCore
 
 extension Subsystem {
-    /// Watches this node's GPUs and what jobs do with them; `register` brings the node's record up to date.
+    /// Watches this node's GPUs and their use by jobs; `register` brings the node's record up to date.
     package static func gpus(controller: NodeController, register: @escaping @Sendable () async -> Void) -> Subsystem {
         Subsystem("gpus", services: [GPUSupervisor(controller: controller, register: register)])
     }
@@ -12,7 +12,7 @@ extension Subsystem {
 
 /// Reads the GPUs in each sampling period.
 ///
-/// It never waits for a leader, so that limits also hold without one.
+/// It never waits for a leader, so that GPU memory limits are enforced even while the cluster has no leader.
 struct GPUSupervisor: Service {
     let controller: NodeController
     let register: @Sendable () async -> Void

@@ -37,15 +37,16 @@ extension JobRunner {
             var wire = wire(use, on: device, share: share)
             if let idle = idleTime(use, on: device.sample.index, atLeast: gpuHost.gpus.configuration.idleTime) {
                 wire.idleSeconds = idle.inSeconds
-                // Wait until all agents are upgraded, since older ones would not record that an email is due.
+                // Wait until all agents are upgraded, since older ones would not record that the job's owner must be
+                // notified by email.
                 if container?.gpus.isIdleReported == false, state.mayUse(.idleGPUNotices) {
                     container?.gpus.isIdleReported = true
                     Task(name: "job.note") { await note(.gpuIdle(device.sample.index, on: node, for: idle)) }
                 }
             }
             container?.gpus.uses.append(wire)
-            // This is a fallback, since the driver's limit is set only after the start, and MPS limits each process
-            // separately.
+            // Killing the container is a necessary fallback, since the driver's limit is set only after the start, and
+            // MPS limits each process separately.
             if let share, use.memory > share, operation == nil {
                 container?.gpus.excess = .outOfGPUMemory(used: use.memory, limit: share)
                 stop(key, grace: .zero)
@@ -120,7 +121,7 @@ extension JobRunner {
         await gpuHost?.gpus.refresh()
         guard let failed = heldGPUs.first(where: { $0.record.fault != nil && $0.record.fault?.keepsJobs != true })
         else { return nil }
-        // Until the fault is registered, the job could be placed on the same device.
+        // Wait until the cluster state has the fault, or the job could be placed on the same device again.
         _ = try? await waitUntil(within: .seconds(10), every: .milliseconds(100)) {
             let registered = await newestState.node(node)?.gpuDevices ?? []
             return !registered.contains { $0.id == failed.record.id && $0.fault == nil }

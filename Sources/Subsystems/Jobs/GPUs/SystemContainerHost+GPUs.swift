@@ -8,7 +8,7 @@ import ResourceSamples
 protocol GPUHost: Sendable {
     var gpus: GPUMonitor { get }
     func processes(of job: JobID) -> [Int32]
-    /// Has the driver limit what a container can allocate on a device.
+    /// Tells the GPU driver to limit the memory that a container can allocate on a device.
     func setGPULimit(_ limit: ByteCount, on uuid: String, of key: ContainerKey) async throws
 }
 

@@ -20,7 +20,7 @@ struct CallHook: JobHook {
         let permit = context.writePermit(for: key)
         let storeTask = Task(name: "call.result") {
             try await permit.run {
-                // The call may have been cancelled during the wait for a lease.
+                // The call may have been cancelled while this node waited for its lease from the leader.
                 await call(of: key, in: context) == nil ? [] : try await host.storeResult(of: key, for: record)
             }
         }

@@ -42,7 +42,7 @@ struct CheckProgress {
         if failureCount >= check.failures { verdict = .failing(failure) }
     }
 
-    /// Whether users may see the failure of a check at this age of the container.
+    /// Whether a failed check is reported to users, given the time since the container's start.
     func reportsFailure(age: Duration) -> Bool {
         hasPassed || purpose == .liveness || age >= check.interval * (check.failures - 1)
     }

@@ -1,7 +1,10 @@
 import ClusterState
 import JobModel
 
-/// Warns when a restored process can no longer safely add a connection to an SQLite database that it has open.
+/// Warns if a restore has changed the device number of an SQLite database that the job has open.
+///
+/// SQLite identifies a file by device and inode, so a new connection would not coordinate its locks with the process's
+/// existing connections.
 struct DatabaseHook: JobHook {
     let host: any ContainerHost
 

@@ -6,7 +6,7 @@ import Transport
 
 /// Holds a member of a gang (a multi-node job) until all members are ready.
 ///
-/// It then gives the member the others' addresses and the gang's secret.
+/// The hook then gives the member the addresses of the other members and the gang's secret.
 struct GangHook: JobHook {
     let gangSecret: @Sendable (JobRecord) async throws -> [UInt8]
 
@@ -81,7 +81,7 @@ extension IPv4Address {
 }
 
 extension JobRecord {
-    /// Where the other members reach this one.
+    /// The address and port at which the other members reach this member.
     fileprivate var listener: (address: IPv4Address, port: UInt16)? {
         address.map { ($0.address, GangLaunch.standardPort) } ?? member?.listener.map { ($0.address, $0.port) }
     }

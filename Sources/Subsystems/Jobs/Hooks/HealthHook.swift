@@ -69,6 +69,8 @@ struct HealthHook: JobHook {
     }
 
     /// Runs a work space's busy command several times per idle timeout.
+    ///
+    /// While that command succeeds, the work space counts as in use and is not suspended.
     private func pollBusyCommand(
         _ command: [String],
         idleTime: Duration,
@@ -114,7 +116,8 @@ struct HealthHook: JobHook {
 extension HookContext {
     /// Whether the container runs undisturbed, so that a failed check is its own fault.
     ///
-    /// A retiring instance is not checked, since a running check would be captured in its checkpoint.
+    /// An instance that is being stopped or suspended (retiring) is not checked, since the process of a running check
+    /// would be captured in its checkpoint.
     fileprivate func mayCheck(_ key: ContainerKey, _ record: JobRecord?) -> Bool {
         guard let container, container.key == key, container.exit == nil, !hasOperation, let record else {
             return false

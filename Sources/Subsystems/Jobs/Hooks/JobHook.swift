@@ -11,7 +11,7 @@ package import ResourceSamples
 @NodeActor package protocol JobHook: Sendable {
     /// Completes the plan of a new container, but not of a restored one; an error fails the start.
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws
-    /// Called once the container runs here, after a start, restore, migration or adoption from the previous agent.
+    /// Called once the container runs here, after a start, restore, migration or re-attachment by a restarted agent.
     ///
     /// `start` is the time of a start or restore that is about to be reported, or nil if the state already has it.
     /// `record` was read before the container was created.
@@ -59,8 +59,8 @@ extension JobHook {
 extension NodeController {
     /// The hooks of every job, in order.
     ///
-    /// The environment comes first: it needs a leader, and without one the start is postponed before any download.
-    /// The wait for the other members of a gang comes last.
+    /// `EnvironmentHook` comes first because it needs a leader: if there is no leader, the start is postponed before
+    /// anything is downloaded. `GangHook`, which waits for the other members of a multi-node job, comes last.
     func makeStandardHooks() -> [any JobHook] {
         [
             EnvironmentHook(decrypt: unsealed),

@@ -11,8 +11,8 @@ struct LateEndHook: JobHook {
             let ended = record.ended, let deadline = record.deadline, ended > deadline,
             !record.specification.hasFixedCPUs,
             case .cpuTime(let amount, _) = record.specification.objective,
-            // A job that did not get its CPU time was warned at the deadline. Warn again only if it also used more than
-            // it declared.
+            // A job that did not get its CPU time was warned at the deadline. Warn again only if it also used over 10%
+            // more CPU time than it declared.
             record.metDeadline == true || record.ledger.total.inSeconds > amount.inSeconds * 1.1
         else { return }
         let externalLoad = describeExternalLoad(key.job)

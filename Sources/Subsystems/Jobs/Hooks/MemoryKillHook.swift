@@ -2,7 +2,7 @@ import JobModel
 import ClusterState
 import ResourceSamples
 
-/// Warns of processes that were killed for lack of memory (OOM), unless the container's exit says so itself.
+/// Warns of processes that were killed for lack of memory (OOM), unless the container's exit status already shows that.
 struct MemoryKillHook: JobHook {
     func exited(
         _ key: ContainerKey,

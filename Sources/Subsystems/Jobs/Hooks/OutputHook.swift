@@ -25,7 +25,8 @@ struct OutputHook: JobHook {
             record.incarnation == key.incarnation, record.node == node, record.isFinalExit(with: exit)
         else { return [] }
         let isDataset = record.specification.outputDataset != nil
-        // A data set version must be complete, and only the first member of a gang writes one.
+        // A data set version must be complete, so store it only after a successful exit. In a multi-node job (gang),
+        // only the first member writes the version.
         if isDataset, !exit.isSuccess || record.state == .stopping || record.member?.number ?? 0 > 0 { return [] }
         let output = record.specification.files.output
         let place = record.outputPlace + (record.specification.outputFolder == nil ? "" : " of node \(node)")
@@ -72,14 +73,14 @@ struct OutputHook: JobHook {
         guard !sentence.isEmpty else { return commands }
         let job = key.job
         let incarnation = key.incarnation
-        let fails = report.failure != nil || !missingRequired.isEmpty
+        let failsJob = report.failure != nil || !missingRequired.isEmpty
         let warning = Command.flow(.warnOfOutput(job: job, incarnation: incarnation, sentence: sentence, time: now()))
         if state.versionRefusal(to: warning) == nil {
             commands.append(warning)
-        } else if !fails {
+        } else if !failsJob {
             commands.append(note(JobEvent(.warned, sentence)))
         }
-        if fails {
+        if failsJob {
             commands.append(.flow(.keepOutput(job: job, incarnation: incarnation, sentence: sentence, time: now())))
         }
         return commands

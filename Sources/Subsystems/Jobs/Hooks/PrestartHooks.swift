@@ -33,7 +33,7 @@ struct AgentAddressHook: JobHook {
     }
 }
 
-/// Fetches the job's image; the tasks of an array share theirs.
+/// Fetches the job's image; the tasks of an array share one image.
 struct ImageHook: JobHook {
     let host: any ContainerHost
 

@@ -3,7 +3,9 @@ import ClusterState
 import Containers
 import Logging
 
-/// Sets an alarm in the container's shim for the job's time limit, so that the limit is enforced even without an agent.
+/// Sets an alarm for the job's time limit in the container's shim (its supervising process).
+///
+/// The limit is therefore enforced even while the agent is down.
 struct TimeLimitHook: JobHook {
     let host: any ContainerHost
 

@@ -33,11 +33,11 @@ package protocol CheckpointHost: ContainerHost {
     func mayHaveRun(_ key: ContainerKey) -> Bool
     /// Why this node does not support post-copy; nil if it does.
     var lazyRestoreObstacle: String? { get }
-    /// What else prevents post-copy for a container with a user namespace; nil if nothing does.
+    /// An additional reason that rules out post-copy for containers with a user namespace; nil if there is none.
     var isolatedLazyRestoreObstacle: String? { get }
     /// The open SQLite databases whose device number a restore has changed, and whether each is in WAL mode.
     func takeMovedDatabases(of key: ContainerKey) async -> [String: Bool]
-    /// Waits until a container's post-copy has completed or failed; nil if it has none.
+    /// Waits until a container's post-copy has completed or failed; nil if it was restored without post-copy.
     func waitForPostCopy(of key: ContainerKey) async -> PostCopyResult?
 }
 

@@ -138,7 +138,9 @@ package struct FoundContainer: Sendable, Equatable {
     var endedAt: Timestamp?
     /// Indexes of the GPU devices that it was given.
     var devices: [Int]
-    /// The number of the migration that may have handed the container over, in which case it was left frozen.
+    /// The number of an interrupted migration whose destination may already have resumed the job.
+    ///
+    /// If it is set, the container was left frozen.
     var heldMigration: UInt64?
     /// False if the job's program has certainly not run in this container.
     var mayHaveRun: Bool
@@ -165,16 +167,16 @@ package struct FoundContainer: Sendable, Equatable {
 /// `SystemContainerHost` is the real implementation, and tests use `SimulatedContainerHost`. Calls for different
 /// containers may run concurrently. An error says in one line what failed, why, and what to do.
 package protocol ContainerHost: Sendable {
-    /// Checkpoints and restores; nil on a host that lacks them.
+    /// The interface for checkpoints and restores; nil if the host does not support them.
     var checkpoints: (any CheckpointHost)? { get }
-    /// Live migration; nil on a host that lacks it.
+    /// The interface for live migration; nil if the host does not support it.
     var migration: (any MigrationHost)? { get }
-    /// Containers with their own address; nil on a host that lacks them.
+    /// The interface for giving containers their own IP address; nil if the host does not support that.
     var network: (any NetworkHost)? { get }
-    /// Runs jobs in a batch system; nil on a host without one.
+    /// Runs jobs in a batch system; nil if the host has no batch system.
     var mirroring: Mirroring? { get }
 
-    /// Removes partly created containers, and lists all others that earlier agents have left.
+    /// Removes partly created containers, and lists all other containers left by earlier runs of the agent.
     func adopt() async throws -> [FoundContainer]
     /// The first of these image or mount paths that is missing; nil if all exist or the check times out.
     func missing(of paths: [String]) async -> String?

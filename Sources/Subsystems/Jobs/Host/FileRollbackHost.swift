@@ -3,7 +3,9 @@ package import JobModel
 
 /// A host that can roll back the files in a job's writable mounts and volumes to a checkpoint.
 package protocol FileRollbackHost: Sendable {
-    /// Adds the file journal to a frozen container's dump; `oldest` is the job's oldest retained checkpoint.
+    /// Adds the journal of file writes to a frozen container's dump.
+    ///
+    /// `oldest` is the journal segment of the job's oldest retained checkpoint.
     func recordFiles(
         of key: ContainerKey,
         as segment: SegmentID,
@@ -14,7 +16,7 @@ package protocol FileRollbackHost: Sendable {
         async throws
     /// Whether the checkpoint in `images` also stopped the container, which therefore wrote nothing afterwards.
     func wasStopped(_ job: JobID, at segment: SegmentID, images: String) -> Bool
-    /// Opens the writable mounts and volumes; `images` are those of the checkpoint that the job resumes from.
+    /// Opens the writable mounts and volumes; `images` is the folder of the checkpoint that the job resumes from.
     func writableMounts(of plan: ContainerPlan, images: String?) async throws -> [TrackedMount]
     /// Deletes the journals of ended jobs, and expired copies of files that a rollback set aside.
     func sweepJournals(at now: Timestamp, hasEnded: @escaping @Sendable (JobID) async -> Bool)

@@ -5,13 +5,13 @@ import JobModel
 /// The driver does this work in one of the job's threads, so it is impossible while the container is frozen. Restoring
 /// a container also restores its GPU state.
 protocol GPUCheckpointHost: Sendable {
-    /// Releases the GPUs, raises the memory limit by what they held, and returns that amount.
+    /// Releases the GPUs, raises the memory limit by the GPU memory that was in use, and returns that amount.
     ///
     /// Call ``resumeGPUs(of:)`` to undo this, even after a failure or a cancellation.
     func suspendGPUs(of key: ContainerKey, for job: JobSpecification, memoryLimit: ByteCount?) async throws -> ByteCount
     /// Whether this agent or an earlier one may have suspended the GPU work of any process in the container.
     func hasSuspendedGPUs(_ key: ContainerKey) -> Bool
-    /// Lets all of its processes use their GPUs again; may be repeated.
+    /// Lets all of the container's processes use their GPUs again; may be repeated.
     func resumeGPUs(of key: ContainerKey) async throws
 }
 

@@ -11,7 +11,7 @@ package protocol JobSupplier: Sendable {
         of job: JobID,
         environment: [JobSpecification.EnvironmentVariable]
     ) async throws -> (files: [ContainerFile], environment: [JobSpecification.EnvironmentVariable])
-    /// The files that the job's checkpoints leave out.
+    /// The input files that the job's checkpoints omit, and that must therefore be supplied again for a restore.
     func sharedFiles(of job: JobID) async throws -> [ContainerFile]
     /// Uploads a folder to storage; returns the symbolic links that were skipped, because storage cannot hold them.
     func store(_ folder: String, at place: S3Location, for job: JobID) async throws -> [String]

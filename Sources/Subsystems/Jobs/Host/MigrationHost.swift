@@ -23,7 +23,9 @@ package protocol MigrationHost: CheckpointHost {
     ) async throws -> any HeldMemory
     /// Whether a dump was made without the memory.
     func lacksMemory(_ folders: CheckpointFolders) -> Bool
-    /// Marks a dump as possibly handed over, so that the next agent keeps the dump and leaves its container frozen.
+    /// Marks a dump from which the destination may already have resumed the job.
+    ///
+    /// If the agent restarts, it keeps such a dump and leaves the container frozen.
     func markHeld(_ folders: CheckpointFolders, migration: UInt64) throws
     /// The folders of a container's marked dump; nil if there is none.
     func heldFolders(_ key: ContainerKey) -> CheckpointFolders?
@@ -31,13 +33,15 @@ package protocol MigrationHost: CheckpointHost {
     ///
     /// Such a dump outlives its container, which is killed to release the locks.
     func heldDumpsWithLocks() -> [ContainerKey]
-    /// Whether a container holds file locks in a mount, so that it must end before another one resumes the job.
+    /// Whether a container holds file locks in a mount, so that it must end before the destination resumes the job.
     func holdsLocks(_ key: ContainerKey) -> Bool
     /// Throws if a migration would harm the container's open files; returns ``holdsLocks(_:)``.
     func requireMigratableFiles(of key: ContainerKey, hasOlderNodes: Bool) async throws -> Bool
     /// Flushes a frozen container's writes to its file servers, and records its locked files in the dump.
     func flushMounts(of key: ContainerKey, _ folders: CheckpointFolders) async throws
-    /// Throws if another program has used the locked files since the flush; returns the files for which it cannot tell.
+    /// Throws if another program has used the locked files since the flush.
+    ///
+    /// Returns the files for which that cannot be determined.
     func requireReleasableLocks(of key: ContainerKey, _ folders: CheckpointFolders) async throws -> Set<String>
     /// Whether a dump has an archive of the writable layer.
     func hasLayer(_ folders: CheckpointFolders) -> Bool

@@ -2,7 +2,9 @@ package import JobModel
 
 package import struct Containers.HeldFrames
 
-/// A host that can give containers their own address; for other containers these methods do nothing.
+/// A host that can give containers their own IP address.
+///
+/// The methods do nothing for a container without its own address.
 ///
 /// Each call is safe to repeat. The documentation of `Containers` describes their order in a migration.
 package protocol NetworkHost: ContainerHost {

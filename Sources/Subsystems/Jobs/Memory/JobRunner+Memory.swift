@@ -2,11 +2,12 @@ import JobModel
 import ClusterState
 import Logging
 
-// Asking the leader for more memory.
+// A container with `resources.maxMemory` is held (paused) instead of killed when it exceeds its memory limit. This file
+// asks the leader for more memory for such a container.
 extension JobRunner {
-    /// Reports that the container is held for lack of memory, and keeps it so while the leader looks for more.
+    /// Reports the container's memory shortage, and renews its hold while the leader looks for more memory.
     ///
-    /// Without a leader the hold is not renewed, so the container soon runs on.
+    /// Without a leader the hold is not renewed, so the container soon continues to run.
     func reportMemoryShortage(_ record: JobRecord) {
         guard let status = container, status.exit == nil, status.key.incarnation == record.incarnation,
             let host = host as? any MemoryGrowthHost, let used = host.excessiveMemoryUse(of: status.key),

@@ -1,9 +1,11 @@
 import JobModel
 import Containers
 
-/// A host that holds a container with `resources.maxMemory` still when it exceeds its limit, instead of killing it.
+/// A host that holds (pauses) a container that exceeds its memory limit, instead of killing it.
+///
+/// This applies to jobs with `resources.maxMemory`, whose limit may be raised.
 protocol MemoryGrowthHost: Sendable {
-    /// The most that the container has used since it exceeded its limit; nil if it has not.
+    /// The container's peak memory usage since it exceeded its limit; nil if it has stayed within the limit.
     func excessiveMemoryUse(of key: ContainerKey) -> ByteCount?
     /// Prolongs the hold, which otherwise ends after 30 s.
     func renewMemoryHold(of key: ContainerKey) throws
@@ -21,6 +23,6 @@ extension ContainerPlan {
     /// The limit at which the kernel kills the container.
     var hardMemoryLimit: ByteCount? { specification.resources.hardMemoryLimit(for: memoryLimit) }
 
-    /// The limit at which the container is held still; nil if it cannot grow.
+    /// The limit at which the container is paused; nil if the job's memory limit cannot grow.
     var memoryReservation: ByteCount? { specification.resources.maxMemory == nil ? nil : memoryLimit }
 }

@@ -2,7 +2,10 @@ import JobModel
 import ClusterState
 import ResourceSamples
 
-/// Reports the use of a job that filled its node before it could be held, so that it restarts with that much.
+/// Reports the peak memory usage of a job that exhausted its node's memory, so that it restarts with a higher limit.
+///
+/// A job with `resources.maxMemory` is normally paused when it exceeds its limit. This hook covers the case in which
+/// the node ran out of memory first.
 struct MemoryShortageHook: JobHook {
     let host: (any MemoryGrowthHost)?
 

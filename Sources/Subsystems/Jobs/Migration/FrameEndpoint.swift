@@ -6,7 +6,7 @@ import SwiftProtobuf
 import Synchronization
 import Transport
 
-/// Serves the network frames that were buffered for a migrating container to its destination.
+/// Sends the Ethernet frames that were buffered for a migrating container to the migration's destination node.
 ///
 /// The frames are kept until the migration ends. The destination may ask again after a broken connection, and the local
 /// container gets them if the migration is aborted.

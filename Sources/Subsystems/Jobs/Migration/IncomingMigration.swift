@@ -206,7 +206,7 @@ import Telemetry
 
     // MARK: Post-copy
 
-    /// Tracks the post-copy from the source, which is needed until all pages have arrived.
+    /// Tracks the post-copy, which fetches the remaining memory from the source node while the container runs.
     ///
     /// `sent` is the amount that was transferred before the container resumed.
     private func trackPostCopy(_ key: ContainerKey, _ memory: RemoteMemory, from source: NodeID, sent: ByteCount) {

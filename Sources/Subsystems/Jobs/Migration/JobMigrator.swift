@@ -4,16 +4,16 @@ import JobModel
 /// Takes this node's next step in the live migration of a job.
 ///
 /// The destination prepares first. The source then freezes and dumps the container, and commits the hand-over to the
-/// log. The destination restores the container and fetches the remaining memory. The job never runs on both nodes: the
-/// destination restores only after the hand-over is committed, and a source that has proposed the hand-over thaws its
-/// container only if the log says that the job is still its own.
+/// Raft log. The destination restores the container and fetches the remaining memory. The job never runs on both nodes:
+/// the destination restores only after the hand-over is committed, and a source that has proposed the hand-over thaws
+/// its container only if the log says that the job still belongs to the source.
 @NodeActor struct JobMigrator: RunnerComponent {
     let runner: JobRunner
 
     var outgoing: OutgoingMigration { OutgoingMigration(runner: runner) }
     private var incoming: IncomingMigration { IncomingMigration(runner: runner) }
 
-    /// Starts the step that the migration requires of this node; false if the job's ordinary task applies instead.
+    /// Starts the step that the migration requires of this node; false if the job must be reconciled as usual instead.
     func carryOut(_ task: MigrationTask, _ record: JobRecord, _ migration: Migration) -> Bool {
         let containerStatus = runner.container
         switch task {

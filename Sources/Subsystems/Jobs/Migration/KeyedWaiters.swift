@@ -4,7 +4,7 @@ import Transport
 /// Lets requests wait for an event, by key and with a timeout.
 ///
 /// The producer changes its state first, and then wakes the key. A waiter registers first, and then checks its
-/// condition again. No wake-up can therefore be missed, although the two share no lock.
+/// condition again. No wake-up can therefore be missed, although producer and waiter share no lock.
 final class KeyedWaiters<Key: Hashable & Sendable>: Sendable {
     private struct State {
         var wakers: [Key: [UInt64: AsyncStream<Void>.Continuation]] = [:]
@@ -36,9 +36,9 @@ final class KeyedWaiters<Key: Hashable & Sendable>: Sendable {
         }
         defer { unregister(key, id) }
         guard isPending() else { return }
-        let bound = min(timeout, limit ?? timeout)
+        let waitLimit = min(timeout, limit ?? timeout)
         let timer = Task(name: "migration.timeout") {
-            try? await Task.sleep(for: bound)
+            try? await Task.sleep(for: waitLimit)
             waker.finish()
         }
         defer { timer.cancel() }

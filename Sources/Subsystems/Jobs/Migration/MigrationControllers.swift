@@ -16,7 +16,8 @@ struct DrainController: LeaderController {
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
         guard view.state.keepsCopies else { return [] }
-        // Live migrations are proposed first. The state then refuses the fallback, a final checkpoint of the same job.
+        // Propose live migrations first. If a job's migration is accepted, the state machine refuses the fallback from
+        // `DrainPlan`, which would checkpoint and stop that job.
         let migrations = MigrationPlan().commands(view.state, suspects: view.suspects, now: view.now)
         return (migrations + DrainPlan().commands(view.state, suspects: view.suspects, now: view.now)).map {
             .propose($0)

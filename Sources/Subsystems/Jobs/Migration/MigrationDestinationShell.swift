@@ -26,7 +26,7 @@ actor MigrationDestinationShell {
     private let plan: ContainerPlan
     private let number: UInt64
     private let source: NodeID
-    /// In a rollback, the local container whose dump is restored.
+    /// The local container whose dump is restored when a failed migration is rolled back to this node.
     private let ownDump: ContainerKey?
     private let proposals: Proposals
     private let host: any MigrationHost
@@ -84,7 +84,7 @@ actor MigrationDestinationShell {
         self.onRunning = onRunning
     }
 
-    /// Lets the dump refer to pages that have arrived already; call it before ``run()``.
+    /// Lets the dump refer to memory pages that were copied before the freeze (pre-copy); call it before ``run()``.
     func use(_ pages: PreCopiedPages?) {
         preCopy = pages
         sent = .bytes(Int64(pages?.sentBytes ?? 0))

@@ -76,7 +76,7 @@ package struct MigrationFacts: Sendable, Equatable {
         self.usableVCPUs = usableVCPUs
     }
 
-    /// The minimum memory for post-copy.
+    /// The minimum memory for post-copy, in which the job resumes first and its memory is fetched afterwards.
     ///
     /// A smaller amount is sent during the freeze, which is just as quick and frees the source at once.
     private static let lazyMinimum = ByteCount.mebibytes(32)
@@ -86,8 +86,8 @@ package struct MigrationFacts: Sendable, Equatable {
 
     /// The space that the dump needs in the destination's tmpfs.
     ///
-    /// For a lazy dump this is an estimate. It holds only shared memory, files and file-backed pages, which are usually
-    /// small.
+    /// For a lazy (post-copy) dump this is an estimate. Such a dump holds only shared memory, files and file-backed
+    /// pages, which are usually small.
     var requiredSpace: ByteCount { (isLazy ? min(memory, Self.lazyMinimum) : memory) + .mebibytes(16) }
 }
 
@@ -164,7 +164,7 @@ package final class MigrationEndpoint: Sendable {
         let (previousNumber, isNew) = migrations.withLock { migrations -> (UInt64?, Bool) in
             let existing = migrations[job]
             guard let migration else {
-                // Keep an offer that the state has not confirmed yet. The source's shell withdraws that itself.
+                // Keep an offer that the state has not confirmed yet. `MigrationSourceShell` withdraws it.
                 if existing?.destination != nil { migrations[job] = nil }
                 return (existing?.number, false)
             }
@@ -245,12 +245,14 @@ package final class MigrationEndpoint: Sendable {
             part = MigrationPart(pieces: pieces, next: nextRegion)
             guard case .open? = outgoing(key)?.stage else { throw Self.dumpNotFound(key) }
             try await sink(part)
-            try await keepRate(after: part.pieces)
+            try await throttle(after: part.pieces)
         }
         if await whenSent?() == false { throw Self.dumpNotFound(key) }
     }
 
-    /// Sends memory of the running job, only once for a migration, so that a page's number has one meaning.
+    /// Sends the job's memory while the job still runs (pre-copy).
+    ///
+    /// This happens only once per migration, because the dump refers to pre-copied pages by their sequence numbers.
     private func sendPreCopy(_ key: Key, byteLimit: Int, _ sink: (MigrationPart) async throws -> Void) async throws {
         let sender = PreCopySender { [processes] in processes(key.job) }
         migrations.withLock { migrations in
@@ -258,15 +260,15 @@ package final class MigrationEndpoint: Sendable {
             migrations[key.job]?.preCopy = sender
         }
         let end = ContinuousClock.now + PreCopy.timeLimit
-        let lastStart = min(byteLimit, Int(PreCopy.maximum.rawValue)) - Self.regionCount * ImageIndex.regionBytes
-        while outgoing(key)?.preCopy === sender, sender.byteCount <= lastStart, ContinuousClock.now < end {
+        let lastBatchOffset = min(byteLimit, Int(PreCopy.maximum.rawValue)) - Self.regionCount * ImageIndex.regionBytes
+        while outgoing(key)?.preCopy === sender, sender.byteCount <= lastBatchOffset, ContinuousClock.now < end {
             guard let pieces = try await sender.nextPieces(count: Self.regionCount) else { return }
             try await sink(MigrationPart(pieces: pieces))
-            try await keepRate(after: pieces)
+            try await throttle(after: pieces)
         }
     }
 
-    private func keepRate(after pieces: [DumpPiece]) async throws {
+    private func throttle(after pieces: [DumpPiece]) async throws {
         let count = pieces.reduce(0) { $0 + $1.stored.count }
         let pause = rate.withLock { $0.pause(after: count, now: .now) }
         if pause > .zero { try await Task.sleep(for: pause) }
@@ -274,7 +276,7 @@ package final class MigrationEndpoint: Sendable {
 
     /// Reads pages from the frozen container.
     ///
-    /// The caller already has the dump, so this never waits for one.
+    /// The caller already has the dump, so this never waits for the dump to be written.
     ///
     /// - Throws: `RPCFailure`; `notFound` if this node does not have the memory or cannot read it.
     func pages(_ request: PagesRequest, to node: NodeID) async throws -> [DumpPiece] {
@@ -307,7 +309,7 @@ package final class MigrationEndpoint: Sendable {
         migrations.withLock { migrations in migrations[key.job].flatMap { $0.number == key.number ? $0 : nil } }
     }
 
-    /// Whether the local state may still come to show the migration; false if it shows a later one.
+    /// Whether the migration may still appear in the local state; false if it or a later migration is already there.
     private func mayBecomeKnown(_ key: Key) -> Bool {
         migrations.withLock { migrations in
             migrations[key.job].map { $0.number < key.number || ($0.number == key.number && $0.destination == nil) }

@@ -19,7 +19,7 @@ package struct MigrationRequest: Sendable, Equatable {
     var isInquiry = false
     /// In an inquiry, whether the destination supports post-copy.
     var supportsPostCopy = false
-    /// In an inquiry, asks for up to so many bytes of the running job's memory instead of the facts.
+    /// In an inquiry, asks for up to this many bytes of the running job's memory instead of the facts.
     var preCopyLimit = 0
     /// The number of pre-copied pages that the destination has.
     var preCopiedPages = 0
@@ -48,7 +48,7 @@ extension MigrationRequest {
         }
     }
 
-    /// Decodes a request without validation; an invalid one matches no migration.
+    /// Decodes a request without validation; an invalid request matches no migration.
     init(_ wire: WireMigrationFetchRequest) {
         self.init(
             job: JobID(rawValue: wire.job),

@@ -104,7 +104,7 @@ actor MigrationSourceShell {
     var blocksAgentExit: Bool {
         switch core.phase {
         case .freezing, .dumping, .capturingLayer, .thawing: true
-        // The next agent finds the marked dump, but cannot serve the memory of a lazy one.
+        // A restarted agent can serve the dump again, but not the memory that a lazy (post-copy) dump has left out.
         case .handingOver, .holding: memory != nil
         case .preparing, .givingUp, .releasing, .finished: false
         }
@@ -125,7 +125,7 @@ actor MigrationSourceShell {
         switch event {
         case .core(let event): core.receive(event, now: .now)
         case .state(let verdict):
-            // In earlier phases only the outcome of a proposal counts.
+            // Act on a state change only after the hand-over. Until then, the core waits for its proposal's outcome.
             if core.phase == .holding { deliver(verdict, known: "the migration is over") }
         case nil: core.tick(now: .now)
         }
@@ -263,7 +263,8 @@ actor MigrationSourceShell {
     private func serve() {
         if dump == nil, let held = host.heldFolders(subject.key) {
             folders = held
-            // Access to the memory ended with the previous agent, so requests must fail at once.
+            // The agent's restart has ended its access to the memory that the dump omits, so requests must fail at
+            // once.
             if host.lacksMemory(held) { return endpoint.withdraw(endpointKey) }
             do { try open() } catch { warn("migration.dump.unreadable", error) }
         }

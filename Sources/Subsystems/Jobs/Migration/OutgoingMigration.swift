@@ -21,7 +21,8 @@ import ResourceSamples
             return runner.operate(.migrate) { [self] in await report([.migration(abort)]) }
         }
         if runner.suspendGPUs(record, key, for: migration) { return }
-        // Take a fresh sample, because the last one is too low for a container that has just arrived by post-copy.
+        // Take a fresh sample, because the previous sample is too low for a container that has just arrived by
+        // post-copy.
         let memory = host.sample(key)?.memory ?? runner.container?.recent.last?.memory ?? .zero
         let endpointKey = MigrationEndpoint.Key(job: key.job, number: migration.number)
         let request = MigrationSourceRequest(
@@ -39,7 +40,7 @@ import ResourceSamples
 
     /// Continues the migration of a frozen container that a previous agent may have handed over.
     func hold(_ key: ContainerKey, migration number: UInt64, _ record: JobRecord?) {
-        // Only a host that migrates can have handed a container over.
+        // Only a host that supports migration can have handed a container over.
         guard let host = host.migration else { return }
         runner.container?.isFrozen = true
         let request = MigrationSourceRequest(
@@ -151,7 +152,8 @@ import ResourceSamples
             let record = await newestState.job(key.job)
             let verdict = record?.verdict(on: key.incarnation, at: node, migration: number) ?? .released
             guard verdict == .undecided else { return verdict }
-            // The proposal was refused, but the migration is still open. Aborting it excludes a late hand-over.
+            // The proposal was refused, but the migration is still open. Abort it, so that a delayed hand-over command
+            // cannot be accepted later.
             let reason = outcomes.first?.refusal?.message ?? "the hand-over was not accepted"
             commands = [
                 .migration(.abortMigration(job: key.job, number: number, reason: reason, declinedBy: nil, time: now()))

@@ -45,7 +45,7 @@ struct ContainerPool {
         var channel: TaskChannel
         /// The shape of the tasks that may run here; nil once the container is retired.
         var shape: Shape?
-        /// The init's arguments, which precede each task's command.
+        /// The command line of the container's init process, which precedes each task's command.
         var prefix: [String] = []
         var environment: [JobSpecification.EnvironmentVariable] = []
         /// The cgroup's counters, which exclude the CPU time of earlier tasks.
@@ -65,7 +65,7 @@ struct ContainerPool {
         var lastSample: CgroupSample?
     }
 
-    /// The most tasks in one container, which bounds its journal and the files that tasks leave behind.
+    /// The maximum number of tasks that one container runs, which bounds its task journal and its leftover files.
     static let taskLimit = 1000
     /// How long a container waits for another task.
     static let idleLimit = Duration.seconds(1)

@@ -102,7 +102,7 @@ package struct NodeFiles: Sendable {
         if let image = await cachedImage(of: job) { return image }
         try await requireResponsive(job.specification.imagePaths)
         var access = await makeAccess()
-        // Two nodes would otherwise ask each other.
+        // Do not fetch from a peer here, or two nodes that both lack the image would keep asking each other.
         access.fetchFromPeer = nil
         let image = try await images.prepare(source, under: securityContext, access: access)
         pin(image.pin, of: job.id, isStored: true)

@@ -16,7 +16,7 @@ struct PortProbe: Sendable {
     var path: String?
     var timeout: Duration
     var headers: [Label] = []
-    /// Whether to read the kernel's socket tables after a refusal, which takes milliseconds.
+    /// Whether to read the kernel's socket tables to explain a refused connection, which takes milliseconds.
     var explainsRefusal = true
 
     /// The request for a path, in which the given headers replace the standard ones.

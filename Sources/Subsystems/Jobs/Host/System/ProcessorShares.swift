@@ -1,6 +1,6 @@
 import QoS
 
-/// Divides a node's CPUs among containers without cgroups, as the kernel would by their weights.
+/// Divides the CPUs of a node that has no cgroups among its containers, imitating cgroup CPU weights.
 enum ProcessorShares {
     /// The CPU limit and affinity of one container; nil means unrestricted.
     struct Share: Equatable {

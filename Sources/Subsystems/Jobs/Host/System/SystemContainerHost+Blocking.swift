@@ -5,7 +5,7 @@ import LinuxSystem
 import Synchronization
 import Waiting
 
-// Calls that can block for long, and must not hold up other jobs.
+// Calls that can block for a long time, and must not delay other jobs.
 extension SystemContainerHost {
     /// Runs the body on dedicated threads if the job uses node paths, because a mount can hang after it was checked.
     func offloadingBlockingIO(
@@ -15,7 +15,7 @@ extension SystemContainerHost {
         if job.touchesNodePaths { try await ThreadExecutor.run(body) } else { try await body() }
     }
 
-    /// Gives a file server ten minutes to come back, unless the job is being stopped.
+    /// Waits up to ten minutes for the paths' file servers to respond; does not wait if the job is being stopped.
     func waitUntilResponsive(_ paths: [String], for job: JobRecord) async throws {
         let timeout = Duration.seconds(job.state == .stopping ? 0 : 600)
         let isUnresponsive: (any Error) -> Bool = { $0 is ContainerError }
@@ -24,7 +24,7 @@ extension SystemContainerHost {
         }
     }
 
-    /// Sets the bound on a separate thread, because the write blocks while the kernel reclaims memory.
+    /// Sets the memory limit on a separate thread, because the write blocks while the kernel reclaims memory.
     package func setMemoryShare(_ share: ByteCount, of key: ContainerKey) async throws {
         guard let group = open.withLock({ $0[key] })?.group else { return }
         try await tryOnThread { try group.setMemoryLimit(share) }

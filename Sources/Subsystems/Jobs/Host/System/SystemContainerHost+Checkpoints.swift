@@ -91,7 +91,7 @@ extension SystemContainerHost: CheckpointHost {
         try await runtime.thaw(id(key))
         try runtime.unfreeze(id(key))
         do { try await unlockNetwork(key) } catch {
-            // The thaw itself has succeeded, and the next one tries to unlock again.
+            // The thaw itself has succeeded, and the next thaw tries to unlock the network again.
             logger.error("container.network.failed", metadata: ["container": "\(key)", "error": "\(error)"])
         }
     }

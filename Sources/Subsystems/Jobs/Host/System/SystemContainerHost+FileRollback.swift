@@ -10,7 +10,8 @@ import Synchronization
 extension SystemContainerHost: FileRollbackHost {
     /// The path of a marker beside CRIU's images, which records that the checkpoint stopped the container.
     ///
-    /// The marker has the job's ID in its name and contains the journal segment, so it does not match after an import.
+    /// The marker has the job's ID in its name and contains the journal segment, so it is ignored once the checkpoint
+    /// has been imported as another job.
     private static func stopMark(of job: JobID, in images: String) -> String {
         "\(images)/godwit-stopped.\(job)"
     }
@@ -93,7 +94,9 @@ extension SystemContainerHost: FileRollbackHost {
         return FileTracking(mounts, incarnation: plan.key.incarnation.rawValue, attempt: images == nil ? attempt : nil)
     }
 
-    /// Starts at most one sweep in the background, because a volume's file server may hang.
+    /// Deletes unneeded journals in a background task, because a volume's file server may hang.
+    ///
+    /// Only one such sweep runs at a time.
     package func sweepJournals(at now: Timestamp, hasEnded: @escaping @Sendable (JobID) async -> Bool) {
         guard !isSweepingJournals.withLock({ exchange(&$0, with: true) }) else { return }
         Task(name: "journal.sweep") { [self, journals] in

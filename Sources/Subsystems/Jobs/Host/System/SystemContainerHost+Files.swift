@@ -62,7 +62,7 @@ extension SystemContainerHost {
         let keptOutputs = nodeFiles.keptOutputs
         do {
             try FileSystem.createFolder(folder, mode: 0o700)
-            // A previous agent may have kept the output already.
+            // The agent may have moved the output to `keptOutputs` before a restart. Take it back and try again.
             if case let kept = try keptOutputs.folder(of: id), FileSystem.exists(kept) {
                 try FileSystem.move(kept, to: folder)
                 try await keptOutputs.discard(id)
@@ -114,7 +114,7 @@ extension SystemContainerHost {
                 )
             }
         } catch {
-            // A newer attempt has superseded this one, whose output is removed with its container.
+            // If a newer attempt of the job exists, do not keep this output; it is removed with the container.
             if WritePermit.current?.isSuperseded == true { return report }
             let reason = error is CancellationError ? "it was cancelled meanwhile" : "\(error)"
             let description = WireKeptOutput.with {

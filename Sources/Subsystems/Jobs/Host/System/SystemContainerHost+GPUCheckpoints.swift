@@ -9,7 +9,7 @@ import ResourceSamples
 
 /// The on-disk record that a container's GPU work may be suspended.
 ///
-/// It is written before CUDA locks the first process, and deleted after the last one is unlocked.
+/// It is written before CUDA locks the first process, and deleted after the last process is unlocked.
 struct GPUSuspension: Codable {
     var snapshot: GPUSnapshot
     /// The processes that may be locked; nil after CRIU has given them new IDs.
@@ -36,7 +36,8 @@ extension SystemContainerHost: GPUCheckpointHost {
     /// The name of the suspension's file beside CRIU's images.
     private static let suspensionName = "godwit-gpus.json"
 
-    /// The suspension's file, which is outside the container's folder because a restore needs it earlier.
+    /// The suspension's file, which is outside the container's folder because a restore writes it before that folder
+    /// exists.
     func gpuSuspensionFile(_ key: ContainerKey) -> String {
         "\(runtime.configuration.runtimeFolder)/suspended-gpus/\(key)"
     }
@@ -105,7 +106,7 @@ extension SystemContainerHost: GPUCheckpointHost {
         try GPUSuspension(snapshot: suspension.snapshot).write(to: "\(images)/\(Self.suspensionName)")
     }
 
-    /// Has `body` restore the processes, and then restores their GPU state, if the checkpoint has any.
+    /// Calls `body` to restore the processes, and then restores their GPU state, if the checkpoint has any.
     ///
     /// All possible checks come first, because a migration's source cannot resume once the processes have run here.
     func restoringGPUs(_ plan: ContainerPlan, images: String, _ body: (ContainerPlan) async throws -> Void) async throws
@@ -155,8 +156,8 @@ extension SystemContainerHost: GPUCheckpointHost {
             // Restoring onto a device without enough free memory would corrupt the process.
             if case .restore = request { _ = try await gpuMapping(stored, onto: indexes, processes: processes) }
         }
-        // Count the processes, because the driver gives the same answer for one without CUDA and for a suspended one
-        // that it cannot reach. The latter would hang.
+        // Check how many processes were resumed. The driver gives the same answer for a process that does not use CUDA
+        // and for a suspended process that it cannot reach, and such a suspended process would hang forever.
         let survivorCount: Int = Set(processes).intersection(try group.processes()).count
         guard resumedCount >= (stored.processes == nil ? min(1, survivorCount) : survivorCount) else {
             throw CUDAError("the driver does not find the suspended processes")

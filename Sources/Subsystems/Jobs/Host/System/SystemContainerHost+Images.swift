@@ -4,7 +4,8 @@ package import Containers
 import LinuxSystem
 import Logging
 
-// Choosing, pinning and garbage collecting the images of jobs.
+// Choosing, pinning and garbage collecting the images of jobs. A pin records the exact image that a job uses, and keeps
+// that image in the cache.
 extension SystemContainerHost {
     /// Prepares the job's image, after checking that its security context allows the job.
     package func image(for plan: ContainerPlan) async throws -> PreparedImage? {

@@ -6,7 +6,7 @@ package import Copies
 import LinuxSystem
 import ResourceSamples
 
-// The dumps of outgoing migrations, which survive an agent restart, and the checks for incoming ones.
+// The dumps of outgoing migrations, which survive an agent restart, and the checks for incoming migrations.
 extension SystemContainerHost: MigrationHost {
     /// The suffix of a migration's dump folder.
     static let migrationSuffix = "-migration"
@@ -15,7 +15,7 @@ extension SystemContainerHost: MigrationHost {
     /// A file in the dump folder that marks a dump without memory.
     private static let lazyName = "lazy"
 
-    /// The containers that may have been handed over, with the numbers of their migrations.
+    /// The containers that may have been handed over to another node, with the numbers of their migrations.
     func heldMigrations() -> [ContainerID: UInt64] {
         var found: [ContainerID: UInt64] = [:]
         for name in (try? FileSystem.list(scratch)) ?? [] where name.hasSuffix(Self.migrationSuffix) {
@@ -23,7 +23,8 @@ extension SystemContainerHost: MigrationHost {
             guard id.parts != nil, let mark = try? FileSystem.readLine("\(scratch)/\(name)/\(Self.markName)") else {
                 continue
             }
-            // A corrupt mark still counts. No migration has the number 0, so the log decides who owns the job.
+            // Treat a corrupt marker as migration 0, which matches no real migration. The container then stays frozen
+            // until the Raft log shows which node owns the job.
             found[id] = UInt64(mark) ?? 0
         }
         return found

@@ -27,7 +27,7 @@ extension SystemContainerHost {
         }
     }
 
-    /// Deletes the folders of a mirrored job that has ended, but not its logs.
+    /// Deletes the folders of an ended job that ran in an external batch system, but not its logs.
     func removeMirrored(_ key: ContainerKey) async {
         let folders = [outputFolder(of: key), mirroring?.folder(of: key).path].compactMap(\.self)
         do { try await tryOnThread { for folder in folders { try FileSystem.removeAll(folder) } } } catch {

@@ -16,7 +16,7 @@ extension SystemContainerHost {
         let job = plan.specification
         guard job.reusesContainer else { return false }
         let commandSize = (job.command + job.arguments).reduce(0) { $0 + $1.utf8.count + 1 }
-        // An address of the task's own is freed at its end, so the container must not outlive it.
+        // An IP address that belongs to one task is freed when the task ends, so its container cannot be reused.
         let hasOwnAddress = plan.network != nil && !plan.isAddressLeased
         let canShare = runtime.hasInit && commandSize < TaskChannel.byteLimit / 2 && !hasOwnAddress
         let shape = ContainerPool.Shape(plan, image: image.key)
@@ -146,7 +146,7 @@ extension SystemContainerHost {
         )
     }
 
-    /// A task's exit, or else its container's.
+    /// The exit status of a task or, if the task recorded none, of its container.
     ///
     /// If only the container's init exited, with a code below 128, the task counts as lost.
     private static func exit(
@@ -166,8 +166,9 @@ extension SystemContainerHost {
         await bestEffort("kill a reused container", of: id) { try await runtime.group(of: id).kill() }
     }
 
-    /// Kills a container once it is retired, but removes it only after its tasks, because it holds their exits and
-    /// logs.
+    /// Kills a shared container once it is idle and retired (closed to new tasks).
+    ///
+    /// The container is removed only after all its tasks are removed, because it holds their exit statuses and logs.
     private func removeWhenRetired(_ id: ContainerID) {
         Task(name: "container.reused") {
             while !pool.withLock({ $0.isRetiredAndIdle(id) }) {
@@ -184,7 +185,9 @@ extension SystemContainerHost {
         }
     }
 
-    /// Adopts the tasks in a previous agent's shared container, which is retired; the last task may still run.
+    /// Recovers the tasks of a shared container after an agent restart.
+    ///
+    /// The container takes no new tasks, but its last task may still be running.
     func adoptReused(_ adopted: AdoptedContainer) throws -> [FoundContainer] {
         let id = adopted.id
         var container = ContainerPool.Container(channel: try runtime.tasks(of: id))

@@ -4,7 +4,7 @@ import LinuxSystem
 import Synchronization
 
 extension SystemContainerHost {
-    /// Turns the weights of containers without a cgroup into limits, at most twice a second.
+    /// Emulates CPU weights for containers without a cgroup by setting CPU limits; runs at most twice a second.
     func rebalanceProcessors() {
         let now = MonotonicClock.nanoseconds()
         let isDue = lastRebalance.withLock { last in

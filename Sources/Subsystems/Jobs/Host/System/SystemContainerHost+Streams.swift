@@ -11,7 +11,7 @@ extension RecordedStreams {
     /// The copy of stdout and stderr in the dump folder of a checkpoint or migration.
     fileprivate static func dumped(in folder: String) -> Self { Self(prefix: folder + "/godwit-stream-") }
 
-    /// The copy that a completed iteration leaves beside its log, where it counts against its owner's limit.
+    /// The copy that a completed iteration leaves beside its log, where it counts against the owner's log quota.
     fileprivate static func afterIterations(_ count: Int, in logs: String) -> Self {
         Self(prefix: "\(logs)/after-\(count).")
     }
@@ -41,7 +41,7 @@ extension SystemContainerHost {
 
     // MARK: Dumps
 
-    /// Copies the output so far while the job still runs, so that the freeze covers only the rest.
+    /// Copies the output so far while the job still runs, so that only the remainder is copied during the freeze.
     func precopyStreams(of key: ContainerKey, into folders: CheckpointFolders) async throws {
         guard let streams = runtime.recordedStreams(of: id(key)) else { return }
         let free = try FileSystem.space(at: folders.root).available
@@ -68,9 +68,10 @@ extension SystemContainerHost {
         }
     }
 
-    // MARK: The end
+    // MARK: After the container has ended
 
-    /// Writes `stdout` and `stderr` of a container that has ended; returns a warning unless they are exact.
+    /// Writes `stdout` and `stderr` of a container that has ended; returns a warning if lines may be missing or
+    /// repeated.
     func writeStreams(of key: ContainerKey, for job: JobRecord, into folder: String) async throws -> String? {
         let remedy = "`godwit job logs` may have the rest."
         let incomplete = "Its stored stdout and stderr are incomplete: "

@@ -2,7 +2,7 @@ package import Containers
 import Synchronization
 
 extension SystemContainerHost {
-    /// Passes the alarm to the container's shim.
+    /// Passes the time limit alarm to the shim, the process that supervises the container.
     package func setAlarm(_ alarm: ContainerAlarm?, of key: ContainerKey) throws {
         guard pool.withLock({ $0.processes[key] == nil || $0.container(running: key) != nil }) else { return }
         try runtime.setAlarm(alarm, of: id(key))
@@ -17,7 +17,7 @@ extension SystemContainerHost {
     /// Whether the container's folder has a pause marker.
     package func isPaused(_ key: ContainerKey) -> Bool { runtime.isPaused(id(key)) }
 
-    /// Freezes the container, as its shim does when the lease expires.
+    /// Freezes the container, as its shim does when this node's lease from the leader expires.
     package func freezeForLease(_ key: ContainerKey) throws { try runtime.freezeForLease(id(key)) }
 
     /// The containers that are marked as frozen for an expired lease.

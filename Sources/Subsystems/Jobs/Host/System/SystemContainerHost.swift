@@ -126,9 +126,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         return containers
     }
 
-    // MARK: Life
+    // MARK: Container life cycle
 
-    /// Moves the processes that outlive the agent out of its systemd service.
+    /// Moves the processes that must outlive the agent out of the agent's systemd service.
     package func releaseHelpers() {
         do { try runtime.slice?.moveHelpersOutOfService() } catch {
             logger.warning("helpers.move.failed", metadata: ["error": "\(error)"])
@@ -166,7 +166,8 @@ package final class SystemContainerHost: ContainerHost, LogSource {
                     found.append(FoundContainer(key: key, state: .running, devices: devices, heldMigration: number))
                     continue
                 }
-                // The runtime thaws only the containers that it was dumping. This covers a freeze just before a dump.
+                // The runtime thaws only the containers that it was dumping. Also thaw a container that the previous
+                // agent froze just before a dump.
                 if !isPaused(key) { bestEffort("thaw a container", of: key) { try runtime.unfreeze(container.id) } }
                 found.append(FoundContainer(key: key, state: .running, devices: devices))
             case .exited(let exit):
@@ -268,7 +269,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             image =
                 if let pinned { try await prepareImage(plan, pinned: pinned) } else { try await prepareImage(plan) }
         } catch let error as ContainerError {
-            // The checkpoint is not at fault, and an older one would need the same image.
+            // The checkpoint is not at fault, and an older checkpoint would need the same image.
             throw RestoreProblem.unavailable(reason: "\(error)")
         }
         if plan.specification.isPortable {
@@ -323,7 +324,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     /// Why this node cannot resume a container before its memory is copied; nil if it can.
     package var lazyRestoreObstacle: String? { runtime.lazyRestoreObstacle }
 
-    /// Waits until a container's post-copy has ended; nil if it has none.
+    /// Waits until a container's post-copy has ended; nil if it was restored without post-copy.
     package func waitForPostCopy(of key: ContainerKey) async -> PostCopyResult? {
         guard let server = runtime.postCopyServer(of: id(key)) else { return nil }
         let pageWait = await runtime.pageWait(of: id(key))
@@ -446,13 +447,13 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     /// Containers whose counters can be read.
     var openContainers: [ContainerKey] { open.withLock { Array($0.keys) } }
 
-    /// The processes of a job's container; none when it has none here.
+    /// The processes of a job's container; empty if the job has no container on this node.
     package func processes(of job: JobID) -> [Int32] {
         let groups = open.withLock { $0.filter { $0.key.job == job }.map(\.value.group) }
         return groups.flatMap { (try? $0.processes()) ?? [] }
     }
 
-    /// Starts a program in a job's container; nil when it has none here.
+    /// Starts a program in a job's container; nil if the job has no container on this node.
     package func run(_ arguments: [String], in job: JobID, terminal: TerminalSize?) throws -> ContainerCommand? {
         try openContainers.filter { $0.job == job }.max().map {
             try runtime.run(arguments, in: id($0), terminal: terminal)
@@ -505,7 +506,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 }
 
 extension ContainerRuntime {
-    /// The logs of a job's containers that exist, by rising incarnation.
+    /// The log folders of a job's existing containers, oldest incarnation first.
     func logFolders(of job: JobID) -> [(incarnation: Incarnation, folder: String)] {
         let folder = "\(configuration.stateFolder)/containers"
         return ((try? FileSystem.list(folder)) ?? []).compactMap { name in
