@@ -10,7 +10,7 @@ package protocol BorrowedConnection: AgentConnection {
 }
 
 extension BorrowedConnection {
-    /// Passes each reply of a stream to `receive`, until that returns false.
+    /// Passes each reply of a stream to `receive`, until `receive` returns false.
     package func follow<Request, Reply>(
         _ method: Method<Request, Reply>,
         _ request: Request,

@@ -77,7 +77,7 @@ package struct ClusterEndpoint: Sendable {
         }
     }
 
-    /// Adds the token's text to a reply, once the first agent that answers accepts the new key.
+    /// Returns `reply` with the new token as its secret, after waiting for an agent to accept the token's key.
     ///
     /// It waits up to five seconds for an agent that lags behind the leader.
     package func waitUntilAccepted(

@@ -7,7 +7,7 @@ package import TLS
 package import Transport
 import Waiting
 
-/// The control plane of a cluster, in the messages of `control.proto`.
+/// A client for the control plane API of a cluster, which `control.proto` defines.
 ///
 /// Every call throws `RPCFailure`. Any agent answers for the whole cluster.
 package final class ControlClient: Sendable {
@@ -49,7 +49,7 @@ package final class ControlClient: Sendable {
             software: software,
             connectTimeout: .nanoseconds(connectTimeout.nanosecondsClamped)
         )
-        // A follower learns of a new token a moment after the leader has answered.
+        // Retry once on an unknown key: a token that was just created may not have reached this follower yet.
         func isUnknownKey(_ error: any Error) -> Bool { (error as? RPCFailure)?.reason.code == .keyUnknown }
         return try await withRetries(.constant(.milliseconds(50)), attempts: 2, if: isUnknownKey) {
             ControlClient(try await connectToFirstAvailable(credentials, tls, configuration, group ?? sharedLoop), tls)

@@ -1,7 +1,7 @@
 import ClusterModel
 import TLS
 
-/// The revocations of agents that a client has learned, by the agent that reported them.
+/// The revoked agent certificates that a client knows of, grouped by the agent that reported them.
 ///
 /// A client cannot verify a report. So no report cancels another, each agent has its own size limit, and the user can
 /// distrust one agent's reports. The text has lines of these forms:
@@ -56,7 +56,7 @@ struct ReportedRevocations {
         }.keys.sorted()
     }
 
-    /// Whether the digest in an agent's hello means that its list should be fetched.
+    /// Whether to fetch an agent's revocation list, given the list's digest that the agent sent in the handshake.
     func needsFetch(_ digest: UInt64, from node: NodeID) -> Bool {
         let report = reports[node] ?? Report()
         return digest != 0 && digest != report.digest && report.isTrusted && report.lineCount < Self.lineLimit
@@ -74,9 +74,10 @@ struct ReportedRevocations {
         return (lines + ["\(node) digest \(digest)"]).suffix(max(0, Self.lineLimit - nodeEntries.lineCount))
     }
 
-    /// The file's lines without redundant ones, or nil if that would save too few lines.
+    /// The file's lines without redundant ones, or nil if that would save at most 200 lines.
     ///
-    /// Autoscaled machines are revoked under the same names repeatedly, and the newest revocation covers the others.
+    /// Autoscaled machines reuse node names, so the same identity is revoked many times. Only its newest revocation is
+    /// kept, because that also covers all certificates issued earlier.
     var compactedLines: [String]? {
         var lines: [String] = []
         for (node, report) in reports.sorted(by: { $0.key < $1.key }) {

@@ -7,7 +7,7 @@ package import Transport
 
 /// The file in which a client caches the revocations of agent certificates.
 ///
-/// Each connection reads the file once, and fetches the list only when the agent's hello says that it has changed.
+/// Each connection reads the file once, and fetches the list only if the agent's handshake shows that it has changed.
 /// Lines are appended in one write, so concurrent commands lose nothing.
 package struct RevocationFile: Sendable {
     let path: String
@@ -79,7 +79,7 @@ package struct RevocationFile: Sendable {
         }
         guard agent.revocationsDigest != 0 || reported.contains(where: \.mayConcernNode) else { return }
         let text = read()
-        // The other half is reserved for the longest possible list, and for lines that distrust agents.
+        // Stop at half the size limit, so that the longest possible list and lines that distrust agents still fit.
         guard text.count < Self.limitBytes / 2 else { return }
         // The file is only a cache, and may be read-only. Without the digest, the next connection asks again.
         try? append(ReportedRevocations(text).lines(for: reported, digest: agent.revocationsDigest, from: node))
@@ -115,7 +115,7 @@ package struct RevocationFile: Sendable {
 
     private func append(_ lines: [String]) throws(RPCFailure) {
         guard !lines.isEmpty else { return }
-        // A new account has neither ~/.config nor our folder in it.
+        // A new Unix user may have neither ~/.config nor Godwit's folder in it.
         let folder = Self.folder(of: path)
         for missing in [Self.folder(of: folder), folder] { unsafe mkdir(missing, 0o700) }
         let lock = unsafe open(folder, O_RDONLY | O_CLOEXEC)

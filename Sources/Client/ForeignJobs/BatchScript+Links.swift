@@ -1,13 +1,15 @@
 import JobModel
 
-// Symbolic links that lead out of the folders that a script sees, as `results -> /scratch/ada` does.
+// Mounts the targets of symbolic links that point outside a script's mounts, such as `results -> /scratch/ada`.
 extension BatchScript {
     /// The maximum number of symbolic links that the kernel follows in one path.
     private static let hopLimit = 40
     /// Beyond this number of mounts, only the links that the script names are followed.
     private static let mountLimit = 32
 
-    /// Mounts the targets of links in the paths that the script names, and of links to folders directly in its folder.
+    /// Mounts the targets of the symbolic links that the script is likely to use.
+    ///
+    /// These are the links along `namedPaths`, and the entries of the working directory that link to a folder.
     func followLinks(in namedPaths: [(line: Int, path: String)]) {
         var reported: Set<String> = []
         for (line, path) in namedPaths { follow(path, line: line, isNamed: true, reported: &reported) }
@@ -21,7 +23,9 @@ extension BatchScript {
         }
     }
 
-    /// Walks along a path as the container will, up to the first link whose target the container lacks.
+    /// Resolves a path as the container will, and mounts each link target that the container would lack.
+    ///
+    /// It stops at the first target that cannot be mounted.
     private func follow(_ path: String, line: Int, isNamed: Bool, reported: inout Set<String>) {
         var currentPath = "/"
         var rest = path.split(separator: "/").map(String.init)[...]

@@ -1,6 +1,6 @@
 import JobModel
 
-/// The tasks of a script, spread evenly over its nodes; the first nodes get what is left over.
+/// The tasks of a script, spread evenly over its nodes; if there is a remainder, the first nodes get one more each.
 struct TaskLayout {
     var nodes: Int
     var tasks: Int
@@ -8,7 +8,7 @@ struct TaskLayout {
     /// The number of tasks on the first node, which has the most.
     var maxTasksPerNode: Int { perNode(tasks) }
 
-    /// A node's share of something that is asked for the whole job, rounded up.
+    /// Divides a quantity that is requested for the whole job by the number of nodes, rounding up.
     func perNode(_ total: Int) -> Int { (total + nodes - 1) / nodes }
 
     /// The tasks per node in Slurm's notation, such as `3(x2),2`.

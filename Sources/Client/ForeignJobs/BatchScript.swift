@@ -45,10 +45,10 @@ final class BatchScript {
         mountFolder(folder)
     }
 
-    /// The name of the program that the first line names.
+    /// The name of the interpreter in the script's `#!` line, such as `bash`.
     var shell: String { lines[0].fields.last { !$0.hasPrefix("-") }?.parts(between: "/").last ?? "" }
 
-    /// The lines that begin with the mark, up to the first command.
+    /// Parses the lines that begin with `marker`, such as `#SBATCH`, up to the script's first command.
     func directives(marked marker: String) -> [Directive] {
         var found: [Directive] = []
         var isAfterFirstCommand = false
@@ -84,7 +84,7 @@ final class BatchScript {
         return found
     }
 
-    /// Options of the command line, as directives without a line.
+    /// Parses options from the command line into directives with line number 0.
     func directives(given texts: [String], to flag: String) -> [Directive] {
         texts.compactMap { text in
             let words = splitWords(text, isDirective: false)
@@ -95,14 +95,14 @@ final class BatchScript {
 
     // MARK: Folders
 
-    /// Mounts a folder of the node under its own name.
+    /// Mounts a folder of the node at the same path in the container.
     func mountFolder(_ path: String) {
         if !draft.isMounted(path), path != "/dev" { draft.mount(path, at: path) }
     }
 
-    /// Mounts the folder of a file, as far as its name is known before the start.
-    func mountFolder(containing start: String) {
-        mountFolder(absolute(start.parts(between: "/").dropLast().map { $0 + "/" }.joined(), from: folder))
+    /// Mounts the folder of a file; `prefix` is the leading part of the file's path that is known before the job runs.
+    func mountFolder(containing prefix: String) {
+        mountFolder(absolute(prefix.parts(between: "/").dropLast().map { $0 + "/" }.joined(), from: folder))
     }
 
     // MARK: Streams
@@ -154,7 +154,7 @@ final class BatchScript {
         setupCommands.append("export " + names.fields.map { "\($0)=\(word)" }.joined(separator: " "))
     }
 
-    /// Sets variables that all have one value.
+    /// Sets each of the space-separated environment variables in `names` to `value`.
     func set(_ names: String, to value: some LosslessStringConvertible) {
         for name in names.fields { draft.setVariable(name, String(value)) }
     }
@@ -239,8 +239,9 @@ final class BatchScript {
         scalar == "\n" || scalar == "\t" || !scalar.isControl
     }
 
-    /// Ends the job as batch systems do: at a cancellation and at the time limit every process gets TERM, and KILL
-    /// after the grace.
+    /// Makes the job stop as it would in a batch system.
+    ///
+    /// On cancellation and at the time limit, every process gets SIGTERM, and then SIGKILL after the grace period.
     func stopAllProcesses(grace seconds: Int) {
         draft.set("stop.signal", .bare("TERM"))
         draft.set("stop.grace", .seconds(seconds))

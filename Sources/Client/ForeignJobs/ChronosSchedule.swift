@@ -2,9 +2,9 @@ import JobModel
 
 /// Reads `schedule` and `scheduleTimeZone` of a Chronos job.
 ///
-/// With a zone, Chronos keeps the time of day that the start shows and drops the start's own offset.
+/// If a time zone is given, Chronos reads the start time as local time in that zone and ignores its UTC offset.
 enum ChronosSchedule {
-    /// The short names that Chronos takes through Java and Joda-Time, where EST and MST have summer time.
+    /// The time zone abbreviations that Chronos accepts; as in Joda-Time, EST and MST observe daylight saving time.
     private static let zones = """
         GMT=UTC ECT=Europe/Paris MET=Europe/Paris MIT=Pacific/Apia HST=Pacific/Honolulu AST=America/Anchorage \
         PST=America/Los_Angeles MST=America/Denver PNT=America/Phoenix CST=America/Chicago EST=America/New_York \

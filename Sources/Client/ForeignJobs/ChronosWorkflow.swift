@@ -15,7 +15,7 @@ struct ChronosWorkflow {
         node["name"]?.scalar != nil && node["image"] == nil && (node["schedule"] ?? node["parents"]) != nil
     }
 
-    /// Leaves the workflow's document in the draft.
+    /// Converts the jobs, and stores the resulting document in `draft.workflow`.
     func read(_ nodes: [DocumentNode]) throws(DocumentProblems) {
         let names = Set(nodes.compactMap { $0["name"]?.scalar })
         var jobs = [DocumentNode]()
@@ -67,7 +67,7 @@ struct ChronosWorkflow {
 }
 
 extension ForeignJob {
-    /// The positions of the documents that are Chronos jobs tied by `parents`, in one group for each workflow.
+    /// Groups the Chronos jobs that are linked by `parents`, and returns the document indices of each group.
     package static func chronosWorkflows(among documents: [DocumentNode?]) -> [[Int]] {
         let jobs = documents.enumerated().compactMap { position, node in
             node.flatMap { ChronosWorkflow.isJob($0) ? (position: position, node: $0) : nil }
@@ -75,7 +75,7 @@ extension ForeignJob {
         let positions = Dictionary(jobs.map { ($0.node["name"]?.scalar, $0.position) }) { first, _ in first }
         // Union-find: each group is represented by its first position.
         var unionFindParents = Array(documents.indices)
-        func first(of position: Int) -> Int {
+        func groupRoot(of position: Int) -> Int {
             var found = position
             while unionFindParents[found] != found { found = unionFindParents[found] }
             unionFindParents[position] = found
@@ -84,12 +84,12 @@ extension ForeignJob {
         for job in jobs {
             guard case .sequence(let parents) = job.node["parents"]?.content else { continue }
             for parent in parents.compactMap({ positions[$0.scalar] }) {
-                let jobGroup = first(of: job.position)
-                let other = first(of: parent)
-                unionFindParents[max(jobGroup, other)] = min(jobGroup, other)
+                let jobGroup = groupRoot(of: job.position)
+                let parentGroup = groupRoot(of: parent)
+                unionFindParents[max(jobGroup, parentGroup)] = min(jobGroup, parentGroup)
             }
         }
-        return Dictionary(grouping: jobs.map(\.position), by: first).values.filter { $0.count > 1 }.sorted {
+        return Dictionary(grouping: jobs.map(\.position), by: groupRoot).values.filter { $0.count > 1 }.sorted {
             $0[0] < $1[0]
         }
     }

@@ -1,6 +1,6 @@
 import JobModel
 
-// Ports, checks and dependencies, for a compose service that becomes a service.
+// Converts ports, health checks and dependencies when a Compose service is deployed as a Godwit service.
 extension ComposeService {
     static let serviceOmissions = [
         Omission("networks links", nil, "all services share the cluster's network, and find each other by name"),
@@ -77,7 +77,7 @@ extension ComposeService {
         guard check["disable"]?.flag != true, let test = check["test"] else {
             return check.remark(nil, "the image's own check is not run")
         }
-        // Health checks are stored unencrypted, unlike the environment.
+        // Health checks are stored unencrypted, so expand them with `text`, which records each exposed variable.
         var words = test.elements.compactMap(text)
         let form = test.isList && !words.isEmpty ? words.removeFirst() : "CMD-SHELL"
         guard form != "NONE", !words.isEmpty else { return check.remark(nil, Reason.health) }

@@ -1,6 +1,8 @@
 import JobModel
 
-/// Reads one service of a compose file: the first as a job, or any as a service.
+/// Converts one service of a Compose file to a Godwit job or service.
+///
+/// A job is always made from the file's first service.
 struct ComposeService {
     let draft: Draft
 
@@ -43,7 +45,7 @@ struct ComposeService {
         draft.command = words(service["entrypoint"])
         draft.arguments = words(service["command"])
         if let entry = service["entrypoint"], draft.command.isEmpty {
-            // An empty entry point clears the image's.
+            // An empty `entrypoint` clears the image's entry point, so `command` names the program.
             swap(&draft.command, &draft.arguments)
             if draft.command.isEmpty { entry.remark(.unknown, "the image's entry point still runs") }
         }
@@ -226,8 +228,8 @@ struct ComposeService {
         guard let line = segments(field),
             let words = splitWords(line.text, isDirective: false) ?? field.reportInvalid("quotes that are closed")
         else { return [] }
-        // Variables are expanded before the line is split, so any word that contains a variable's value is hidden
-        // entirely.
+        // Other users must not see the values of variables. Compose expands them before it splits the line, so every
+        // word that is not purely literal is treated as a value to hide.
         let literalWords = Set(
             splitWords(line.map { $0.variable == nil ? $0.content : "\0" }.joined(), isDirective: false) ?? []
         )
@@ -259,8 +261,8 @@ struct ComposeService {
             let name = String(inner.prefix(while: \.isIdentifierCharacter))
             let modifier = inner.dropFirst(name.count)
             let operatorSign = modifier.trimmingPrefix(":").first
-            let other = String(modifier.trimmingPrefix(":").dropFirst())
-            guard next != "{" || inner.endIndex < rest.endIndex, !name.isEmpty, !other.contains("$"),
+            let operand = String(modifier.trimmingPrefix(":").dropFirst())
+            guard next != "{" || inner.endIndex < rest.endIndex, !name.isEmpty, !operand.contains("$"),
                 "-?+".contains(operatorSign ?? "-")
             else { return field.reportInvalid("$$, ${NAME} or ${NAME:-text} without another variable inside") }
             rest = rest.dropFirst(inner.count + (next == "{" ? 2 : 0))
@@ -268,7 +270,7 @@ struct ComposeService {
             if modifier.first == ":", value == "" { value = nil }
             if operatorSign == "?", value == nil { draft.refuse(field.place, field.path, "\(name) is not set; set it") }
             let expansion =
-                operatorSign == "+" ? value.map { _ in other } : value ?? (operatorSign == "-" ? other : nil)
+                operatorSign == "+" ? value.map { _ in operand } : value ?? (operatorSign == "-" ? operand : nil)
             guard draft.count(expansion ?? "") else { break }
             segments += [
                 .text(result),

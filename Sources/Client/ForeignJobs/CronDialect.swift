@@ -5,16 +5,18 @@ import JobModel
 /// Kubernetes and Nomad run a job when the day of month or the weekday matches, unless one of these fields is exactly
 /// `*`. In crontab(5), both must match if either field begins with `*`. Their weekdays also end at 6, not at 7.
 enum CronDialect {
-    /// The library robfig/cron: `*/1` counts as `*`, a step may be of any size, and there are `@every` and `TZ=`.
+    /// The syntax of robfig/cron, which treats `*/1` as `*` and accepts steps of any size, `@every` and `TZ=`.
     case kubernetes
-    /// The library hashicorp/cronexpr: a sixth field is the year, seven begin with the seconds, names may be whole, and
-    /// a range of weekdays up to Sunday ends on Saturday.
+    /// The syntax of hashicorp/cronexpr.
+    ///
+    /// A sixth field is the year. With seven fields, the first is the second of the minute. Months and weekdays may be
+    /// spelled out. A weekday range that is written to end on Sunday ends on Saturday.
     case nomad
 
     /// The largest step that Godwit accepts in each field, which is the field's number of values.
     private static let stepLimits = [60, 24, 31, 12, 8]
-    private static let day = 2
-    private static let weekday = 4
+    private static let dayField = 2
+    private static let weekdayField = 4
     private static let fullNames = """
         january february march april june july august september october november december sunday monday tuesday \
         wednesday thursday friday saturday
@@ -67,9 +69,9 @@ enum CronDialect {
             let isAll = items.contains { $0 == "*" || self == .kubernetes && $0 == "*/1" }
             return isAll ? "*" : items.isEmpty ? text : items.joined(separator: ",")
         }
-        if fields[Self.day] != "*", fields[Self.weekday] != "*" {
-            fields[Self.day] = fields[Self.day].replacing("*", with: "1-31")
-            fields[Self.weekday] = fields[Self.weekday].replacing("*", with: "0-6")
+        if fields[Self.dayField] != "*", fields[Self.weekdayField] != "*" {
+            fields[Self.dayField] = fields[Self.dayField].replacing("*", with: "1-31")
+            fields[Self.weekdayField] = fields[Self.weekdayField].replacing("*", with: "0-6")
         }
         return fields
     }
@@ -82,7 +84,7 @@ enum CronDialect {
         var bounds = range.parts(between: "-").map { end in
             end == "?" ? "*" : Self.fullNames.contains(end) ? String(end.prefix(3)) : end
         }
-        if position == Self.weekday, bounds[0] != "*" {
+        if position == Self.weekdayField, bounds[0] != "*" {
             if step != nil, bounds.count == 1 { bounds.append("6") }
             if self == .nomad, bounds.count == 2 {
                 if bounds[0] == "7" { bounds[0] = "0" }
@@ -98,7 +100,7 @@ enum CronDialect {
         return bounds.joined(separator: "-") + (clampedStep ?? "")
     }
 
-    /// Whether the line names a fixed time in the hours in which clocks are changed.
+    /// Whether the cron line has a fixed time before 04:00, when daylight saving time usually begins or ends.
     private func isInClockChangeHours(_ fields: [String]) -> Bool {
         fields[0].first != "*"
             && fields[1].split(separator: ",").contains { Int($0.prefix(while: \.isNumber)).map { $0 < 4 } ?? false }

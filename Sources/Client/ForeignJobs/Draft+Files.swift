@@ -1,6 +1,6 @@
 import JobModel
 
-/// A file, folder or secret that is to be in the container.
+/// A file, folder or secret to create in the container.
 struct PlacedFile {
     /// The source of the content.
     enum Source: Equatable {
@@ -57,7 +57,7 @@ extension Draft {
         if case .text(let text) = new.source, text.utf8.count > InputFile.textLimit {
             return remark(new.origin.line, new.origin.subject, .files, "it is longer than 64 KiB, and is not written")
         }
-        // A file may name one large volume at thousands of paths.
+        // Bound the work, because a manifest could mount a volume with many files at thousands of paths.
         guard placedFiles.count < 4 * JobFiles.entryLimit else { return remarkOnTooManyFiles() }
         guard !new.unpacks, let old = placedFiles.firstIndex(where: { $0.target == new.target && !$0.unpacks }) else {
             return placedFiles.append(new)
@@ -74,7 +74,7 @@ extension Draft {
 
     /// Mounts the folder given with `--volume`, or its subpath `part`.
     ///
-    /// If none was given, adds a remark on that option.
+    /// If no folder was given for this volume, adds a remark that tells the user to pass `--volume`.
     func mount(volume name: String, part: String = "", at target: String, isReadOnly: Bool, for field: Field) {
         guard let folder = submitter.volumes[name].map({ absolute($0, from: "/") }) else {
             let remedy = "name the folder to use for it, as in --volume \(name.prefix(253))=/FOLDER"
@@ -138,7 +138,7 @@ extension Draft {
 
     /// Sets the secret with the credentials for the image's registry; by default it is named after the registry.
     func setRegistryLogin(_ written: String? = nil, for field: Field) {
-        // The password of one registry must not reach another.
+        // `--image` may name a different registry, which must not receive the credentials for the file's own image.
         guard submitter.image == nil, let image = text(of: "image") else {
             return field.remark(nil, "it is for the file's own image, and is left out")
         }

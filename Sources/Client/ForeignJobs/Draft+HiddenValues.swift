@@ -1,6 +1,6 @@
 import JobModel
 
-/// A part of a text in which a file uses variables.
+/// A segment of a string after variable interpolation: either literal text or the value of a variable.
 enum TextSegment {
     /// Literal text from the file, or a value that is public anyway.
     case text(String)
@@ -24,14 +24,14 @@ extension [TextSegment] {
 // Keeps the values of environment variables out of a job's visible fields. Every user with the role `read` sees a job's
 // command, image and paths, but not its environment values.
 extension Draft {
-    /// Joins pieces into a command argument, and records the values that `hideValues` must replace with references.
+    /// Joins segments into a command argument, and records the values that `hideValues` must replace with references.
     func word(of segments: [TextSegment]) -> String {
         let text = segments.text
         if segments.contains(where: { $0.variable != nil }) { wordsWithValues[text] = segments }
         return text
     }
 
-    /// Records that these pieces end up in a field that other users can see.
+    /// Records that these segments end up in a field that other users can see.
     func recordExposure(_ segments: some Sequence<TextSegment>, in field: Field) {
         exposedValues += segments.filter { $0.variable != nil }.map { ($0, field.line, field.path) }
     }
@@ -65,7 +65,7 @@ extension Draft {
         var result = ""
         var literal = ""
         func refer(to name: String) {
-            // `$${` would be an escape.
+            // A literal `$` directly before `${NAME}` would form the escape `$${`, so move it into a variable.
             let dollars = literal.reversed().prefix { $0 == "$" }
             result += literal.dropLast(dollars.count).replacing("${", with: "$${")
             if !dollars.isEmpty { result += "${\(makeVariable(holding: String(dollars)))}" }

@@ -31,7 +31,7 @@ extension Draft {
     /// Whether an absolute path is inside a node folder that is mounted, explicitly or automatically.
     func isMounted(_ path: String) -> Bool { (mounts.map(\.target) + automaticMounts).contains { path.lies(in: $0) } }
 
-    /// Whether a container has an absolute path without a mount, as far as can be told.
+    /// Whether an absolute path probably exists in the container even if nothing is mounted there.
     func containerHas(_ path: String) -> Bool {
         let builtInFolders = "/dev /proc /sys /tmp".fields + (runsOnNodeFiles ? [] : ["/var", "/run"])
         return (Self.programFolders + builtInFolders + placedFiles.map(\.target)).contains { path.lies(in: $0) }

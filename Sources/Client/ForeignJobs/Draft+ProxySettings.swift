@@ -11,7 +11,7 @@ extension Draft {
 
     /// Whether a setting may restrict access.
     ///
-    /// Unknown settings are assumed to do so.
+    /// An unknown setting is assumed to restrict access.
     private static func mayRestrictAccess(_ name: String, value: String) -> Bool {
         let normalizedName = name.lowercased().filter { !"-_".contains($0) }
         if normalizedName.hasSuffix("entrypoints") {

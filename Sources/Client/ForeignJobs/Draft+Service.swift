@@ -8,7 +8,7 @@ extension Draft {
     /// The port that is assigned to a program which expects a dynamic one.
     static let defaultDynamicPort = 8080
 
-    /// Chooses the part of the file that this draft reads; other drafts read the rest.
+    /// Returns the service that this draft converts; each of the file's services has a separate draft.
     func chooseService(among all: [Field]) -> Field? {
         serviceCount = all.count
         guard let position = servicePosition, all.indices.contains(position) else { return nil }
@@ -102,7 +102,7 @@ extension Draft {
         return true
     }
 
-    /// Sets the timing of a check, as closely as its ranges allow; nil keeps the default.
+    /// Sets the timing of a health check, clamped to the ranges that Godwit allows; nil keeps the default.
     func setTiming(_ key: String, interval: Duration?, timeout: Duration?, failures: Int?, startPeriod: Duration?) {
         for case let (name, time?) in [("interval", interval), ("timeout", timeout)] {
             set("\(key).\(name)", .bare(min(max(time, .milliseconds(100)), .seconds(3600)).documentText))

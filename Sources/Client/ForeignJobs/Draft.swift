@@ -2,6 +2,8 @@ import JobFile
 import JobModel
 
 /// The job that is being built from another system's file, with the remarks and errors so far.
+///
+/// A remark tells the user about a setting that the conversion changed or dropped.
 final class Draft {
     /// The placeholder for the task index in commands and variables; no input text has a zero byte.
     static let index = "\0"
@@ -28,11 +30,11 @@ final class Draft {
     var usedVolumes: Set<String> = []
     /// The secret's name for each environment variable that is set from a secret.
     private(set) var secretVariables: [String: String] = [:]
-    /// The words of the command that hold values of variables, with their pieces.
+    /// The command arguments that contain values of variables, each mapped to its literal and variable segments.
     var wordsWithValues: [String: [TextSegment]] = [:]
     /// Values of environment variables that were copied into fields that other users can see.
     var exposedValues: [(segment: TextSegment, line: Int, path: String)] = []
-    /// Nil unless the file is a script.
+    /// The Godwit job keys that a batch script sets in its comments; nil unless the file is a script.
     var scriptKeys: ScriptKeys?
     /// The last number that was used for a `GODWIT_TEXT_` variable.
     var helperVariableCount = 0
@@ -54,7 +56,7 @@ final class Draft {
     private var variablePositions: [String: Int] = [:]
 
     /// The order of the top-level keys: the most important first, and the long script last.
-    private static let order = JobKey.topLevelNames(
+    private static let keyOrder = JobKey.topLevelNames(
         startingWith: """
             name function service image trigger output port instances health liveness route objective update after \
             pull registryLogin user workingDirectory hostname capabilities mounts files secrets resources \
@@ -175,10 +177,10 @@ final class Draft {
             return .mapping($0.isReadOnly ? paths + [("readOnly", .bare("true"))] : paths)
         }
         if !folders.isEmpty { set("mounts", .list(folders), because: reasons["mounts"]) }
-        let converted = DocumentNode.mapping(Self.order.compactMap { key in node(of: key).map { (key, $0) } })
+        let converted = DocumentNode.mapping(Self.keyOrder.compactMap { key in node(of: key).map { (key, $0) } })
         let document = scriptKeys?.adding(to: converted, of: self) ?? converted
         guard problems.isEmpty else { throw DocumentProblems(problems) }
-        // Only a deadline that is a point in time needs the clock; the agent judges all other times.
+        // Validation needs the current time only for an absolute deadline. The agent validates all other times.
         let now = document["objective"] == nil ? .epoch : submitter.now
         _ = try JobSpecificationParser.parse(document, folder: submitter.fileFolder, now: now)
         return document
@@ -257,7 +259,7 @@ extension DocumentNode {
         DocumentNode(content: .scalar(text: text, isQuoted: true), place: place)
     }
 
-    /// A number, quantity or word that was made here, and needs no quotes.
+    /// An unquoted scalar, for a number, quantity or keyword that the converter generated.
     static func bare(_ text: String, at place: SourcePosition = .nowhere) -> DocumentNode {
         DocumentNode(content: .scalar(text: text, isQuoted: false), place: place)
     }
@@ -270,7 +272,7 @@ extension DocumentNode {
         DocumentNode(content: .mapping(pairs.map { (DocumentKey(text: $0, place: $1.place), $1) }), place: place)
     }
 
-    /// Rounded up to whole MiB.
+    /// A memory size, rounded up to whole MiB.
     static func memory(_ bytes: Double, at place: SourcePosition) -> DocumentNode {
         let mebibytes = Int(min(bytes / 1_048_576, 1e15).rounded(.up))
         return .bare(mebibytes > 0 && mebibytes % 1024 == 0 ? "\(mebibytes / 1024)GiB" : "\(mebibytes)MiB", at: place)
@@ -286,7 +288,7 @@ extension DocumentNode {
         .bare(Duration.seconds(count).documentText, at: place)
     }
 
-    /// Looks at a key without counting it as read.
+    /// The value of a key; unlike a lookup through ``Field``, this does not mark the key as read.
     subscript(key: String) -> DocumentNode? { pairs.first { $0.key.text == key }?.value }
 
     var pairs: [(key: DocumentKey, value: DocumentNode)] { if case .mapping(let all) = content { all } else { [] } }

@@ -143,7 +143,7 @@ final class Field {
         draft.remark(line, path, difference, reason)
     }
 
-    /// Adds a remark for each unread field: its entry in `omissions`, or that it is unknown.
+    /// Adds a remark for each unread field, which gives the reason from `omissions` or reports the key as unknown.
     func remarkOnUnreadFields(_ omissions: [Omission]) {
         var table: [String: Omission] = [:]
         for omission in omissions { for key in omission.keys.fields { table[normalized(key)] = omission } }

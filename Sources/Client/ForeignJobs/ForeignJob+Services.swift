@@ -1,7 +1,7 @@
 package import JobModel
 
 extension ForeignJob {
-    /// The keys of services that agents of 0.5.0 do not know.
+    /// The service file keys that agents of version 0.5.0 do not support.
     package static let newerServiceKeys: Set = ["secrets.mode", "health.headers", "liveness.headers"]
 
     /// The maximum number of services in one file.

@@ -1,7 +1,7 @@
 import JobFile
 import JobModel
 
-// The job as a file: what `convert` prints is also what is submitted.
+// Writes the converted job as YAML. The same text is printed by `convert` and submitted to the cluster.
 extension ForeignJob {
     /// The job as YAML, with the remarks above it and a reason beside each line that has one.
     ///

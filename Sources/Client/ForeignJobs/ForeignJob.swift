@@ -24,16 +24,16 @@ package struct ForeignJob: Sendable {
     package let remarks: [Remark]
     /// The job's preferred name, used unless it is taken.
     package let name: String
-    /// Whether the file asks for all keys of a secret, which only ``Submitter/secretNames`` can tell.
+    /// Whether the file uses all keys of a secret, so that the conversion needs ``Submitter/secretNames`` to list them.
     package let needsSecretNames: Bool
-    /// Whether a link leads to a folder that ``Submitter/allowedFolders`` may rule out.
+    /// Whether a symbolic link's target must be mounted, so that the conversion needs ``Submitter/allowedFolders``.
     package let needsAllowedFolders: Bool
-    /// A valid job document; the places are those in the foreign file.
+    /// A valid job document, whose source positions refer to the original file.
     let document: DocumentNode
     /// The explanatory comments of the converted file, by key path.
     let reasons: [String: String]
 
-    /// The keys that agents of 0.4.0 do not know; without them a job runs as it did there.
+    /// The keys that agents of version 0.4.0 do not support; a job without them behaves as it did in that version.
     package static let newerKeys: Set = ["stop.allProcesses", "stop.atTimeLimit", "resources.requireCpus", "logFile"]
 
     /// Decodes a script, replacing invalid UTF-8, or returns nil if the file is not a script.
@@ -106,7 +106,7 @@ package struct Submitter {
     package struct Files {
         /// Lists the entries of a folder.
         package var names: (String) -> [String] = { _ in [] }
-        /// Whether a folder is there.
+        /// Whether the path is an existing folder.
         package var isFolder: (String) -> Bool = { _ in true }
         /// Returns a symbolic link's content and final target, or nil if the path is not a link or the link dangles.
         package var link: (String) -> (text: String, destination: String)? = { _ in nil }
@@ -128,7 +128,7 @@ package struct Submitter {
     package var image: Image?
     /// The cluster's default image, for a file that names none.
     package var defaultImage: Image?
-    /// Whether the cluster recovers scripts from their checkpoints unless they say otherwise.
+    /// Whether scripts resume from a checkpoint by default when they are recovered, instead of restarting.
     package var restoresScripts = false
     /// The time of the submission.
     package var now = Timestamp.epoch
@@ -140,15 +140,15 @@ package struct Submitter {
     package var secretNames: [String] = []
     /// The folders that the user may mount, or nil if there is no restriction.
     package var allowedFolders: [(path: String, isWritable: Bool)]?
-    /// The file as it was read, which a script keeps byte for byte.
+    /// The raw content of the file, so that a script can be passed on byte for byte.
     package var bytes: [UInt8] = []
     /// Options of `sbatch` from the command line; each text is split as a shell would.
     package var sbatchOptions: [String] = []
-    /// The same for `qsub`.
+    /// Options of `qsub` from the command line; each text is split as a shell would.
     package var qsubOptions: [String] = []
-    /// Set when Godwit's own `sbatch` submits.
+    /// The details of the call if the job is submitted with Godwit's `sbatch` command; otherwise nil.
     package var sbatch: SbatchCall?
-    /// Whether the job is printed instead of submitted, so that it must not hold the whole environment.
+    /// Whether the job is printed instead of submitted; a printed job must not reveal the user's whole environment.
     package var isPrinted = false
     /// Applies only to batch scripts.
     package var umask = 0o022
@@ -162,9 +162,9 @@ package struct Submitter {
     package var host = ""
     /// A unique substitute job number, for PBS jobs and for Slurm jobs that the cluster does not number.
     package var number = 1
-    /// Whether a file `.env` lies beside the file.
+    /// Whether the folder of the job file contains a `.env` file.
     package var hasEnvironmentFile = false
-    /// The user's variables.
+    /// Looks up one of the user's environment variables.
     package var environment: (String) -> String? = { _ in nil }
     /// The names of the user's environment variables.
     package var environmentNames: [String] = []

@@ -19,7 +19,8 @@ struct JobSteps {
         SLURM_STEP_NODELIST SLURM_LAUNCH_NODE_IPADDR SLURM_SRUN_COMM_HOST
         """.fields
 
-    /// Answers `scontrol show hostnames` in any image, and leaves all else to the next `scontrol` in `PATH`.
+    /// A shell script that implements `scontrol show hostnames`, and passes other calls to the next `scontrol` in
+    /// `PATH`.
     private static let scontrol = """
         #!/bin/sh
         set -f
@@ -41,7 +42,7 @@ struct JobSteps {
         words.prefix(3).joined(separator: " ").hasPrefix("scontrol show hostname")
     }
 
-    /// Gives the script the programs, and remarks on the options that `srun` will refuse.
+    /// Adds `srun` and, if needed, `scontrol` to the script's `PATH`, and reports unsupported options of `srun`.
     func provide() {
         let scanner = ScriptScanner(script: script)
         for (line, words) in scanner.uses(of: "srun") {

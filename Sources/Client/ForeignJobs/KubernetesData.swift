@@ -24,7 +24,7 @@ final class KubernetesData {
 
     private let draft: Draft
     private let documents: [Field]
-    /// The documents that the pod has named.
+    /// The documents of the manifest that the pod refers to.
     private(set) var used: Set<ObjectIdentifier> = []
 
     init(draft: Draft, documents: [Field]) {
@@ -40,7 +40,7 @@ final class KubernetesData {
         return document
     }
 
-    private func store(_ reference: Field, isSecret: Bool) -> DataObject {
+    private func dataObject(_ reference: Field, isSecret: Bool) -> DataObject {
         let name = reference["name", "secretName"]?.text ?? ""
         let document = use(isSecret ? "Secret" : "ConfigMap", named: name)
         if let optional = reference["optional"], optional.flag == true, isSecret || document == nil {
@@ -50,16 +50,16 @@ final class KubernetesData {
         return DataObject(isSecret: isSecret, name: name, entries: entries)
     }
 
-    /// The keys from its document, or else from the user's stored secrets; nil if there are neither.
-    private func keys(of store: DataObject) -> [String]? {
-        if let entries = store.entries { return entries.map(\.key) }
-        let stored = draft.storedKeys(after: store.secretPrefix)
+    /// The keys of a ConfigMap or Secret, from the manifest or else from the user's stored secrets; nil if unknown.
+    private func keys(of object: DataObject) -> [String]? {
+        if let entries = object.entries { return entries.map(\.key) }
+        let stored = draft.storedKeys(after: object.secretPrefix)
         return stored.isEmpty ? nil : stored
     }
 
-    private func value(_ key: String, in store: DataObject, for field: Field) -> PlacedFile.Source? {
-        guard !store.isSecret, let entries = store.entries else {
-            return draft.secret(store.secretPrefix + key, for: field).map { .secret($0) }
+    private func value(_ key: String, in object: DataObject, for field: Field) -> PlacedFile.Source? {
+        guard !object.isSecret, let entries = object.entries else {
+            return draft.secret(object.secretPrefix + key, for: field).map { .secret($0) }
         }
         if let entry = entries.first(where: { $0.key == key }), entry.path.hasPrefix("data."), let text = entry.text {
             var copy = ""
@@ -79,19 +79,19 @@ final class KubernetesData {
     /// Reads an element of `envFrom`.
     func setVariables(from entry: Field) {
         guard let reference = entry["secretRef", "configMapRef"] else { return }
-        let store = store(reference, isSecret: reference.key == "secretRef")
-        guard let keys = keys(of: store) else {
-            return entry.remark(.secrets, "nothing is set: " + store.unknownKeysMessage)
+        let object = dataObject(reference, isSecret: reference.key == "secretRef")
+        guard let keys = keys(of: object) else {
+            return entry.remark(.secrets, "nothing is set: " + object.unknownKeysMessage)
         }
         let prefix = entry["prefix"]?.text ?? ""
-        for key in keys { setVariable(prefix + key, to: value(key, in: store, for: entry)) }
+        for key in keys { setVariable(prefix + key, to: value(key, in: object, for: entry)) }
     }
 
     /// Reads a `secretKeyRef` or `configMapKeyRef`.
     func setVariable(_ name: String, from reference: Field) {
-        let store = store(reference, isSecret: reference.key == "secretKeyRef")
+        let object = dataObject(reference, isSecret: reference.key == "secretKeyRef")
         guard let key = reference["key"]?.text ?? reference.reportInvalid("a name and a key") else { return }
-        setVariable(name, to: value(key, in: store, for: reference))
+        setVariable(name, to: value(key, in: object, for: reference))
     }
 
     // MARK: Volumes
@@ -144,16 +144,16 @@ final class KubernetesData {
         }
     }
 
-    /// Places the keys of a volume that lie in `part`, an absolute path in the volume.
+    /// Creates a file for each key of a ConfigMap or Secret volume; `part` is the mount's `subPath`, made absolute.
     private func place(_ reference: Field, part: String, at target: String, for mount: Field) {
-        let store = store(reference, isSecret: reference.key == "secret")
+        let object = dataObject(reference, isSecret: reference.key == "secret")
         let defaultMode = reference["defaultMode"]?.text
         var items: [(key: String, path: String, mode: String?)] = (reference["items"]?.elements ?? []).map {
             ($0["key"]?.text ?? "", $0["path"]?.text ?? "", $0["mode"]?.text ?? defaultMode)
         }
         if items.isEmpty {
-            guard let keys = store.entries == nil && part != "/" ? [String(part.dropFirst())] : keys(of: store) else {
-                return mount.remark(.secrets, "nothing is put there: " + store.unknownKeysMessage)
+            guard let keys = object.entries == nil && part != "/" ? [String(part.dropFirst())] : keys(of: object) else {
+                return mount.remark(.secrets, "nothing is put there: " + object.unknownKeysMessage)
             }
             items = keys.map { ($0, $0, defaultMode) }
         }
@@ -163,7 +163,7 @@ final class KubernetesData {
             draft.remark(mount.line, mount.path, nil, "the image's other files in this folder stay visible")
         }
         for item in visibleItems {
-            guard let source = value(item.key, in: store, for: mount) else { continue }
+            guard let source = value(item.key, in: object, for: mount) else { continue }
             let rest = absolute(item.path, from: "/").dropFirst(part.count)
             var placement = PlacedFile(source, at: target + "/" + rest, for: mount)
             placement.isReadableByAll = draft.isService && isReadableByAll(mode: item.mode)

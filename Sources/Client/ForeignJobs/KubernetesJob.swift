@@ -180,7 +180,7 @@ struct KubernetesJob {
                 "JOB_COMPLETION_INDEX"
             )
         }
-        // The jobs of a CronJob and of generateName get names of their own.
+        // With a CronJob or `generateName`, Kubernetes generates the job's name, so the file does not contain it.
         if root.node["kind"]?.scalar == "Job", let name = root.node["metadata"]?["name"]?.scalar {
             for key in ["job-name", "batch.kubernetes.io/job-name"] {
                 fieldRefValues["metadata.labels['\(key)']"] = name
@@ -242,7 +242,7 @@ struct KubernetesJob {
         if let field = limits?["memory"], let bytes = field.quantity {
             draft.set("resources.memory", .memory(bytes, at: field.place))
         }
-        // A request wins; a limit alone is also the request.
+        // As in Kubernetes, the request is used if there is one, and otherwise the limit.
         for case let field? in [limits, requests].map({ $0?["ephemeral-storage"] }) {
             if let bytes = field.quantity { draft.setDisk(bytes, at: field.place) }
         }
@@ -250,7 +250,7 @@ struct KubernetesJob {
         for case let field? in [requests, limits].map({ $0?["nvidia.com/gpu", "amd.com/gpu"] }) {
             if let count = field.count { draft.set("resources.gpus", .bare("\(count)", at: field.place)) }
         }
-        // HAMi uses this resource for a share of a GPU's memory, in MiB.
+        // HAMi, a GPU sharing plugin for Kubernetes, uses this resource for a share of a GPU's memory, in MiB.
         for case let field? in [requests, limits].map({ $0?["nvidia.com/gpumem"] }) {
             guard let mebibytes = field.count else { continue }
             let count = (limits?["nvidia.com/gpu"] ?? requests?["nvidia.com/gpu"])?.count ?? 1

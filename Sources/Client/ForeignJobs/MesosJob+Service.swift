@@ -58,7 +58,7 @@ extension MesosJob {
         for other in ports.dropFirst() {
             other.remark(.ports, "a service has one port; this one is not passed on or routed")
         }
-        // An app that names no ports still gets one.
+        // Marathon assigns a port even to an app that declares none, so check whether the app uses that port.
         let text = (draft.command + draft.arguments + draft.variables.map(\.value)).joined(separator: " ")
         guard
             !ports.isEmpty || lists.allSatisfy({ $0 == nil }) && (text.contains("PORT") || root["healthChecks"] != nil)
@@ -100,7 +100,9 @@ extension MesosJob {
         }
     }
 
-    /// Marathon kills a task that fails its check, and its balancers send it no traffic.
+    /// Converts a Marathon health check into Godwit's `health` (readiness) and `liveness` checks.
+    ///
+    /// Both are needed because Marathon stops sending traffic to a failing task and also kills it.
     private func read(health check: Field) {
         let probe: HealthCheck.Probe
         switch (check["protocol"]?.text ?? "HTTP").trimmingPrefix("MESOS_") {

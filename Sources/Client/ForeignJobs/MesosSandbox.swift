@@ -8,7 +8,7 @@ struct MesosSandbox {
     /// The app or job.
     let root: Field
 
-    /// Makes the sandbox and reads `uris` and `fetch`; the image and the command must be known.
+    /// Creates the sandbox and reads `uris` and `fetch`; call it after the draft's image and command are set.
     func read(isChronos: Bool) {
         draft.place(PlacedFile(.folder, at: Self.folder))
         draft.setVariable("MESOS_SANDBOX", Self.folder)
@@ -64,7 +64,8 @@ struct MesosSandbox {
         if mayExtract, !unpacks, name.hasSuffix(".gz") {
             field.remark(.files, "it is not unpacked: only tar and zip archives are")
         }
-        // Mesos keeps the archive beside its unpacked content, which takes a second download here.
+        // Mesos keeps the archive beside its unpacked content. In Godwit that takes a second download, so an unpacked
+        // archive is kept only if the command mentions it.
         if !unpacks || (draft.command + draft.arguments).contains(where: { $0.contains(name) }) {
             draft.place(placement)
         } else {
@@ -76,7 +77,7 @@ struct MesosSandbox {
         draft.place(placement)
     }
 
-    /// The `source` of the entry of `secrets` that `{"secret": NAME}` names.
+    /// Resolves a reference `{"secret": NAME}` to the value of `secrets.NAME.source` in the app.
     func source(of use: Field) -> String? {
         let key = use["secret"]?.text
         root["secrets"]?.markHandled()

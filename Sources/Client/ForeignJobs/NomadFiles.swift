@@ -10,7 +10,7 @@ struct NomadFiles {
     private let isContainer: Bool
     private var draft: Draft { job.draft }
 
-    /// Makes the folders and their variables.
+    /// Adds Nomad's task folders to the job, and sets the `NOMAD_*_DIR` environment variables to their paths.
     init(_ job: NomadJob, driver: String) {
         self.job = job
         isContainer = ["docker", "podman"].contains(driver)
@@ -72,7 +72,7 @@ struct NomadFiles {
         }
     }
 
-    /// The program of a task without a container, which Nomad looks for among the task's files first.
+    /// Resolves the command of a task without a container; as in Nomad, the task's own files are searched first.
     func program(_ name: String, for field: Field) -> String {
         let paths = [absolute(name, from: absolute("local", from: root)), absolute(name, from: root)]
         for path in paths {
@@ -143,8 +143,8 @@ struct NomadFiles {
         let name = options.removeValue(forKey: "filename") ?? address.parts(between: "/").last ?? ""
         var unsupportedOptions = Array(options.keys)
         query = queryParameters.isEmpty ? nil : queryParameters.joined(separator: "&")
-        if let object = Self.object(address) {
-            // The secret takes the place of keys and region.
+        if let objectURL = Self.s3URL(address) {
+            // The AWS keys and region come from a Godwit secret, so these options can be dropped.
             unsupportedOptions = (unsupportedOptions + queryParameters).filter {
                 !$0.hasPrefix("aws_") && !$0.hasPrefix("region")
             }
@@ -155,7 +155,7 @@ struct NomadFiles {
                 nil,
                 "its secret must have the AWS_ENDPOINT_URL or AWS_REGION of \(host)"
             )
-            address = object
+            address = objectURL
             query = nil
         } else if address.hasPrefix("s3:") {
             address = ""
@@ -191,7 +191,7 @@ struct NomadFiles {
     }
 
     /// Converts go-getter's S3 addresses, which all include a host, to `s3://BUCKET/KEY`.
-    private static func object(_ address: String) -> String? {
+    private static func s3URL(_ address: String) -> String? {
         let hasS3Scheme = address.hasPrefix("s3:")
         guard hasS3Scheme || !address.contains("://") else { return nil }
         let rest = URLParts(address)?.afterScheme ?? address.trimmingPrefix("s3::")

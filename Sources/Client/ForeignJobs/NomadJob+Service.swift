@@ -90,7 +90,7 @@ extension NomadJob {
         } else if text.hasPrefix("urlprefix-") {
             for option in text.fields.dropFirst() { draft.omit(proxySetting: tag, named: option.cut(at: "=").head) }
         } else if text.hasPrefix("traefik.") {
-            // The fourth part is a name of the user's choice.
+            // Drop the user-chosen NAME from a key such as `traefik.http.routers.NAME.rule`.
             let parts = key.parts(between: ".")
             let name = (parts.prefix(3) + parts.dropFirst(4)).joined(separator: ".")
             draft.omit(proxySetting: tag, named: name, value: rule)

@@ -71,7 +71,7 @@ struct NomadJob {
         let names = [("JOB", job), ("GROUP", group), ("TASK", task)]
         for (level, field) in names { draft.setVariable("NOMAD_\(level)_NAME", field["name"]?.text ?? draft.name) }
         draft.setVariable("NOMAD_JOB_ID", draft.name)
-        // The instances of a service are not numbered from 0 without gaps.
+        // The instance numbers of a Godwit service can have gaps, so they cannot serve as Nomad's allocation index.
         if count <= 1 || !draft.isService { draft.setVariable("NOMAD_ALLOC_INDEX", count > 1 ? Draft.index : "0") }
         let files = NomadFiles(self, driver: task["driver"]?.text ?? "")
         for entry in [job, group, task].flatMap({ $0["meta"]?.elements.flatMap(\.entries) ?? [] }) {
@@ -133,7 +133,7 @@ struct NomadJob {
         )
         var delay = DocumentNode.bare("15s")
         for case let field? in restarts.map({ $0["delay"] }) {
-            // JSON has nanoseconds.
+            // Nomad's JSON format gives durations in nanoseconds.
             let text = field.text ?? ""
             delay = Int(text).map { .seconds($0 / 1_000_000_000, at: field.place) } ?? .text(text, at: field.place)
         }

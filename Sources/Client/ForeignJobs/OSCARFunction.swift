@@ -1,6 +1,6 @@
 import JobModel
 
-/// Reads one service of a file in OSCAR's Functions Definition Language, as a function.
+/// Converts one service of OSCAR, a serverless platform, from its Functions Definition Language to a Godwit function.
 struct OSCARFunction {
     private static let scriptPath = "/oscar/script.sh"
 
@@ -51,7 +51,7 @@ struct OSCARFunction {
         }
         let file = absolute(path, from: draft.submitter.fileFolder)
         draft.place(PlacedFile(.from(file), at: Self.scriptPath, for: field))
-        // OSCAR runs it with sh, whatever its first line says.
+        // OSCAR runs the script with sh, regardless of its `#!` line.
         guard !draft.has("trigger") else { return draft.command = ["/bin/sh", Self.scriptPath] }
         draft.command = ["/bin/sh", "-c", "exec /bin/sh \(Self.scriptPath) > \"$TMP_OUTPUT_DIR/stdout\""]
         draft.reasons["command"] = "as in OSCAR, a caller gets what the script prints"

@@ -13,7 +13,7 @@ struct PBSScript {
     private var nodes = (count: 1, place: SourcePosition.nowhere)
     /// The resources that were requested per chunk.
     ///
-    /// Unless it is among them, `mem` applies to the whole job.
+    /// If `mem` is not in this set, it is the total for the whole job.
     private var perChunk: Set<String> = []
     private var draft: Draft { script.draft }
 
@@ -202,18 +202,18 @@ struct PBSScript {
         script.redirect(output: first, errors: second)
     }
 
-    /// The file of a stream.
+    /// The file that receives standard output (`stream` is `o`) or standard error (`e`).
     private func file(_ stream: Character, name: String) -> BatchScript.StreamFile {
         let given = options[stream].map { $0.value.cut(at: ":").tail ?? $0.value } ?? "./"
         let isFolder = given.hasSuffix("/") || given == "."
-        let known = [
+        let pathVariables = [
             ("PBS_JOBNAME", name), ("PBS_O_WORKDIR", draft.submitter.folder),
             ("HOME", draft.submitter.environment("HOME")),
         ]
         var path = isFolder ? "\(given)/\(name).\(stream)\(draft.submitter.number)" : given
         let task = draft.has("array") ? Draft.index : nil
         let job = "\(draft.submitter.number)\(task.map { "[\($0)]" } ?? "").godwit"
-        for case (let variable, let value?) in known + [("PBS_JOBID", job), ("PBS_ARRAYID", task)] {
+        for case (let variable, let value?) in pathVariables + [("PBS_JOBID", job), ("PBS_ARRAYID", task)] {
             path = path.replacing("${\(variable)}", with: value).replacing("$" + variable, with: value)
         }
         if path.contains("$") { options[stream]?.remark(.variables, "a variable in it is not filled in") }

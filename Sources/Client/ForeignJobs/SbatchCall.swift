@@ -14,7 +14,7 @@ package struct SbatchCall: Sendable {
         case attached
     }
 
-    /// The commands that `godwit slurm install` links.
+    /// The Slurm commands for which `godwit slurm install` creates links to `godwit`.
     package static let commands = [
         "sbatch", "squeue", "sacct", "scancel", "sinfo", "srun", "scontrol", "sacctmgr", "seff",
     ]
@@ -25,11 +25,11 @@ package struct SbatchCall: Sendable {
     /// The words of the command line before the script.
     let options: [String]
     let clock: SlurmClock
-    /// For a job without `--job-name`.
+    /// The name of a job that is submitted without `--job-name`.
     package var defaultName = "sbatch"
     /// The script's absolute path; empty when it has no file.
     package var path = ""
-    /// Makes the job's name in Godwit unique.
+    /// A suffix that makes the job's Godwit name unique, since Slurm names may repeat.
     package var suffix = ""
     /// Where the standard streams go; `srun` does not use files.
     package var streams = Streams.files
@@ -39,9 +39,9 @@ package struct SbatchCall: Sendable {
     package var isImplicitPartition = false
     /// The PEM identity of the token with which commands inside the job authenticate.
     package var identity = ""
-    /// The agents that those commands connect to.
+    /// The addresses of the agents that Slurm commands inside the job connect to.
     package var agents = ""
-    /// The path of `godwit`, which provides those commands.
+    /// The path of the `godwit` program, which implements the Slurm commands inside the job.
     package var program = ""
 
     package init(options: [String], clock: SlurmClock) {
@@ -52,7 +52,7 @@ package struct SbatchCall: Sendable {
     /// The common prefix of the Godwit names of all jobs with this Slurm name.
     package static func namePrefix(of name: String) -> String { label(from: String(label(from: name).prefix(54))) }
 
-    /// Divides a command line into the options, each with its words, and what follows them.
+    /// Splits a command line into its leading options, each with its words, and the remaining arguments.
     ///
     /// The name of an unknown option is nil. With `isStep` the options of `srun` are known too.
     package static func split(

@@ -1,6 +1,6 @@
 import JobModel
 
-/// The keys of a job file that a batch script sets in lines `#GODWIT KEY=VALUE`, which its own scheduler ignores.
+/// The job file keys that a batch script sets in `#GODWIT KEY=VALUE` lines, which Slurm and PBS treat as comments.
 ///
 /// The keys are merged into the converted document, so they are validated and authorized like those of any job file.
 struct ScriptKeys {
@@ -13,7 +13,7 @@ struct ScriptKeys {
         """.fields
     private static let countLimit = 256
 
-    /// For each key a document with only that key.
+    /// One document for each assignment, containing only the assigned key.
     private var documents: [DocumentNode] = []
 
     init(_ lines: [String], draft: Draft, reader: ForeignJob.Reader) {
@@ -27,7 +27,7 @@ struct ScriptKeys {
             if isAfterFirstCommand {
                 draft.remark(number, first, .unknown, "after the first command it is a comment; move it above that")
             } else if let words = splitWords(rest, isDirective: true) {
-                // One problem a line is enough: the other words may be parts of the same mistake.
+                // Report only the first error of a line, because one mistake can make several words invalid.
                 for word in words where !addAssignment(word, at: place, draft, reader) { break }
             } else {
                 draft.refuse(place, first, "the quotes are not closed; close them")
@@ -90,7 +90,7 @@ struct ScriptKeys {
         }
     }
 
-    /// Whether the script chooses how it recovers.
+    /// Whether the script sets `checkpoint.recovery`.
     var setsRecovery: Bool { documents.contains { $0["checkpoint"]?["recovery"] != nil } }
 
     /// Merges the keys into the converted document, and reports an error for any that is already set.

@@ -1,6 +1,6 @@
 import JobModel
 
-/// One option in the directives of a script; a value that cannot be read is reported in its line.
+/// One option in the directives of a script; an invalid value is reported with the option's line number.
 struct ScriptOption {
     let line: Int
     /// The option as written in the script.

@@ -25,7 +25,7 @@ struct ScriptScanner {
             .map { ($0, String($1.split(separator: " #", maxSplits: 1).first ?? "")) }
     }
 
-    /// Every word of the script and its arguments as an absolute path, whether or not it is one.
+    /// Every word of the script and its arguments, resolved to an absolute path in case it names a file.
     var namedPaths: [(line: Int, path: String)] {
         var seen: Set<String> = []
         return (code + draft.submitter.arguments.map { (line: 0, text: $0) }).flatMap { line, text in
@@ -119,7 +119,7 @@ struct ScriptScanner {
         text.fields.filter { $0.contains("=") }.map { $0.cut(at: "=").head }
     }
 
-    /// A word with `~` or a variable at its start filled in; nil when that variable holds no absolute path.
+    /// Expands a leading `~` or variable in a word; returns nil if the variable's value is not an absolute path.
     private func expanded(_ word: String, assigned: Set<String>) -> String? {
         if word == "~" || word.hasPrefix("~/") { return (draft.variable("HOME") ?? "/home") + word.dropFirst() }
         guard word.hasPrefix("$"), let name = variableNames(in: word).first, !assigned.contains(name) else {

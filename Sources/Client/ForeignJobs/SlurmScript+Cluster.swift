@@ -3,7 +3,7 @@ import SlurmCLI
 
 // Options that refer to this cluster, and therefore take effect only with Godwit's own `sbatch`.
 extension SlurmScript {
-    /// The options that refer to this cluster; `sbatch` itself handles `wrap` and those after it.
+    /// The options that refer to this cluster; the entries from `wrap` onwards are handled by the `sbatch` command.
     static let clusterOptions = """
         partition account reservation nice priority comment constraint nodelist dependency kill-on-invalid-dep begin \
         hold deadline wrap container-image clusters parsable quiet verbose wait test-only
@@ -19,7 +19,7 @@ extension SlurmScript {
 
     func read(_ call: SbatchCall, name: String) {
         draft.name = SbatchCall.namePrefix(of: name) + "-" + call.suffix
-        // In Slurm a job that asks for nothing waits for one CPU too.
+        // As in Slurm, a job that requests no CPUs still waits until one CPU is free.
         draft.set("resources.requireCpus", .bare("true"))
         label(.name, name)
         label(.comment, options["comment"]?.value ?? "")
@@ -133,7 +133,7 @@ extension SlurmScript {
         )
     }
 
-    /// Lets the script call Slurm's commands as its owner.
+    /// Lets the script run Slurm commands such as `sbatch`, authenticated as the job's owner.
     private func provideCommands(_ call: SbatchCall) {
         script.set("GODWIT_PROGRAM", to: call.program)
         if !call.identity.isEmpty {

@@ -10,7 +10,7 @@ struct SlurmScript {
     private(set) var options: [String: ScriptOption] = [:]
     var draft: Draft { script.draft }
 
-    /// Environment variables that Slurm, too, sets only when the matching option is given.
+    /// Environment variables that are set only when the matching option is given, as in Slurm and PBS.
     static let setOnRequest = """
         SLURM_NTASKS SLURM_NPROCS SLURM_CPUS_PER_TASK SLURM_NTASKS_PER_NODE SLURM_MEM_PER_NODE SLURM_MEM_PER_CPU \
         SLURM_ARRAY_JOB_ID SLURM_ARRAY_TASK_ID SLURM_ARRAY_TASK_COUNT SLURM_ARRAY_TASK_MIN SLURM_ARRAY_TASK_MAX \
@@ -77,7 +77,7 @@ struct SlurmScript {
             }
         }
         let given = script.directives(given: script.draft.submitter.sbatchOptions, to: "--sbatch")
-        // Later ones win, as in sbatch.
+        // As in sbatch, the environment overrides the script's directives, and the command line overrides both.
         for directive in script.directives(marked: "#SBATCH") + inherited + given { parse(directive) }
         if let call = script.draft.submitter.sbatch { parse((0, call.options)) }
     }
@@ -175,8 +175,9 @@ struct SlurmScript {
     }
 
     private func readArray() {
-        // The random fallback number is for 0.4.0 agents, which do not number jobs. `sbatch` uses 0, because its
-        // retries must send an identical job and those agents refuse it anyway.
+        // Agents of version 0.4.0 do not number jobs, so a random number serves as the fallback. `sbatch` uses 0
+        // instead, because a retried request must be identical. It never needs the fallback, since 0.4.0 agents refuse
+        // its jobs.
         let number = draft.submitter.sbatch == nil ? draft.submitter.number : 0
         guard let array = options["array"], let indices = array.makeArray() else {
             return script.setAtLaunch("SLURM_JOB_ID SLURM_JOBID", to: "${GODWIT_JOB_NUMBER:-\(number)}")
@@ -231,7 +232,7 @@ struct SlurmScript {
             return option.remark(nil, "the job gets the requested resources, and shares its nodes")
         }
         draft.set("exclusive", .bare("true", at: option.place))
-        // Its steps may use the whole node.
+        // The `srun` steps of an exclusive job may use all CPUs of the node.
         script.setupCommands.append("godwit_cpus=$(unset OMP_NUM_THREADS; nproc 2>/dev/null || echo 1)")
         script.setAtLaunch("SLURM_CPUS_ON_NODE", to: "$((godwit_cpus > \(cpus) ? godwit_cpus : \(cpus)))")
     }
@@ -253,7 +254,7 @@ struct SlurmScript {
         readExclusive(cpus: cpus)
         if let perTask { script.set("SLURM_CPUS_PER_TASK", to: perTask) }
         for (key, unit, count) in [("mem-per-gpu", "GPU", gpus), ("mem-per-cpu", "CPU", cpus), ("mem", "NODE", 1)] {
-            // 0 asks for all that the node has.
+            // A size of 0 requests all of the node's memory, so no limit is set.
             guard let option = options[key], let bytes = option.bytes(unit: 0x1p20), bytes > 0 else { continue }
             draft.set("resources.memory", .memory(bytes * Double(max(1, count)), at: option.place))
             script.set("SLURM_MEM_PER_\(unit)", to: Int(min(bytes / 0x1p20, 1e15)))
@@ -315,7 +316,7 @@ struct SlurmScript {
             return signal.refuse("a signal and seconds, as in B:USR1@60")
         }
         guard limit > 0 else { return signal.remark(nil, "without --time it is never sent") }
-        // Slurm sends a signal that is due before the start at its next check, within 30 s.
+        // If the lead time is at least the time limit, Slurm sends the signal within 30 s of the job's start.
         if draft.submitter.sbatch != nil, grace >= limit { grace = limit - 30 }
         guard grace < limit, grace > 0,
             "TERM USR1 USR2 INT HUP QUIT ALRM URG XCPU".fields.contains(name)
@@ -326,7 +327,7 @@ struct SlurmScript {
             )
         }
         if !head.uppercased().contains("B:"), let number = SignalName.number(name) {
-            // godwit-init then hands it to the tasks of srun, and not to the script.
+            // Without `B:`, the container's init process sends the signal to the tasks of `srun`, not to the script.
             script.set("GODWIT_STEP_SIGNAL", to: number)
         }
         draft.set("timeLimit.signal", .bare(name))
@@ -366,7 +367,7 @@ struct SlurmScript {
         "SLURM_ARRAY_TASK_ID": "$GODWIT_TASK_INDEX",
     ]
 
-    /// A file's name with its patterns filled in.
+    /// Expands a Slurm file name pattern such as `slurm-%j.out`.
     private func file(_ pattern: String, name: String) -> BatchScript.StreamFile {
         let isArray = options["array"] != nil
         var known: [Character: String] = [

@@ -65,7 +65,7 @@ func nonNegativeInteger(_ text: String) -> Int? { Int32(text).flatMap { $0 < 0 ?
 /// The words of a line of shell that could be paths.
 func pathWords(in text: String) -> [String] {
     let words = text.filter { !"\"'".contains($0) }.split { $0.isWhitespace || "=<>();|&,`".contains($0) }
-    // As in ${DATA:-/scratch}.
+    // Split at `:` and strip a leading `-`, to find the default path in a word such as ${DATA:-/scratch}.
     return words.flatMap { $0.contains("://") ? [] : $0.split(separator: ":") }.map { String($0.trimmingPrefix("-")) }
 }
 
@@ -74,7 +74,7 @@ func pathWords(in text: String) -> [String] {
 /// As in YAML, the mode is octal only if it has a leading zero.
 func isExecutable(mode: String?) -> Bool { mode.map { bits(ofMode: $0) & 0o111 != 0 } ?? false }
 
-/// Whether a mode lets others read, as the defaults of Compose and Kubernetes do.
+/// Whether a file mode is world-readable; true for nil, because that is the default in Compose and Kubernetes.
 func isReadableByAll(mode: String?) -> Bool { mode.map { bits(ofMode: $0) & 0o004 != 0 } ?? true }
 
 private func bits(ofMode mode: String) -> Int {

@@ -3,7 +3,7 @@ package import Methods
 import SwiftProtobuf
 package import Transport
 
-/// A connection to an agent, as a front end provides it.
+/// A connection to an agent, implemented by each front end, such as the command line or the Swift library.
 ///
 /// Refusals and failures of the connection are thrown as an ``AgentFailure``.
 package protocol AgentConnection: Sendable {
@@ -79,7 +79,7 @@ extension AgentFailure {
 }
 
 extension RPCFailure {
-    /// A mistake that was found before anything was sent.
+    /// An error that the client detected before it sent anything.
     static func local(_ message: String, problems: [DocumentProblem] = []) -> Self {
         Self(.invalid, message, problems: problems, wasNotBegun: true)
     }

@@ -15,9 +15,9 @@ package struct Conversion: Sendable {
     package var volumes: [String: String] = [:]
     /// Options of `sbatch`; each text is split as a shell would.
     package var sbatchOptions: [String] = []
-    /// The same for `qsub`.
+    /// Options of `qsub`; each text is split as a shell would.
     package var qsubOptions: [String] = []
-    /// Set when Godwit's own `sbatch` submits.
+    /// The details of the call if the job is submitted with Godwit's `sbatch` command; otherwise nil.
     package var sbatch: SbatchCall?
     /// The arguments of a batch script.
     package var arguments: [String] = []
@@ -26,7 +26,7 @@ package struct Conversion: Sendable {
 
     package init() {}
 
-    /// The first option that is given, as the subject of a message.
+    /// The start of an error message about the first option that is set, such as `--image is`; nil if none is set.
     var firstGivenOption: String? {
         [
             ("--image is", image != nil), ("--volume is", !volumes.isEmpty), ("--sbatch is", !sbatchOptions.isEmpty),
@@ -187,7 +187,8 @@ extension ClusterDefaults {
     init(_ access: WireAccessReply, user: String?) {
         let paths = access.paths.filter { $0.user.isEmpty || $0.user == user }
         automaticMounts = paths.map(\.path).filter { $0 != "/" }
-        // Without a Unix user, only administrators can mount folders at all, and they may mount any.
+        // The path restriction matters only for users who are mapped to a Unix user. An unmapped user is either an
+        // administrator, who may mount any folder, or cannot mount folders at all.
         if access.closedGates.contains("paths"), access.accounts.contains(where: { $0.user == user }) {
             allowedFolders = paths.map { ($0.path, $0.isWritable) }
         }
@@ -212,7 +213,7 @@ extension WireDocument {
 
     /// Joins Chronos jobs that are tied by `parents` into a JSON list, which becomes a workflow.
     ///
-    /// The list takes the position of the first of them; the positions of the others are nil.
+    /// In the result, each list replaces the first job of its group, and the group's other jobs become nil.
     package static func joiningChronosJobs(_ sources: [Self]) -> [Self?] {
         let texts = sources.map { try? TextDecoder.read(Array($0.content)) }
         let documents = texts.map { text in

@@ -4,7 +4,7 @@ package import Reports
 
 /// Appends the calendar's time zone to a deadline that the agent refused for lacking one.
 ///
-/// It also returns a warning if that local time is ambiguous, and returns nil for any other refusal.
+/// The result includes a warning if the local time is ambiguous. It is nil if the agent refused for another reason.
 func withTimeZone(
     _ content: [UInt8],
     _ problems: [DocumentProblem],
@@ -38,7 +38,7 @@ func withTimeZone(
 }
 
 extension LocalCalendar {
-    /// The UTC offset at a deadline that is a date or a time of day; the clocks may change before it.
+    /// The UTC offset in effect at a deadline, which differs from the current one across a daylight saving change.
     package func offsetMinutes(atDeadline text: String, now: Double) -> Int {
         let present = offsetSeconds(Int(now))
         let presentClock = Timestamp(seconds: now + Double(present))

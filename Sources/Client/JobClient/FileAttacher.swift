@@ -11,9 +11,9 @@ import YAML
 package enum Attachments {
     /// Only environment files.
     case variables
-    /// Also the digests of the others.
+    /// Environment files, and the digests of input files and images.
     case digests
-    /// Also the content of those files.
+    /// Environment files, and both the digests and the content of input files and images.
     case content
 }
 
@@ -90,7 +90,8 @@ final class FileAttacher {
             return attachment
         case .image:
             guard files.exists(path), !files.isRootFolder(path) else { return nil }
-            // A service's version must keep its image when the file is replaced.
+            // Always upload the image of a service or function, so that overwriting the file cannot change a version
+            // that is already deployed.
             if !isApplied, try await !needsUpload(image: path) { return nil }
             attachment.need = .image
         case .input: attachment.need = .input

@@ -85,7 +85,8 @@ extension Submission {
                     report(.remarks([Remark(note: note)]))
                 } else if failure.code == .forbidden, job.isScript, job.has("user"), omittedKeys.insert("user").inserted
                 {
-                    // If the user is mapped to a Unix user, the script runs as that one, whatever its UID.
+                    // Retry without `user`: if the submitter is mapped to a Unix user, the cluster runs the script as
+                    // that Unix user instead of the submitter's local UID.
                     continue
                 } else {
                     throw error.located(in: document)

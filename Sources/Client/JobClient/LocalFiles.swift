@@ -4,7 +4,7 @@ import Transport
 
 /// The files of this machine, read with the permissions of the process.
 package struct LocalFiles: SubmitterFiles {
-    /// The largest job document, as proto/control.proto promises.
+    /// The maximum size of a job document, as specified in proto/control.proto.
     package static let documentLimitBytes = 1 << 20
 
     package init() {}
@@ -43,7 +43,7 @@ package struct LocalFiles: SubmitterFiles {
                 while case let bytes = try file.read(upTo: 256 << 10), !bytes.isEmpty { try await take(bytes) }
                 return
             }
-            // The same folder must give the same bytes.
+            // The archive must be reproducible, because it is created once for the digest and again for the upload.
             let tarOptions = ["--create", "--format=gnu", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"]
             let tar = try AttachedProgram(
                 ProgramCommand("tar", tarOptions + ["--file", "-", "--directory", path, "."])
@@ -69,7 +69,7 @@ package struct LocalFiles: SubmitterFiles {
         return try read(descriptor: descriptor, name: path, limit: limit)
     }
 
-    /// Reads to the end, at most `limit` bytes; errors call the source `name`.
+    /// Reads to the end of the file, and throws if it exceeds `limit` bytes; `name` is used in error messages.
     package static func read(descriptor: Int32, name: String, limit: Int = documentLimitBytes) throws -> [UInt8] {
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 64 << 10)

@@ -22,7 +22,7 @@ extension Submission {
 
     /// Uploads files of the submitter, and calls a function with them and the request's own inputs.
     ///
-    /// After a change of leader it uploads and asks again; the idempotency key keeps that from making a second call.
+    /// After a leader change, the upload and the request are retried. The idempotency key prevents a duplicate call.
     package func call(_ request: WireFunctionCallRequest, with paths: [String]) async throws -> WireFunctionCallReply {
         var request = request
         var uploads = [Upload]()

@@ -27,9 +27,9 @@ extension Submission {
         }
     }
 
-    /// Fails if another project uses one of the names.
+    /// Fails if a service of another project, such as another Compose project, already has one of the names.
     ///
-    /// Otherwise the services applied first would connect to that project's service.
+    /// Without this check, the file's first services would be applied and connect to the other project's service.
     private func requireAvailableNames(of services: ArraySlice<ServiceDocument>) async throws {
         for service in services {
             do {

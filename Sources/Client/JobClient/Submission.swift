@@ -13,7 +13,7 @@ package struct Submission {
     package enum Event {
         /// The settings that the conversion changed or dropped.
         case remarks([Remark])
-        /// The clocks skip or repeat the time of the deadline; the text says which moment is used.
+        /// A daylight saving change skips or repeats the deadline's local time; the text says which time is used.
         case ambiguousDeadline(String)
         case uploading(path: String, sentBytes: UInt64, totalBytes: UInt64)
         /// An upload is complete or has failed.
@@ -50,7 +50,7 @@ package struct Submission {
     /// Uploads the files and submits the job; `willSubmit` is called between the two.
     ///
     /// Without an `idempotencyKey` a random one is used, so that a request that is sent again makes no second job.
-    /// With a `tokenHash` the holder of that key acts as the submitter while the job runs.
+    /// If `tokenHash` is given, the token with that key hash authenticates as the submitter while the job runs.
     package func submit(
         allowInfeasible: Bool = false,
         idempotencyKey: String? = nil,
@@ -175,7 +175,7 @@ package enum SubmissionFailure: Error {
 }
 
 extension AgentFailure {
-    /// Ties the problems, if there are any, to the document in which they are.
+    /// Wraps an error that lists problems together with the document they refer to; returns other errors unchanged.
     func located(in document: WireDocument) -> any Error {
         rpcFailure.problems.isEmpty ? self : SubmissionFailure.invalidDocument(document, rpcFailure)
     }

@@ -10,7 +10,7 @@ package struct SubmitterContext: Sendable {
     package var host = ""
     /// The submitter's working directory, absolute; nil stands for the document's folder.
     package var folder: String?
-    /// For the files that a converted script creates.
+    /// The umask with which a converted script runs.
     package var umask = 0o022
     /// The value of an environment variable.
     package var environment: @Sendable (String) -> String? = { _ in nil }

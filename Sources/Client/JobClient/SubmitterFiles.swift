@@ -10,7 +10,7 @@ package protocol SubmitterFiles: Sendable {
     /// The entries of a folder; empty when it cannot be listed.
     func names(in folder: String) -> [String]
 
-    /// Follows symbolic links; nil when nothing is there.
+    /// The metadata of a path, following symbolic links; nil if the path does not exist.
     func status(_ path: String) -> FileStatus?
 
     /// The text of a symbolic link and its final destination; nil for anything else, and for a dangling link.
@@ -54,7 +54,7 @@ extension SubmitterFiles {
 
 /// Files in memory, for tests and for a submitter on another machine.
 ///
-/// Folders exist where files lie below them. They can be listed, but not uploaded.
+/// A folder exists implicitly if it contains a file. Folders can be listed, but not uploaded.
 package struct InMemoryFiles: SubmitterFiles {
     private let contents: [String: [UInt8]]
 

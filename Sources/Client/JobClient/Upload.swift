@@ -37,7 +37,7 @@ struct Upload: Sendable {
         size = count
     }
 
-    /// Resumes at the offset that the leader has, also after an earlier submission broke off.
+    /// Uploads the content, skipping the bytes that the leader already has from an interrupted attempt or submission.
     func send(for submission: Submission) async throws {
         defer { submission.report(.uploadEnded) }
         var highestOffset = UInt64(0)

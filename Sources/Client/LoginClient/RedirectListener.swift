@@ -2,7 +2,7 @@ import FoundationEssentials
 import NIO
 import Transport
 
-/// Waits on the loopback for the browser to come back from the provider (RFC 8252, section 7.3).
+/// Receives the identity provider's OAuth redirect from the browser on a loopback port (RFC 8252, section 7.3).
 package struct RedirectListener: Sendable {
     private let channel: any Channel
     private let requests: AsyncStream<Request>

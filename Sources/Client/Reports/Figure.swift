@@ -1,7 +1,10 @@
 import JobModel
 package import ControlMessages
 
-/// A job's history as a drawing: CPU time against the plan above, allocation and usage below, decisions between them.
+/// A chart of a job's history.
+///
+/// The upper panel compares consumed with planned CPU time, and the lower panel compares allocated with used vCPUs. The
+/// scheduler's decisions are numbered marks between the panels.
 ///
 /// The result is a self-contained SVG 1.1 document. It has its own background, so that it is legible on any page, and
 /// it follows the viewer's dark mode.
@@ -25,10 +28,10 @@ package struct Figure {
     private static let laneHeight = 21.0
     private static let lowerHeight = 150.0
     private static let markRadius = 8.5
-    /// The figure's fonts differ between readers; a wide one is assumed so that nothing overlaps.
+    /// The width of a character relative to the font size; viewers' fonts vary, so a wide font is assumed.
     private static let characterWidth = 0.62
 
-    /// The document.
+    /// Renders the figure as an SVG document.
     package func svg() -> String {
         let scale = TimeScale(reply: reply, now: style.now, left: Self.left, right: Self.right)
         let steps = visibleSteps()
@@ -53,7 +56,7 @@ package struct Figure {
             laneTop: laneTop,
             lowerTop: lowerTop
         )
-        drawKey(&canvas, hasBands: bands)
+        drawSeriesLegend(&canvas, hasBands: bands)
         drawTimeGrid(
             &canvas,
             scale: scale,
@@ -92,7 +95,7 @@ package struct Figure {
         canvas.text(oneLine(style.plain.ending(job)), x: 28, y: 55, classes: "subtitle", limit: Self.width - 56)
     }
 
-    private func drawKey(_ canvas: inout SVGCanvas, hasBands: (checkpoint: Bool, pause: Bool)) {
+    private func drawSeriesLegend(_ canvas: inout SVGCanvas, hasBands: (checkpoint: Bool, pause: Bool)) {
         var x = Self.left
         func entry(_ text: String, _ width: Double, _ draw: (inout SVGCanvas, Double) -> Void) {
             draw(&canvas, x)
@@ -215,7 +218,7 @@ package struct Figure {
             )
         }
         canvas.path(usage, classes: "usage")
-        // An allocation holds until the next one: a staircase, not a slope.
+        // An allocation stays constant until the next sample, so draw a step function.
         var stairs: [(Double, Double)] = []
         for sample in samples {
             let x = scale.x(sample.timeUnixSeconds)

@@ -141,7 +141,7 @@ struct MarkLayout {
     }
 }
 
-/// The numbered sentences below the figure.
+/// The legend below the figure, with the message for each numbered mark.
 struct HistoryLegend {
     private let rows: [(number: Int, time: String, lines: [String], tone: Presentation.Tone)]
     private let top: Double

@@ -19,7 +19,7 @@ package struct JobHistory {
             includesAll
             ? reply.decisions.map { HistoryStep(decisions: [$0], sentence: $0.sentence) }
             : HistoryStep.steps(reply.decisions.filter { $0.isRelevant(to: reply.job) }, style: style)
-        // The record of a service or function has no container that could consume anything.
+        // A service or function is only the parent record of its containers, and uses no CPU time itself.
         closing = job.isServiceOrFunction && job.hasCounts ? [] : [style.usageSummary(reply)]
         if includesAll, !reply.checkpointRule.isEmpty { closing.append(oneLine(reply.checkpointRule)) }
         // The last step usually says why the job ended.
@@ -46,7 +46,7 @@ package struct HistoryStep: Equatable {
 
     /// Turns decisions into steps, merging more than three consecutive iterations or checkpoints into one.
     static func steps(_ decisions: [WireDecision], style: Presentation) -> [HistoryStep] {
-        let joined = [Decision.Kind.iterationCompleted.rawValue, Decision.Kind.checkpointed.rawValue]
+        let mergeableKinds = [Decision.Kind.iterationCompleted.rawValue, Decision.Kind.checkpointed.rawValue]
         var steps: [HistoryStep] = []
         var run: [WireDecision] = []
         func endRun() {
@@ -58,7 +58,7 @@ package struct HistoryStep: Equatable {
             run = []
         }
         for decision in withoutRefusedLimits(decisions) {
-            if let first = run.first, first.kind != decision.kind || !joined.contains(decision.kind) {
+            if let first = run.first, first.kind != decision.kind || !mergeableKinds.contains(decision.kind) {
                 endRun()
             }
             run.append(decision)
@@ -100,10 +100,10 @@ package struct HistoryStep: Equatable {
 }
 
 extension WireDecision {
-    /// Whether the policy changed an allocation, as opposed to a user.
+    /// Whether this entry is a CPU reallocation that the scheduling policy made, rather than a user.
     package var isPolicyResize: Bool { kind == Decision.Kind.resized.rawValue && numbers["previousVCPUs"] != nil }
 
-    /// Whether a user, or the node for it, changed the memory limit and nothing else.
+    /// Whether this entry changes only the memory limit.
     fileprivate var isOnlyMemoryLimit: Bool {
         kind == Decision.Kind.resized.rawValue && numbers["memoryBytes"] != nil && numbers["cpuLimitVCPUs"] == nil
             && numbers["heldVCPUs"] == nil
@@ -111,13 +111,14 @@ extension WireDecision {
 
     /// Whether the entry belongs in the short history.
     ///
-    /// Three kinds are omitted: the frequent CPU reallocations, which the closing summary covers; reports on paging
-    /// after a restore, recognizable by their lack of a generation; and the admission of a job without a deadline.
+    /// Three kinds are omitted: the frequent CPU reallocations, which the closing summary covers; reports on memory
+    /// paging after a restore, which are `restored` entries without a `generation`; and the admission of a job without
+    /// a deadline.
     package func isRelevant(to job: WireJobSummary) -> Bool {
         switch Decision.Kind(rawValue: kind) {
         case .resized: !isPolicyResize
         case .restored: numbers["generation"] != nil
-        // Any other cause says what the job waited for.
+        // An admission with a cause other than `noDeadline` is kept, because it explains why the job waited.
         case .admitted: job.hasDeadline || cause.code != .noDeadline
         default: true
         }
@@ -139,7 +140,7 @@ extension Presentation {
     /// How long after the submission: `+41.2 s`, `+3 min 20 s`.
     package func elapsed(_ seconds: Double) -> String {
         let size = abs(seconds)
-        // In the first minutes decisions follow each other within a second.
+        // Show tenths of a second below 100 s, because early decisions are often less than a second apart.
         let text = size < 99.95 ? "\(size.text(decimals: 1)) s" : length(size)
         return size < 0.05 ? "+0 s" : "\(seconds < 0 ? "-" : "+")\(text)"
     }

@@ -8,7 +8,7 @@ extension WireJobSummary {
     /// Whether the cluster allocates and measures its CPU and memory.
     package var usesClusterResources: Bool { !isMirrored }
 
-    /// Whether it is a function, or belongs to a service or work space; selections of jobs leave those out.
+    /// Whether this is a function or part of a service or work space, which commands that select jobs skip.
     package var isServiceOrFunction: Bool { kind == "service" || kind == "function" }
 
     /// Whether the job is in a final state.
@@ -43,7 +43,7 @@ extension WireJobSummary {
         }
     }
 
-    /// The condition in words.
+    /// The job's progress relative to its deadline, such as `on time` or `at risk`.
     package var conditionText: String {
         switch condition.lowercased() {
         case "ontime": "on time"
@@ -65,7 +65,7 @@ extension WireJobSummary {
         }
     }
 
-    /// Whether usage has been measured, which shows in the memory: a running container always uses some.
+    /// Whether usage has been measured yet; a running container always uses memory, so zero means no sample.
     package var isMeasured: Bool { memoryBytes > 0 }
 
     /// `3 of 10`, or nothing for a job that is not iterative.
@@ -73,7 +73,7 @@ extension WireJobSummary {
 
     /// The state, or `held` or `paused`; with a remark while the job's node does not answer.
     ///
-    /// A service or function shows its kind, since its record counts as running even if no container does.
+    /// A service or function shows its kind instead of `running`, because it has that state even with no containers.
     package var stateText: String {
         if isServiceOrFunction, hasCounts, state == "running", halt.isEmpty { return kind }
         return (halt.isEmpty || state == "unknown" ? state : halt) + (nodeSuspect ? " (node suspect)" : "")
@@ -116,7 +116,7 @@ extension Presentation {
         "\(vcpus(job.allocationVcpus)) vCPUs" + (job.isMeasured ? ", \(vcpus(job.usageVcpus)) used" : "")
     }
 
-    /// The verdict in one or two words.
+    /// The admission verdict on a job's deadline, in a few words.
     package func admissionWord(_ admission: WireAdmission) -> String {
         switch admission.verdict {
         case .feasible: "on time"

@@ -2,7 +2,8 @@ import ClusterModel
 package import ControlMessages
 
 extension WireLineageReply {
-    /// Fetches and merges pages, without duplicates, until the last page or until there are `limit` versions and jobs.
+    /// Fetches and merges pages of the data lineage graph, until the end or until it has `limit` data set versions and
+    /// jobs.
     package init(
         _ request: WireLineageRequest,
         limit: Int,

@@ -27,10 +27,10 @@ package struct LocalCalendar: Sendable {
     /// UTC.
     package static let utc = fixed(minutes: 0)
 
-    /// Seconds east of Greenwich at a moment.
+    /// Returns the UTC offset in seconds at a given Unix time.
     package let offsetSeconds: @Sendable (Int) -> Int
 
-    /// Takes the time zone as its seconds east of Greenwich at each moment.
+    /// Creates a calendar from a function that returns the UTC offset in seconds at a given Unix time.
     package init(offsetSeconds: @escaping @Sendable (Int) -> Int) { self.offsetSeconds = offsetSeconds }
 
     /// A time zone with a fixed UTC offset.
@@ -56,7 +56,7 @@ package struct LocalCalendar: Sendable {
         )
     }
 
-    /// An agent's message with its times in the reader's time zone and form.
+    /// Rewrites the timestamps in an agent's message to the user's time zone and the display format.
     ///
     /// Agents do not know the reader's zone, and write `2026-11-21T08:05:00Z`. Only whole words are replaced, so a
     /// schedule or path that contains a time is left alone.
@@ -70,7 +70,7 @@ package struct LocalCalendar: Sendable {
         }.joined(separator: " ")
     }
 
-    /// Minutes east of Greenwich as RFC 3339 writes them: `+01:00`.
+    /// Formats a UTC offset in minutes as in RFC 3339: `+01:00`.
     package static func offsetText(_ minutes: Int) -> String {
         "\(minutes < 0 ? "-" : "+")\(twoDigits(abs(minutes) / 60)):\(twoDigits(abs(minutes) % 60))"
     }

@@ -1,6 +1,6 @@
 import ClusterModel
 
-/// The output settings of one reader: colours, character set, width, and the current time.
+/// The settings for human-readable output: colours, character set, width, and the current time.
 package struct Presentation: Sendable {
     /// Whether tones are shown as colours.
     package var usesColor: Bool
@@ -39,7 +39,7 @@ package struct Presentation: Sendable {
         return Duration.nanoseconds(Int64((seconds * 1e6).rounded()) * 1000).text
     }
 
-    /// How far a moment is away: `in 48 s`, `2 min 3 s ago`.
+    /// A time relative to now: `in 48 s`, `2 min 3 s ago`.
     package func distance(to moment: Double) -> String {
         let seconds = moment - now
         if abs(seconds) < 0.5 { return "now" }
@@ -55,7 +55,7 @@ package struct Presentation: Sendable {
     /// An agent's message as one line, with its times written as ``clock(_:)`` writes them.
     package func message(_ text: String) -> String { calendar.localized(oneLine(text)) }
 
-    /// A point in time and its distance: `2026-11-21 12:01:22 (in 48 s)`.
+    /// A time in both absolute and relative form: `2026-11-21 12:01:22 (in 48 s)`.
     package func moment(_ moment: Double) -> String {
         showsRelativeTimes ? "\(clock(moment)) (\(distance(to: moment)))" : clock(moment)
     }
@@ -63,7 +63,7 @@ package struct Presentation: Sendable {
     /// vCPUs with two decimals.
     package func vcpus(_ count: Double) -> String { count.isFinite ? count.text(decimals: 2) : unknown }
 
-    /// A share as whole percents.
+    /// A fraction as a whole percentage.
     package func percent(_ fraction: Double) -> String {
         fraction.isFinite ? "\((fraction * 100).text(decimals: 0)) %" : unknown
     }

@@ -4,7 +4,7 @@ package import ControlMessages
 // Usage reports and audit entries as CSV (RFC 4180).
 
 extension WireUsageReply {
-    /// The columns that name a row, with their values.
+    /// The columns by which the report is grouped, each with a function that reads its value from a row.
     package var groupColumns: [(title: String, value: (WireUsageRow) -> String)] {
         let period = by.first { ["day", "week", "month"].contains($0) } ?? ""
         let all: [(title: String, value: (WireUsageRow) -> String)] = [
@@ -54,7 +54,7 @@ private func line(_ cells: [String]) -> String { cells.map(cell).joined(separato
 private func cell(_ value: String) -> String {
     var text = printable(value)
     if let first = text.utf8.first(where: { $0 != 0x20 }), "=+-@".utf8.contains(first) { text = "'" + text }
-    // Some locales split at semicolons.
+    // Quote semicolons too, because spreadsheets in some locales treat them as the separator.
     guard text.utf8.contains(where: ",;\"".utf8.contains) else { return text }
     let doubled = text.utf8.flatMap { $0 == UInt8(ascii: "\"") ? [$0, $0] : [$0] }
     return "\"\(String(decoding: doubled, as: UTF8.self))\""

@@ -86,7 +86,7 @@ struct SVGCanvas {
         """
     }
 
-    /// A text; one that is longer than `limit` pixels is shortened.
+    /// Draws a text, truncated to about `limit` pixels.
     mutating func text(
         _ text: String,
         x: Double,
@@ -101,7 +101,7 @@ struct SVGCanvas {
         )
     }
 
-    /// A text that reads upwards, centred on the place.
+    /// Draws a text that is rotated to read upwards, centred on (`x`, `y`).
     mutating func verticalText(_ text: String, x: Double, y: Double, classes: String) {
         let place = "\(number(x)) \(number(y))"
         elements.append(
@@ -134,7 +134,7 @@ struct SVGCanvas {
         return text.hasSuffix(".0") ? String(text.dropLast(2)) : text
     }
 
-    /// Text as XML 1.0 allows it.
+    /// Escapes a text for XML 1.0.
     private func escaped(_ text: String) -> String {
         var result = ""
         // XML cannot represent most control characters, so replace them even with `--raw`.

@@ -26,7 +26,7 @@ struct ColumnFormat<Row> {
         let isRightAligned: Bool
         let suffix: String
 
-        /// Takes `[.]WIDTH` from the start of the text, then lets `column` take its part; the rest is the suffix.
+        /// Parses a leading `[.]WIDTH`, then calls `column` to consume the field letter; the rest is the suffix.
         init(_ text: Substring, column: (inout Substring) throws(SlurmError) -> Column<Row>) throws(SlurmError) {
             isRightAligned = text.first == "."
             var rest = text.drop(while: ".-".contains)
@@ -103,7 +103,7 @@ func cell(_ value: String, width: Int = 0, isRightAligned: Bool = false) -> Stri
     return isRightAligned ? padding + text.prefix(width) : text.prefix(width) + padding
 }
 
-/// A text that sorts numbers and durations by their values.
+/// A key for natural sorting: digits are padded with zeros, so that numbers and durations sort by value.
 func sortKey(_ text: String) -> String {
     if !text.isEmpty, text.allSatisfy("0123456789:-".contains) {
         let padding = String(repeating: "0", count: max(0, 20 - text.count))

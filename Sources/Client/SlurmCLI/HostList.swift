@@ -36,7 +36,7 @@ package enum HostList {
         return found.isEmpty ? nil : found
     }
 
-    /// Joins neighbours that differ only in a final number.
+    /// Builds a host list by merging adjacent names that differ only in a trailing number.
     static func compress(_ names: [String]) -> String {
         var groups: [(namePrefix: String, ranges: [(first: String, last: String)])] = []
         for name in names {

@@ -5,7 +5,7 @@ package struct Sacct {
 
     private struct Field {
         let name: String
-        /// Negative for a field that is aligned left.
+        /// The column width; a negative width aligns the field to the left.
         var width: Int
         let value: (Row) -> String
 
@@ -25,14 +25,14 @@ package struct Sacct {
         }
     }
 
-    private static let table = """
+    private static let optionTable = """
         account|accounts|A= allclusters|L allocations|X allusers|a array brief|b clusters|cluster|M= delimiter= \
         duplicates|D endtime|E= format|fields|o= helpformat|e jobs|job|j= local name= noconvert nodelist|N= noheader|n \
         parsable|p parsable2|P partition|r= starttime|S= state|s= units= user|uid|u=
         """
 
-    /// The options.
-    package static var help: [String] { SlurmArguments.help(table) }
+    /// The help text that lists the options.
+    package static var help: [String] { SlurmArguments.help(optionTable) }
 
     /// The jobs to fetch from the cluster.
     package private(set) var selection: SlurmSelection
@@ -45,7 +45,7 @@ package struct Sacct {
     ///
     /// As in Slurm, positional arguments are ignored.
     package init(_ words: [String], caller: SlurmCaller) throws(SlurmError) {
-        let arguments = try SlurmArguments(words, table: Self.table)
+        let arguments = try SlurmArguments(words, table: Self.optionTable)
         func moment(_ text: String) throws(SlurmError) -> Int {
             if let moment = caller.clock.moment(text, isPast: true) { return moment }
             throw SlurmError("Invalid time specification: \(text); write one such as 2027-01-31T09:00 or now-2days")
@@ -101,7 +101,7 @@ package struct Sacct {
     package func lines(_ found: [SlurmJob]) -> [String] {
         if arguments.has("helpformat") { return availableFields.map(\.name) }
         var jobs = found.filter { $0.submitted <= until ?? .max }
-        // Slurm's database does not have this state.
+        // Slurm's accounting database records a COMPLETING job as RUNNING.
         for index in jobs.indices where jobs[index].state == .completing { jobs[index].state = .running }
         jobs = selection.select(jobs)
         if arguments.has("array") { jobs = jobs.flatMap(\.expanded) }

@@ -1,10 +1,10 @@
 /// The part of `sacctmgr` that lists a user's accounts, which Snakemake uses to check an account.
 package struct Sacctmgr {
-    private static let table = "associations|s noheader|n parsable|p parsable2|P"
+    private static let optionTable = "associations|s noheader|n parsable|p parsable2|P"
 
-    /// The one command and its options.
+    /// The help text for the only supported command and its options.
     package static var help: [String] {
-        ["  list user|associations [NAME] [format=user,account,cluster]", ""] + SlurmArguments.help(table)
+        ["  list user|associations [NAME] [format=user,account,cluster]", ""] + SlurmArguments.help(optionTable)
     }
 
     /// The user whose accounts are listed.
@@ -15,7 +15,7 @@ package struct Sacctmgr {
 
     /// Reads the command line.
     package init(_ words: [String], caller: SlurmCaller) throws(SlurmError) {
-        let arguments = try SlurmArguments(words, table: Self.table)
+        let arguments = try SlurmArguments(words, table: Self.optionTable)
         let operands = arguments.operands
         let unsupported = SlurmError("only 'list user NAME format=account' is supported; use 'godwit account'")
         guard operands.count >= 2, ["list", "show"].contains(operands[0]),

@@ -3,15 +3,15 @@ import JobModel
 /// Parses the command line of `scancel` and selects the jobs to cancel or signal.
 package struct Scancel {
     private static let filters = ["account", "me", "name", "nodelist", "partition", "reservation", "state", "user"]
-    private static let table = """
+    private static let optionTable = """
         account|A= batch|b clusters|M= ctld full|f me name|jobname|n= nodelist|w= partition|p= quiet|Q reservation|R= \
         signal|s= state|t= user|u= verbose|v
         """
 
-    /// The options.
-    package static var help: [String] { SlurmArguments.help(table) }
+    /// The help text that lists the options.
+    package static var help: [String] { SlurmArguments.help(optionTable) }
 
-    /// The jobs that it acts on.
+    /// The jobs to cancel or signal.
     package private(set) var selection: SlurmSelection
     /// The signal to send; nil cancels the jobs.
     package private(set) var signal: Int32?
@@ -19,7 +19,7 @@ package struct Scancel {
 
     /// Reads the command line; without job numbers or `--user` it selects only the caller's jobs.
     package init(_ words: [String], caller: SlurmCaller) throws(SlurmError) {
-        let arguments = try SlurmArguments(words, table: Self.table)
+        let arguments = try SlurmArguments(words, table: Self.optionTable)
         self.arguments = arguments
         selection = try SlurmSelection(arguments, jobs: arguments.operands, caller: caller)
         let givenFilters = Self.filters.filter(arguments.has)
@@ -52,7 +52,7 @@ package struct Scancel {
         return ["/.godwit-init", "--signal-steps", "\(signal)"]
     }
 
-    /// The jobs to cancel, in batches; pending ones come first, or they would start on the freed capacity.
+    /// The jobs to cancel, in two batches; pending jobs come first, so that they cannot start on the freed capacity.
     package func targets(among found: [SlurmJob]) -> [[String]] {
         var batches = [[String](), []]
         var seen = Set<String>()

@@ -1,4 +1,4 @@
-// The records of `scontrol show`, with the keys that have a meaning here.
+// The output of `scontrol show`, limited to the keys that apply to Godwit.
 extension Scontrol {
     /// The output of `show job`.
     package func lines(_ found: [SlurmJob], _ selection: SlurmSelection) throws(SlurmError) -> [String] {

@@ -28,18 +28,18 @@ package struct Scontrol {
         package var account, partition, reservation: String?
     }
 
-    private static let table = "all|a clusters|M= details|d oneliner|o quiet|Q"
+    private static let optionTable = "all|a clusters|M= details|d oneliner|o quiet|Q"
     private static let verbs = [
         "hold": "hold", "uhold": "hold", "release": "release", "suspend": "pause", "resume": "resume",
     ]
     private static let keys = "TimeLimit, Partition, Account, ReservationName, Nice and ArrayTaskThrottle"
 
-    /// The commands and options.
+    /// The help text that lists the commands and options.
     package static var help: [String] {
         [
             "  show job|node|partition [NAME]", "  show config", "  show hostnames|hostlist|hostlistsorted [NODES]",
             "  hold|release|suspend|resume|requeue JOBS", "  update JobId=JOB KEY=VALUE..., with \(keys)", "  ping", "",
-        ] + SlurmArguments.help(table)
+        ] + SlurmArguments.help(optionTable)
     }
 
     /// The operation that the command line requests.
@@ -49,7 +49,7 @@ package struct Scontrol {
 
     /// Reads the command line.
     package init(_ words: [String], caller: SlurmCaller) throws(SlurmError) {
-        let arguments = try SlurmArguments(words, table: Self.table)
+        let arguments = try SlurmArguments(words, table: Self.optionTable)
         try caller.requireCluster(among: arguments["clusters"])
         clock = caller.clock
         isOneLiner = arguments.has("oneliner")

@@ -1,6 +1,6 @@
 /// Parses the command line of `sinfo` and formats its output.
 package struct Sinfo {
-    /// Nodes that share a line.
+    /// The nodes that are summarized in one output line.
     private struct Group {
         let partition: SlurmCluster.Partition
         var nodes: [SlurmCluster.Node]
@@ -8,7 +8,7 @@ package struct Sinfo {
         /// A value that all nodes of the group share.
         func shared(_ value: (SlurmCluster.Node) -> String) -> String { nodes.first.map(value) ?? "n/a" }
 
-        /// As `allocated/idle/other/total`.
+        /// Counts nodes or CPUs as allocated, idle, other and total; `total` returns the amount that one node has.
         func counts(total: (SlurmCluster.Node) -> Int) -> [String] {
             let allocated = nodes.reduce(0) { $0 + min(total($1), $1.allocatedCPUs) }
             let idle = nodes.filter(\.isAvailable).reduce(0) { $0 + max(0, total($1) - $1.allocatedCPUs) }
@@ -17,7 +17,7 @@ package struct Sinfo {
         }
     }
 
-    private static let table = """
+    private static let optionTable = """
         all|a clusters|M= dead|d exact|e format|o= Format|O= list-reasons|R local long|l Node|N nodes|n= noheader|h \
         partition|p= responding|r sort|S= states|t= summarize|s
         """
@@ -26,8 +26,8 @@ package struct Sinfo {
     /// Nodes share an output line if all their other columns are equal.
     private static let aggregateColumns: Set<Character?> = ["A", "C", "D", "F", "N"]
 
-    /// The options and fields.
-    package static var help: [String] { SlurmArguments.help(table) + ColumnFormat.help(columns) }
+    /// The help text that lists the options and format fields.
+    package static var help: [String] { SlurmArguments.help(optionTable) + ColumnFormat.help(columns) }
 
     private let arguments: SlurmArguments
     private let clock: SlurmClock
@@ -36,7 +36,7 @@ package struct Sinfo {
 
     /// Reads the command line.
     package init(_ words: [String], caller: SlurmCaller) throws(SlurmError) {
-        let arguments = try SlurmArguments(words, table: Self.table)
+        let arguments = try SlurmArguments(words, table: Self.optionTable)
         try caller.requireCluster(among: arguments["clusters"])
         let isLong = arguments.has("long")
         let defaultFormat =

@@ -27,7 +27,7 @@ struct SlurmArguments {
     private var values: [String: [String]] = [:]
     private(set) var operands: [String] = []
 
-    /// `table` has a word for each option, such as `user|users|u=`; the `=` marks those with a value.
+    /// Parses `words`; `table` lists the options in the form `user|users|u=`, where `=` means that a value follows.
     init(_ words: [String], table: String) throws(SlurmError) {
         let options = Self.options(in: table)
         var rest = words[...]

@@ -4,18 +4,18 @@ import JobModel
 ///
 /// Times are whole seconds since 1970.
 package struct SlurmClock: Sendable {
-    /// The time of the call.
+    /// The time at which the command was invoked.
     package let callTime: Int
     private let offset: @Sendable (Int) -> Int
 
-    /// `offset` gives the zone's seconds east of Greenwich at a moment.
+    /// `offset` returns the time zone's UTC offset in seconds at a given Unix time.
     package init(now: Int, offset: @escaping @Sendable (Int) -> Int) {
         callTime = now
         self.offset = offset
     }
 
     private static let day = 86_400
-    private static let hours = ["midnight": 0, "elevenses": 11, "noon": 12, "fika": 15, "teatime": 16]
+    private static let namedHours = ["midnight": 0, "elevenses": 11, "noon": 12, "fika": 15, "teatime": 16]
     private static let units = ["seconds": 1, "minutes": 60, "hours": 3600, "days": day, "weeks": 7 * day]
 
     /// As `2027-01-31T09:05:00`.
@@ -82,7 +82,7 @@ package struct SlurmClock: Sendable {
     }
 
     private static func timeOfDay(_ text: String) -> Int? {
-        if let hour = hours[text] { return hour * 3600 }
+        if let hour = namedHours[text] { return hour * 3600 }
         let meridiem = ["am", "pm"].firstIndex(where: text.hasSuffix)
         let parts = text.dropLast(meridiem == nil ? 0 : 2).filter { $0 != " " }.split(separator: ":")
         var numbers = parts.compactMap { UInt8($0) }.map { Int($0) }

@@ -2,7 +2,7 @@
 package struct SlurmCluster: Sendable {
     /// The partition of jobs without a queue; it has all nodes.
     package static let implicitPartition = "default"
-    /// The release of Slurm whose commands these are modelled on.
+    /// The Slurm release that Godwit's Slurm commands emulate.
     package static let version = "22.05.0"
 
     /// A node that takes jobs.
@@ -56,7 +56,7 @@ package struct SlurmCluster: Sendable {
         let nodes: [Node]
         /// Whether this partition is used for jobs that do not request one.
         package var isDefault = false
-        /// Whether it starts jobs.
+        /// Whether jobs in this partition may start.
         package var isUp = true
         /// In seconds.
         package var timeLimit: Int?

@@ -90,7 +90,7 @@ package struct SlurmJob: Sendable, Equatable {
     package var priority = 0
     /// When it was submitted.
     package var submitted = 0
-    /// The start of a waiting job is an estimate.
+    /// The job's start, end, earliest start and deadline; for a pending job, `start` is an estimate.
     package var start, end, notBefore, deadline: Int?
     /// In seconds.
     package var timeLimit: Int?
@@ -98,9 +98,9 @@ package struct SlurmJob: Sendable, Equatable {
     package var elapsed = 0
     /// The CPU time that it has used.
     package var cpuMilliseconds = 0
-    /// The peak memory on its largest node; nil before its end.
+    /// The highest memory usage on any of the job's nodes; nil until the job has ended.
     package var peakKibibytes: Int?
-    /// The memory and CPUs for each node that would fit a completed job.
+    /// The suggested memory and CPU request per node, based on the usage of a completed job.
     package var suggestedMebibytes, suggestedCPUs: Int?
     /// The exit code of its script.
     package var exitCode = 0
@@ -118,7 +118,7 @@ package struct SlurmJob: Sendable, Equatable {
         var isGroup: Bool
         let atOnce: Int
 
-        /// `atOnce` is 0 without a limit.
+        /// `atOnce` is the maximum number of concurrent tasks, or 0 for no limit.
         package init(number: Int, indices: TaskIndices, isGroup: Bool, atOnce: Int) {
             self.number = number
             self.indices = indices
@@ -131,10 +131,10 @@ package struct SlurmJob: Sendable, Equatable {
 }
 
 extension SlurmJob {
-    /// As `12`, `12_3` or `12_[4-9]`.
+    /// The job ID as Slurm displays it: `12`, `12_3` or `12_[4-9]`.
     package var shownID: String {
         guard let array, number > 0 || array.isGroup || !id.contains("-") else { return rawID }
-        // Waiting tasks have the ID of their array, which alone would name the running ones too.
+        // Pending tasks share their array's ID. Add their indices, because the bare ID also covers the running tasks.
         let whole = number > 0 ? "\(array.number)" : id
         return array.isGroup ? "\(whole)_[\(array.text)]" : "\(whole)_\(array.text)"
     }
@@ -151,7 +151,7 @@ extension SlurmJob {
     var exitText: String { "\(exitCode):\(signal)" }
     var memoryText: String { SlurmCLI.memoryText(mebibytes) }
     var expectedEnd: Int? { end ?? start.flatMap { start in timeLimit.map { start + $0 } } }
-    /// The priority as Slurm shows it: positive, and 0 for a held job.
+    /// The priority as Slurm shows it: 0 for a held job, and otherwise Godwit's priority shifted to be positive.
     var shownPriority: Int { ["JobHeldUser", "JobHeldAdmin"].contains(reason) ? 0 : priority + 1001 }
     var order: (Int, Int) { (array?.number ?? number, array.map { $0.isGroup ? .max : $0.indices[0] } ?? 0) }
 
@@ -171,7 +171,7 @@ extension SlurmJob {
         }
     }
 
-    /// The path of an output file with the numbers filled in.
+    /// Substitutes the job number, array number and task index into the path of an output file.
     func path(_ pattern: String) -> String {
         // Without a task index, Slurm prints its NO_VAL constant.
         let index = array.flatMap { $0.isGroup ? nil : $0.text } ?? "4294967294"

@@ -27,7 +27,7 @@ package struct SlurmCaller: Sendable {
 
     func user(named name: String) -> String { aliases.contains(name) ? user : name }
 
-    /// Refuses a `--clusters` that does not include this one.
+    /// Throws if `--clusters` is given and does not include the current cluster.
     package func requireCluster(among names: String?) throws(SlurmError) {
         guard let names, !names.commaSeparated.contains(where: ["all", cluster].contains) else { return }
         throw SlurmError("this is the cluster '\(cluster)'; choose another with GODWIT_CONTEXT, not with --clusters")
@@ -36,7 +36,7 @@ package struct SlurmCaller: Sendable {
 
 /// A job ID on the command line: `12`, `12_3` or `12_[3-9]`, optionally followed by a step such as `.batch`.
 struct JobSpecifier: Sendable {
-    /// The number, or Godwit's ID.
+    /// The Slurm job number, or a Godwit job ID.
     let job: String
     let indices: TaskIndices?
     let step: String?
@@ -48,7 +48,7 @@ struct JobSpecifier: Sendable {
         self.job = JobNumber(job)?.description ?? job
         self.step = step
         indices = list.flatMap { try? TaskIndices(text: $0) }
-        // The ID of a task or of a schedule's run is that of its parent, a dash and an index.
+        // A Godwit job ID has 12 characters. An array task or a scheduled run appends a dash and an index.
         let isID = job.splitOnce(at: "-").head.count == 12 && isLabel(job)
         guard JobNumber(job) != nil || isID, (indices == nil) == (list == nil) else {
             throw SlurmError("Invalid job id \(text)")
@@ -69,7 +69,7 @@ struct JobSpecifier: Sendable {
 
     /// The reference to send to the cluster.
     ///
-    /// It lists only whole arrays or single tasks, so the client filters ranges.
+    /// The cluster can list a whole array or a single task. For a range, the client fetches the array and filters it.
     var reference: String {
         wholeReference + (indices.flatMap { $0.count == 1 ? "[\($0)]" : nil } ?? "")
     }
@@ -119,7 +119,7 @@ package struct SlurmSelection: Sendable {
         }
     }
 
-    /// The jobs to ask the cluster for; none means all.
+    /// The jobs to request from the cluster; an empty list requests all jobs.
     package var references: [String] { specifiers.values.joined().map(\.reference).sorted() }
 
     /// The selected jobs and task ranges, in the notation of Godwit's API.
@@ -131,7 +131,7 @@ package struct SlurmSelection: Sendable {
         Set([job.id.splitOnce(at: "-").head, job.id, job.rawID, "\(job.order.0)"]).flatMap { specifiers[$0] ?? [] }
     }
 
-    /// The selected jobs in the order of their numbers; waiting tasks are narrowed to those that are named.
+    /// The matching jobs, sorted by number; a group of pending tasks is reduced to the requested indices.
     package func select(_ jobs: [SlurmJob]) -> [SlurmJob] {
         jobs.filter { job in
             let filters = [

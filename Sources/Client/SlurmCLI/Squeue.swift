@@ -3,14 +3,14 @@ package struct Squeue {
     /// How long ended jobs are listed: Slurm's `MinJobAge`.
     static let minJobAgeSeconds = 300
 
-    private static let table = """
+    private static let optionTable = """
         account|A= all|a array|r clusters|M= format|o= Format|O= jobs|job|j= local long|l me name|n= nodelist|nodes|w= \
         noheader|h partition|partitions|p= reservation|R= sort|S= start state|states|t= user|users|u=
         """
 
-    /// The options and fields.
+    /// The help text that lists the options and format fields.
     package static var help: [String] {
-        SlurmArguments.help(table) + ColumnFormat.help(columns(SlurmClock(now: 0) { _ in 0 }, cluster: ""))
+        SlurmArguments.help(optionTable) + ColumnFormat.help(columns(SlurmClock(now: 0) { _ in 0 }, cluster: ""))
     }
 
     /// The jobs to fetch from the cluster.
@@ -22,7 +22,7 @@ package struct Squeue {
 
     /// Reads the command line.
     package init(_ words: [String], caller: SlurmCaller) throws(SlurmError) {
-        let arguments = try SlurmArguments(words, table: Self.table)
+        let arguments = try SlurmArguments(words, table: Self.optionTable)
         if let word = arguments.operands.first { throw SlurmError("Unrecognized option: \(word)") }
         self.arguments = arguments
         self.caller = caller

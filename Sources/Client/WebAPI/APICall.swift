@@ -29,7 +29,7 @@ struct APICall: Sendable {
 
     var idempotencyKey: String? {
         get throws {
-            // The IETF's draft puts the key in quotes, and most clients do not.
+            // Strip quotes: the IETF draft for this header requires them, but most clients omit them.
             guard let key = request.headers.first(name: "idempotency-key")?.filter({ $0 != "\"" }), !key.isEmpty else {
                 return nil
             }
@@ -66,7 +66,7 @@ struct APICall: Sendable {
 }
 
 extension Response {
-    /// One object with the fields of all the messages.
+    /// A response whose body is one JSON object that merges the fields of all `messages`.
     static func json(_ messages: any Message...) throws -> Self {
         let members = try messages.map { try $0.json.dropFirst().dropLast() }.filter { !$0.isEmpty }
         return Self(.ok, "{" + members.joined(separator: ",") + "}\n", type: "application/json")

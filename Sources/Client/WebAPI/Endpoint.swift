@@ -29,7 +29,7 @@ struct Endpoint: Sendable {
         case json([any Message.Type])
         case events(any Message.Type)
         case file(mediaType: String)
-        /// The JSON with status 202 while the work goes on, and perhaps a file when it is done.
+        /// JSON with status 202 while the operation is in progress; once it has ended, JSON or a file.
         case pending([any Message.Type])
         case redirect
     }
@@ -54,8 +54,8 @@ struct Endpoint: Sendable {
 
     /// Declares an endpoint whose path, query and JSON body fill one message.
     ///
-    /// In the path, `{job}` fills the field `job`, and `{job=jobs}` the field `jobs`. `fields` restricts which further
-    /// fields are offered.
+    /// In the path, `{job}` fills the field `job`, and `{job=jobs}` fills the field `jobs`. If `fields` is given, only
+    /// those fields are accepted as query parameters or documented for the body.
     init<Input: Message>(
         _ verb: HTTPMethod,
         _ path: String,
@@ -100,7 +100,7 @@ struct Endpoint: Sendable {
     /// The values of the placeholders, or nil if the path does not match.
     func match(_ parts: [String]) -> [String]? {
         var parts = parts
-        // A file's path may be written with its slashes.
+        // A trailing `{path}` placeholder matches all remaining segments, so its slashes need no percent-encoding.
         if segments.last == "{path}", parts.count > segments.count {
             parts = parts.prefix(segments.count - 1) + [parts.dropFirst(segments.count - 1).joined(separator: "%2F")]
         }
@@ -197,7 +197,7 @@ extension Endpoint {
         }
     }
 
-    /// The same endpoint for callers without a credential.
+    /// Returns a copy of the endpoint that needs no authentication.
     func withoutCredential() -> Self {
         var endpoint = self
         endpoint.isPublic = true
@@ -205,7 +205,8 @@ extension Endpoint {
         return endpoint
     }
 
-    /// The same endpoint, which passes the idempotency key on to the cluster.
+    /// Returns a copy of the endpoint that declares an `Idempotency-Key` header, which its handler sends to the
+    /// cluster.
     func passingIdempotencyKey() -> Self {
         var endpoint = self
         endpoint.takesIdempotencyKey = true

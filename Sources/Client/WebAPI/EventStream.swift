@@ -16,7 +16,7 @@ final class EventStream: Sendable {
 
     fileprivate init(_ writer: @escaping Response.Writer) { self.writer = writer }
 
-    /// Several tasks may send at once.
+    /// Sends one event; it is safe to call from several tasks concurrently.
     func send(_ message: some Message, as name: String? = nil) async throws {
         try await send(json: message.json, as: name)
     }
@@ -43,9 +43,9 @@ final class EventStream: Sendable {
 }
 
 extension Response {
-    /// A stream whose last event is `end`, or `problem` if the function throws.
+    /// A stream of server-sent events whose last event is `end`, or `problem` if `produce` throws.
     static func events(_ produce: @escaping @Sendable (EventStream) async throws -> Void) -> Self {
-        // nginx would otherwise hold events back.
+        // `x-accel-buffering` keeps an nginx reverse proxy from buffering the events.
         stream(headers: ["content-type": "text/event-stream", "x-accel-buffering": "no"]) { write in
             let events = EventStream(write)
             do {

@@ -8,13 +8,15 @@ import Transport
 /// Replays the first response to a repeated request, for methods that the cluster does not deduplicate itself.
 actor IdempotencyCache {
     static let keyLimit = 64
-    /// The oldest response is forgotten first.
+    /// The maximum number of cached responses; the oldest is evicted first.
     private static let capacity = 2000
 
     private var entries: [String: (request: String, response: Task<Response, any Error>)] = [:]
-    private var order: [String] = []
+    private var keysByAge: [String] = []
 
-    /// `respond` runs to its end even if the client goes away, so that the client's next attempt gets the outcome.
+    /// Returns the cached response for an idempotency key, or calls `respond` and caches its response.
+    ///
+    /// `respond` runs to completion even if the client disconnects, so that the client's retry gets the outcome.
     func response(
         to request: String,
         key: String,
@@ -35,14 +37,14 @@ actor IdempotencyCache {
         }
         let response = Task(name: "web.idempotent") { try await respond() }
         entries[key] = (request, response)
-        order.append(key)
-        if order.count > Self.capacity { entries[order.removeFirst()] = nil }
+        keysByAge.append(key)
+        if keysByAge.count > Self.capacity { entries[keysByAge.removeFirst()] = nil }
         do { return try await response.value } catch {
-            // Only a failure that may have had an effect is kept; after any other the request can be tried again.
+            // Keep a failure cached only if the request may have taken effect. Otherwise a retry must run it again.
             let failure = error as? RPCFailure
             if failure?.wasNotBegun != false || ![.unavailable, .deadlineExceeded].contains(failure?.code) {
                 entries[key] = nil
-                order.removeAll { $0 == key }
+                keysByAge.removeAll { $0 == key }
             }
             throw error
         }

@@ -6,7 +6,7 @@ import NIOCore
 import NIOHTTP1
 import Synchronization
 
-/// The files of the web page; they are the same for everybody and hold no data.
+/// Serves the static files of the web UI, which are the same for all users and contain no cluster data.
 ///
 /// `index.html` refers to the other files under `version/DIGEST/`, so browsers can cache them without revalidating.
 final class PageFiles: Sendable {
@@ -16,7 +16,7 @@ final class PageFiles: Sendable {
     ]
 
     private let folder: String
-    /// The digest of all files, when `index.html` was last served.
+    /// The digest of all files, computed when `index.html` was last served.
     private let lastVersion = Mutex("")
 
     init(folder: String) { self.folder = folder }

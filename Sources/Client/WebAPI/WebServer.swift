@@ -4,7 +4,7 @@ import Joining
 import NIOCore
 import NIOHTTP1
 
-/// Answers the requests of browsers and programs: the API below `/api/v1`, TES, and the page's files.
+/// Serves the REST API below `/api/v1`, the GA4GH Task Execution Service (TES) API, and the web UI's files.
 package final class WebServer: Sendable {
     /// The limits for the HTTP listener.
     package static var limits: HTTPListener.Limits {
@@ -87,7 +87,7 @@ package final class WebServer: Sendable {
 
     private func authenticate(_ call: inout APICall, as credential: Credential) async throws {
         call.authenticated = (credential, try await PooledConnection(credential, from: pool))
-        // The agent has verified the name by now.
+        // The agent has accepted the token, so its user name can be trusted for the per-user limits.
         if let user = credential.token?.user { call.request.countAgainstUser(user.rawValue) }
     }
 

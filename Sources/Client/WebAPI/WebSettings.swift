@@ -49,15 +49,15 @@ package struct WebSettings: Sendable {
 
     package var audience: Audience
     package var cluster: ClusterEndpoint
-    /// The folder with the page's files.
+    /// The folder with the static files of the web UI.
     package var pages: String
-    /// The parent domain of the work spaces' host names under HTTPS.
+    /// The parent domain under which each work space (an interactive app such as a notebook) gets an HTTPS host name.
     ///
     /// Without it, an HTTPS server serves no work spaces.
     package var workspaceDomain: String?
     /// The folder that holds uploads until they are hashed and sent to the cluster.
     package var temporaryFolder = "/tmp"
-    /// The limit for all uploads in that folder together.
+    /// The maximum total size of the uploads in ``temporaryFolder``.
     package var uploadLimitBytes = 4 << 30
 
     package init(audience: Audience, cluster: ClusterEndpoint, pages: String) {

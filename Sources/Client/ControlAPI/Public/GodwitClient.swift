@@ -78,7 +78,7 @@ public struct GodwitClient: Sendable {
         }.jobs.map(JobStatus.init)
     }
 
-    /// One job, with its last decisions and how it ended.
+    /// Returns a job's status, its latest history entries and how it exited.
     public func show(_ job: String) async throws -> JobDetails {
         var request = WireJobShowRequest()
         request.job.nameOrID = job

@@ -42,7 +42,7 @@ public struct JobDecision: Sendable, Hashable {
     public let sentence: String
     /// The cause, for programs.
     public let reason: GodwitReason
-    /// The numbers behind the sentence, by name.
+    /// The numbers on which the decision was based, by name.
     public let numbers: [String: Double]
 
     init(_ wire: WireDecision) {

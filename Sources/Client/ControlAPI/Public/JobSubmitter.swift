@@ -48,7 +48,7 @@ public struct JobConversionOptions: Sendable, Hashable {
     public var volumes: [String: String]
     /// Options of `sbatch`, which override those of the script; each text is split as a shell would.
     public var sbatch: [String]
-    /// The same for `qsub`.
+    /// Options of `qsub`, which override those of the script; each text is split as a shell would.
     public var qsub: [String]
     /// The arguments of a script.
     public var arguments: [String]

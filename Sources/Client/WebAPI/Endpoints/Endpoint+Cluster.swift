@@ -43,7 +43,7 @@ extension Endpoint {
         ]
     }
 
-    /// Streams cluster changes and a job's log together, because a browser opens only six connections to a host.
+    /// Streams cluster changes and a job's log in one response, because browsers allow only six connections per host.
     private static func changes(_ request: WireEventsRequest, _ call: APICall) throws -> Response {
         let agent = try call.agent
         let logs = WireJobLogsRequest.with {

@@ -8,7 +8,7 @@ import NIOHTTP1
 import SwiftProtobuf
 import Transport
 
-// Programs in a job's container: `job exec` and `job cp`.
+// The endpoints that run a program in a job's container, like `godwit job exec` and `godwit job cp`.
 extension Endpoint {
     private typealias Command = RPCExchange<WirePortConnectRequest, WirePortConnectReply>
 
@@ -88,7 +88,7 @@ extension Endpoint {
     private static func downloadTar(_ request: WireContainerFolder, _ call: APICall) -> Response {
         .download(named: request.job + ".tar", type: "application/x-tar") { write in
             let names = request.name.isEmpty ? ["."] : request.name.map { "./" + $0 }
-            let tar = try await start(["tar", "-c", "-f", "-", "-C", request.start] + names, in: request.job, call)
+            let tar = try await start(["tar", "-c", "-f", "-", "-C", request.tarFolder] + names, in: request.job, call)
             defer { tar.cancel() }
             tar.finish()
             try await awaitSuccess(of: tar) { try await write(ByteBuffer(bytes: $0)) }
@@ -96,11 +96,11 @@ extension Endpoint {
     }
 
     private static func uploadTar(_ request: WireContainerFolder, _ call: APICall) async throws -> Response {
-        let tar = try await start(["tar", "-x", "-o", "-f", "-", "-C", request.start], in: request.job, call)
+        let tar = try await start(["tar", "-x", "-o", "-f", "-", "-C", request.tarFolder], in: request.job, call)
         defer { tar.cancel() }
         async let end: Void = awaitSuccess(of: tar) { _ in }
         try await call.forEachChunk(limit: .max) { chunk in
-            // If tar has failed, its replies say why.
+            // Ignore a failed send: if tar has exited early, `awaitSuccess` reports its error.
             _ = try? await tar.send(.with { $0.data = Data(chunk.readableBytesView) })
         }
         tar.finish()
@@ -122,6 +122,6 @@ extension Endpoint {
 }
 
 extension WireContainerFolder {
-    /// A relative path is resolved against the job's working directory.
-    fileprivate var start: String { folder.hasPrefix("/") ? folder : "./" + folder }
+    /// The folder in which tar runs; a relative path is resolved against the job's working directory.
+    fileprivate var tarFolder: String { folder.hasPrefix("/") ? folder : "./" + folder }
 }

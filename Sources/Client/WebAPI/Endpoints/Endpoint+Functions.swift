@@ -44,7 +44,7 @@ extension Endpoint {
                 body: .bytes,
                 output: .json([WireFunctionNotifyReply.self])
             ) { (request: WireFunctionNotifyRequest, call) in
-                // An event only triggers a listing, so its body is discarded.
+                // An event only makes the cluster scan the function's input location, so its body is discarded.
                 try await call.forEachChunk(limit: 16 << 20) { _ in }
                 return try .json(await call.agent.call(.functionNotify, request))
             },
@@ -144,7 +144,7 @@ extension Endpoint {
         return response
     }
 
-    /// Returns the paths of the files.
+    /// Stores the request's input files in `files`, and returns their paths.
     private static func receiveInputs(
         of call: APICall,
         into files: UploadedFiles,
@@ -214,7 +214,7 @@ extension Endpoint {
 extension WireCallAddress {
     /// The call's name in the form that agents accept.
     ///
-    /// A call number is distinguished from an ID by being shorter.
+    /// A value of fewer than ten digits is a call number, and becomes `FUNCTION[NUMBER]`. A call ID is longer.
     fileprivate var name: String { call.count < 10 && UInt32(call) != nil ? "\(function)[\(call)]" : call }
 
     fileprivate func id(_ request: APICall) async throws -> String {

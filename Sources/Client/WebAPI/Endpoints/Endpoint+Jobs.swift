@@ -73,7 +73,8 @@ extension Endpoint {
 
     /// Declares a control endpoint for one job.
     ///
-    /// The bulk RPC method only lists refusals, so this turns one into an error.
+    /// The RPC method acts on many jobs and lists the refusals in a successful reply. For a single job, this endpoint
+    /// converts a refusal into an error response.
     private static func control(_ verb: String, _ summary: String) -> Endpoint {
         let isUpdate = verb == "update"
         let settings = [

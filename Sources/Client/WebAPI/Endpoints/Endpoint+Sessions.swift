@@ -96,7 +96,8 @@ extension Endpoint {
         do { return try .json(await call.agent.call(.tokenRevoke, request)) } catch let failure as RPCFailure
             where isCallersToken && failure.reason.code == .keyUnknown
         {
-            // The agent ends the token's connection before it answers.
+            // When a token revokes itself, the agent closes the connection before it replies, so this error means
+            // success.
             return try .json(WireTokenReply.with { $0.token.id = request.id })
         }
     }
@@ -107,7 +108,8 @@ extension Endpoint {
             call.server.workspaces.signOut(try call.credential)
             await sessions.signOut(content)
             if content.kind == .session, let token = try? AccessToken(content.secret) {
-                // Revocation fails without a leader, but the token's only copy is in the cookie that is cleared below.
+                // Revocation fails without a leader. That is tolerable, because the token's only copy is in the cookie
+                // that is cleared below.
                 _ = try? await revoke(.with { $0.id = token.id }, call)
             }
         }

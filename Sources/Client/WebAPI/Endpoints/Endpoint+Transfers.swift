@@ -115,7 +115,7 @@ extension Endpoint {
         defer { exchange.cancel() }
         for try await reply in exchange.replies {
             if reply.isComplete {
-                // Most clients read no response before they have sent all of the body.
+                // Drain the body, because most clients read the response only after they have sent the whole request.
                 try await call.forEachChunk(limit: size) { _ in }
                 return reply
             }
@@ -136,7 +136,7 @@ extension Endpoint {
     ) async throws -> WireCheckpointImportReply {
         var chunk = WireCheckpointImportRequest()
         chunk.upload = try base64URL(SecureRandom.bytes(16))
-        // Hold one piece back, so that the last one can be marked as such.
+        // Send a chunk only once more data follows it, so that the final chunk can be sent with `isLast`.
         try await call.forEachChunk(limit: .max) { bytes in
             if chunk.data.count + bytes.readableBytes > APICall.bodyLimit {
                 _ = try await call.agent.call(.checkpointImport, chunk)

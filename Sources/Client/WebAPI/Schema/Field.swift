@@ -36,7 +36,7 @@ struct Field: Sendable {
     let kind: Kind
     let shape: Shape
 
-    /// The fields of a message, by their numbers.
+    /// The fields of a message type, ordered by field number.
     static func all(of type: any Message.Type) -> [Field] {
         if let fields = cache.withLock({ $0[ObjectIdentifier(type)] }) { return fields }
         let fields = (1...numberLimit).compactMap { Field(number: $0, of: type) }

@@ -7,7 +7,7 @@ import SwiftProtobuf
 struct FieldProbe: SwiftProtobuf.Decoder {
     /// The number of the field to probe, cleared once `nextFieldNumber` has returned it.
     var number: Int?
-    /// Nil while the message has no field of that number.
+    /// The type of the probed field; it stays nil if the message has no field with that number.
     private(set) var kind: Field.Kind?
     private(set) var shape = Field.Shape.single
     /// The raw value to assign to an enumeration field.

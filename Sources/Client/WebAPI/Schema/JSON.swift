@@ -4,7 +4,7 @@ import SwiftProtobuf
 /// A JSON value for building output.
 enum JSON: Sendable, ExpressibleByStringInterpolation, ExpressibleByArrayLiteral, ExpressibleByDictionaryLiteral {
     case string(String)
-    /// A number, a Boolean or finished JSON, as it is written.
+    /// Text that is emitted verbatim: a number, a Boolean or JSON that is already encoded.
     case literal(String)
     case array([JSON])
     case object([String: JSON])
@@ -15,7 +15,7 @@ enum JSON: Sendable, ExpressibleByStringInterpolation, ExpressibleByArrayLiteral
     init(arrayLiteral elements: JSON...) { self = .array(elements) }
     init(dictionaryLiteral members: (String, JSON)...) { self = .object(Dictionary(members) { $1 }) }
 
-    /// One line, with sorted keys.
+    /// The value encoded as one line of JSON, with sorted keys.
     var text: String {
         switch self {
         case .string(let text): jsonString(text)

@@ -113,7 +113,7 @@ struct OpenAPI {
     private mutating func reference(to type: any Message.Type) -> JSON {
         let name = type.protoMessageName.split(separator: ".").dropFirst(2).joined()
         if schemas[name] == nil {
-            // Messages may contain themselves.
+            // Register a placeholder first, so that a recursive message type does not recurse forever.
             schemas[name] = [:]
             schemas[name] = object(of: Field.all(of: type))
         }

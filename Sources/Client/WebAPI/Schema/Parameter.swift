@@ -35,7 +35,7 @@ struct Parameter: Sendable {
         }
     }
 
-    /// Sets the field, or appends to it.
+    /// Parses `text` into this field of `message`; for a repeated field, the value is appended.
     func assign<Target: Message>(_ text: String, in message: inout Target) throws {
         var value = JSON.string(text)
         var expected = "a whole number in its range"
@@ -57,7 +57,7 @@ struct Parameter: Sendable {
     }
 }
 
-/// Decodes a part of the request's address.
+/// Percent-decodes a component of the request's URL.
 func decoded(_ text: some StringProtocol, isQuery: Bool = false) throws -> String {
     if let decoded = percentDecoded(text, isQuery: isQuery) { return decoded }
     throw APIError(.badRequest, "the address is not percent-encoded UTF-8")

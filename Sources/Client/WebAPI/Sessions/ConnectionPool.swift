@@ -39,7 +39,7 @@ actor ConnectionPool {
         return Array(all[first...] + all[..<first])
     }
 
-    /// The cluster with every agent that is known.
+    /// The cluster's endpoint, with both the configured and the discovered agents.
     var cluster: ClusterEndpoint {
         var cluster = settings.cluster
         cluster.agents = agents
@@ -63,7 +63,7 @@ actor ConnectionPool {
         return try await attempt.value
     }
 
-    /// A connection that is not shared, and that the caller closes.
+    /// Opens a connection outside the pool; the caller must close it.
     func separateClient(for credential: Credential) async throws -> ControlClient {
         try await .connect(credentials(credential), software: Self.software, connectTimeout: .seconds(2))
     }

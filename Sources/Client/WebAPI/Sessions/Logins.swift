@@ -17,7 +17,7 @@ actor Logins {
 
     private let address: WebSettings.Address?
     private let pool: ConnectionPool
-    private var options: (providers: Task<[WireLoginClient], any Error>, expiry: ContinuousClock.Instant)?
+    private var cache: (providers: Task<[WireLoginClient], any Error>, expiry: ContinuousClock.Instant)?
     private var pending: [(login: PendingLogin, expiry: ContinuousClock.Instant)] = []
     private var discoveryCount = 0
 
@@ -31,7 +31,7 @@ actor Logins {
     /// A private (single-user) server offers none.
     func providers() async throws -> [WireLoginClient] {
         guard address != nil else { return [] }
-        if let options, options.expiry > .now { return try await options.providers.value }
+        if let cache, cache.expiry > .now { return try await cache.providers.value }
         let providers = Task(name: "web.providers") { () -> [WireLoginClient] in
             do { return try await pool.cluster.loginOptions(software: ConnectionPool.software).providers } catch let
                 failure as RPCFailure where failure.code == .forbidden
@@ -39,7 +39,7 @@ actor Logins {
                 return []
             }
         }
-        options = (providers, .now + .seconds(2))
+        cache = (providers, .now + .seconds(2))
         return try await providers.value
     }
 

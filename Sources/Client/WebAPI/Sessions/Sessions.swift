@@ -19,7 +19,7 @@ struct Credential: Sendable {
     var id: String { token.map { $0.key.hash + " " + ($0.user?.rawValue ?? "") } ?? "owner" }
 }
 
-/// Turns links into cookies, and cookies and bearer tokens into credentials.
+/// Authenticates requests by session cookie or bearer token, and exchanges login links for session cookies.
 ///
 /// Browsers send a cookie to every port of its host, so other servers there could read it. The cookie is therefore
 /// encrypted, with a key that the page stores where only its own origin can read it. This also prevents cross-site
@@ -28,9 +28,9 @@ actor Sessions {
     /// The decrypted content of a session cookie.
     struct Content: Sendable {
         enum Kind: Character {
-            /// The secret is one of `ownerSessions`.
+            /// A session of the owner of a private (single-user) server; the secret is an entry of `ownerSessions`.
             case owner = "o"
-            /// The secret is a token that signing out revokes.
+            /// The secret is a session token, which is revoked when the user signs out.
             case session = "s"
             /// The secret is an API token.
             case token = "t"
@@ -119,8 +119,9 @@ actor Sessions {
         return try credential(Content(kind: .token, secret: String(header.dropFirst(7).drop { $0 == " " })))
     }
 
-    /// Also accepts a token as the password of HTTP basic authentication, the only scheme that some TES clients
-    /// support.
+    /// Like `credential(of:)`, but also accepts a token as the password of HTTP basic authentication.
+    ///
+    /// Some clients of the GA4GH Task Execution Service (TES) API support no other scheme.
     func basicOrBearerCredential(of call: APICall) throws -> Credential {
         guard let header = call.request.headers.first(name: "authorization"), header.lowercased().hasPrefix("basic ")
         else { return try credential(of: call) }
@@ -166,7 +167,7 @@ actor Sessions {
         return nil
     }
 
-    /// The value of the session's cookie, and its key.
+    /// Encrypts a session with a new random key, and returns the cookie's value and that key.
     nonisolated func encrypt(_ content: Content) throws -> (cookie: String, key: String) {
         let key = try SecureRandom.bytes(AuthenticatedCipher.keyByteCount)
         var bytes = Array("\(content.kind.rawValue)\(content.secret)".utf8)

@@ -9,9 +9,9 @@ import SwiftProtobuf
 import Transport
 import Waiting
 
-/// One request to the GA4GH Task Execution Service API; the cluster's jobs are its only state.
+/// Handles one request to the GA4GH Task Execution Service (TES) API; each TES task is stored as a Godwit job.
 struct TESCall {
-    /// A path below `/ga4gh/tes/v1`, or below `/v1` as before TES 1.0.
+    /// A path below `/ga4gh/tes/v1`, or below the legacy prefix `/v1` that was used before TES 1.0.
     struct Route {
         let isLegacy: Bool
         let parts: [String]
@@ -32,7 +32,7 @@ struct TESCall {
     private static let retryTime = Duration.seconds(30)
     /// The grace period of a cancellation.
     ///
-    /// The agent replies only when the job has ended, and py-tes times out after 10 s.
+    /// It must be short: the agent replies only when the job has ended, and the py-tes client times out after 10 s.
     private static let graceSeconds = 5.0
     private static let storage: JSON = ["file://", "s3://", "http://", "https://"]
 
@@ -92,7 +92,7 @@ struct TESCall {
         request.refuseMissing = true
         request.document.name = "the task"
         request.document.content = Data(conversion.document.utf8)
-        // The job has the task's fields twice: converted, and in its annotation.
+        // Stay below the agent's 1 MiB limit. The job file contains the task twice: converted, and as an annotation.
         guard request.document.content.count <= 900 << 10 else {
             throw APIError(
                 .payloadTooLarge,
@@ -110,7 +110,7 @@ struct TESCall {
             // The task refers to something missing. Return 400, because clients interpret 404 as a wrong API path.
             throw APIError(.badRequest, failure.message)
         } catch let failure as RPCFailure where failure.reason.code == .infeasible {
-            // TES has no option to submit it anyway.
+            // Remove the advice to use --allow-infeasible, because TES has no such option.
             reason = failure.message.replacing(/(, or s| S)ubmit it with --allow-infeasible.*/, with: "")
         }
         throw APIError(.badRequest, reason, code: .infeasible)
@@ -126,7 +126,7 @@ struct TESCall {
                 }
             )
         } catch let failure as RPCFailure where failure.code == .conflict {
-            // Engines cancel tasks that have just ended.
+            // A workflow engine may cancel a task that has just ended, which is not an error.
             guard try await requireJob(job.id).hasEnded else { throw failure }
         }
     }

@@ -2,7 +2,7 @@ import HTTPClient
 import JobModel
 import NIOHTTP1
 
-/// Converts a GA4GH TES task into a job file.
+/// Converts a task of the GA4GH Task Execution Service (TES) API into a job file.
 ///
 /// The agent validates the values, and ``message(for:)`` maps its errors back to the task's fields.
 struct TESConversion {
@@ -35,7 +35,7 @@ struct TESConversion {
 
     var document: String { JSON.object(keys).text }
 
-    /// `key` makes the job's name unique.
+    /// Converts a task; a hash of the idempotency key `key` is appended to the job's name to make it unique.
     init(_ task: TESTask, key: String) throws {
         guard let executor = task.executors?.first, task.executors?.count == 1 else {
             let count = task.executors?.count ?? 0
@@ -147,7 +147,7 @@ struct TESConversion {
             guard (0...1e9).contains(size) else {
                 throw APIError(.badRequest, "resources.\(field): write a number of gigabytes between 0 and 1000000000")
             }
-            // Cromwell and Nextflow mean powers of 1024.
+            // Treat GB as GiB, as the workflow engines Cromwell and Nextflow do.
             resources[key] = "\(Int((size * 1024).rounded(.up)))MiB"
         }
         resources["gpus"] = try integer(.gpus)
@@ -243,7 +243,8 @@ struct TESConversion {
         set("stageOut", .array(entries), from: "outputs")
     }
 
-    /// A source or destination under `key`, with its login.
+    /// The job file entries for a source or destination: the URL under `key`, and its credentials' secret under
+    /// `login`.
     private func location(_ url: String, as key: String, field: String) throws -> [String: JSON] {
         if url.hasPrefix("s3://") { return [key: .string(url), "login": .string(parameters[.s3Secret] ?? "s3")] }
         if Self.isHTTP(url) {

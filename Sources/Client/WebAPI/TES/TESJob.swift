@@ -4,7 +4,7 @@ import FoundationEssentials
 import HTTPClient
 import Reports
 
-/// A job that was submitted as a GA4GH TES task, with the details that the caller may see.
+/// A job that was submitted through the GA4GH Task Execution Service (TES) API, as the caller may see it.
 struct TESJob {
     enum View: String, CaseIterable {
         case minimal = "MINIMAL"

@@ -2,7 +2,7 @@ import ControlMessages
 import Methods
 import NIOHTTP1
 
-/// The routes of the GA4GH TES API.
+/// The routes of the GA4GH Task Execution Service (TES) API.
 ///
 /// The first one that matches a request handles it.
 enum TESOperation: CaseIterable {

@@ -1,7 +1,7 @@
 import ControlMessages
 import NIOHTTP1
 
-/// The view, the filters and the page that a request asks for.
+/// The query parameters of a GA4GH Task Execution Service (TES) request: level of detail, filters and pagination.
 struct TESQuery {
     private(set) var view = TESJob.View.minimal
     private(set) var pageSize = 256

@@ -3,7 +3,7 @@ import NIOHTTP1
 
 /// A task of the GA4GH Task Execution Service API 1.1.
 ///
-/// It has no fields of Godwit's own, because py-tes fails on a field that it does not know.
+/// Godwit adds no fields of its own, because the py-tes client fails on unknown fields.
 struct TESTask: Codable, Equatable, Sendable {
     /// Godwit never reports `PAUSED`, `CANCELING` or `PREEMPTED`: clients fail on them, or stop waiting.
     enum State: String, Codable, CaseIterable {
@@ -36,7 +36,7 @@ struct TESTask: Codable, Equatable, Sendable {
 
         /// Whether the file comes from `content`.
         ///
-        /// If that is empty, a URL takes precedence.
+        /// If `content` is empty and a URL is given, the URL is used.
         var isInline: Bool { content.map { !$0.isEmpty || (url ?? "").isEmpty } ?? false }
     }
 
@@ -102,7 +102,7 @@ struct TESTask: Codable, Equatable, Sendable {
     var resources: Resources?
     var executors: [Executor]?
     var volumes: [String]?
-    /// Cromwell sends null as a value.
+    /// The values are optional because the Cromwell workflow engine sends null for some tags.
     var tags: [String: String?]?
     var logs: [Log]?
     var creationTime: String?

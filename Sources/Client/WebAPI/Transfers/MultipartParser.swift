@@ -22,7 +22,7 @@ struct MultipartParser {
     private var buffer = Array("\r\n".utf8)
     private var partCount = 0
 
-    /// Nil when the body is of another type.
+    /// Returns nil if the content type is not `multipart/form-data`.
     init?(_ headers: HTTPHeaders) throws {
         guard let type = headers.first(name: "content-type"), type.lowercased().hasPrefix("multipart/form-data") else {
             return nil
@@ -33,31 +33,31 @@ struct MultipartParser {
         delimiter = Array("\r\n--\(boundary)".utf8)
     }
 
-    mutating func read(_ call: APICall, limit: Int, _ take: (Event) throws -> Void) async throws {
-        try await call.forEachChunk(limit: limit) { try feed(Array($0.readableBytesView), take) }
+    mutating func read(_ call: APICall, limit: Int, _ emit: (Event) throws -> Void) async throws {
+        try await call.forEachChunk(limit: limit) { try feed(Array($0.readableBytesView), emit) }
         try finish()
     }
 
     func finish() throws { guard state == .done else { throw Self.malformed } }
 
-    mutating func feed(_ bytes: [UInt8], _ take: (Event) throws -> Void) throws {
+    mutating func feed(_ bytes: [UInt8], _ emit: (Event) throws -> Void) throws {
         guard state != .done else { return }
         buffer += bytes
-        while state != .done, try state == .afterDelimiter ? readHeaders(take) : readContent(take) {}
+        while state != .done, try state == .afterDelimiter ? readHeaders(emit) : readContent(emit) {}
     }
 
-    /// False when more bytes are needed.
-    private mutating func readContent(_ take: (Event) throws -> Void) throws -> Bool {
+    /// Consumes content up to the next delimiter, and returns false if the buffer does not contain one yet.
+    private mutating func readContent(_ emit: (Event) throws -> Void) throws -> Bool {
         let found = position(of: delimiter)
         // The end of the buffer may be the beginning of a delimiter.
         let count = found ?? max(0, buffer.count - delimiter.count + 1)
-        if state == .content, count > 0 { try take(.data(Array(buffer[..<count]))) }
+        if state == .content, count > 0 { try emit(.data(Array(buffer[..<count]))) }
         buffer.removeFirst(count + (found == nil ? 0 : delimiter.count))
         if found != nil { state = .afterDelimiter }
         return found != nil
     }
 
-    private mutating func readHeaders(_ take: (Event) throws -> Void) throws -> Bool {
+    private mutating func readHeaders(_ emit: (Event) throws -> Void) throws -> Bool {
         if buffer.starts(with: "--".utf8) {
             state = .done
             return false
@@ -73,7 +73,7 @@ struct MultipartParser {
         guard partCount <= Self.partLimit else {
             throw APIError(.payloadTooLarge, "a form may have at most \(Self.partLimit) parts")
         }
-        try take(.part(name, fileName: values?["filename"]))
+        try emit(.part(name, fileName: values?["filename"]))
         buffer.removeFirst(end + 4)
         state = .content
         return true
@@ -95,7 +95,7 @@ struct MultipartParser {
         }
     }
 
-    /// The `name=value` and `name="value"` of a header; browsers and curl write a quote in a value as `%22`.
+    /// Parses a header's `name=value` and `name="value"` parameters; browsers and curl encode a quote as `%22`.
     private static func parameters(of header: some StringProtocol) -> [String: String] {
         var values: [String: String] = [:]
         var name = ""

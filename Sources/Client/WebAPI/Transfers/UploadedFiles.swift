@@ -46,7 +46,7 @@ final class UploadedFiles: SubmitterFiles {
     private let state = Mutex(State())
     private let disk = LocalFiles()
 
-    /// `base` is the folder in which the files appear to be, as seen from the job file.
+    /// `base` holds the path components of the virtual folder under which a job file refers to the uploaded files.
     init(in space: UploadSpace, seenAt base: [String] = []) {
         self.space = space
         self.base = base
@@ -69,7 +69,7 @@ final class UploadedFiles: SubmitterFiles {
         guard let parts = Self.parts(of: name), (1...32).contains(parts.count) else {
             throw APIError(.badRequest, "an uploaded file needs a relative name without '..'")
         }
-        // Empty files and their folders take space too.
+        // Charge one 4 KiB block per path component, because empty files and folders use disk space too.
         let overhead = parts.count * 4096
         try space.take(overhead)
         state.withLock { $0.byteCount += overhead }

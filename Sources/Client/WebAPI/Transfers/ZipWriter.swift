@@ -129,6 +129,6 @@ extension ByteBuffer {
         }
     }
 
-    /// The version, the flags for a data descriptor and UTF-8, no compression, and the time 1980-01-01 00:00.
+    /// Appends the header fields for version, flags (data descriptor, UTF-8), method (stored) and time (1980-01-01).
     fileprivate mutating func putFormat(isZip64: Bool = false) { put(2, isZip64 ? 45 : 20, 0x0808, 0, 0, 0x21) }
 }

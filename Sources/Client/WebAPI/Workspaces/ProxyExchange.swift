@@ -7,9 +7,10 @@ import NIOHTTP1
 import SwiftProtobuf
 import Transport
 
-/// Carries one request or WebSocket over a connection to a work space's port.
+/// Relays one HTTP request or WebSocket to a work space (an interactive app such as a notebook).
 struct ProxyExchange: Sendable {
-    /// A transfer counts as activity in the work space once per this many bytes.
+    /// Each time this many bytes are transferred, the work space is marked as in use, so that it is not stopped as
+    /// idle.
     private static let transferBytes = 1 << 20
 
     let request: Request

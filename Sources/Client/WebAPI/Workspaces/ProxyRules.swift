@@ -78,7 +78,7 @@ enum ProxyRules {
         var injectsScript = false
     }
 
-    /// Reads a head without its final empty line.
+    /// Parses and filters a response's status line and headers, given without the final empty line.
     static func reply(_ text: String, to request: Request) throws -> Reply {
         let invalid = APIError(.badGateway, "the work space's program sent an invalid response")
         let lines = text.split(separator: "\r\n")
@@ -107,16 +107,16 @@ enum ProxyRules {
             reply.length = nil
             return reply
         }
-        // The body of a refused handshake may be chunked, and no browser shows it.
+        // Drop the body of a refused WebSocket handshake: it may be chunked, and no browser shows it.
         if isWebSocket(request) || [204, 304].contains(code) { reply.length = 0 }
-        // Without a length, the listener would end the response with a chunk.
+        // A HEAD response must have no body, but without a length the HTTP server would send a terminating chunk.
         if request.method == .HEAD { reply.length = reply.length ?? 0 }
         reply.injectsScript = code == 200 && isNavigation(request) && isPlainPage(reply.headers)
         if let length = reply.length, !reply.injectsScript {
             reply.headers.add(name: "content-length", value: "\(length)")
         }
         if request.method == .HEAD { reply.length = 0 }
-        // A page that came from the browser's cache would not wake its work space.
+        // Forbid caching, because loading the page must reach the proxy in order to resume a sleeping work space.
         if reply.injectsScript { reply.headers.replaceOrAdd(name: "cache-control", value: "no-store") }
         reply.headers.add(name: "content-security-policy", value: "frame-ancestors 'self'")
         for name in ["cross-origin-opener-policy", "cross-origin-resource-policy", "referrer-policy"] {

@@ -5,10 +5,10 @@ import NIOHTTP1
 import SwiftProtobuf
 import Transport
 
-/// Connects to the ports of work spaces, as `godwit forward` does.
+/// Connects to the ports of work spaces (interactive apps such as notebooks), as `godwit forward` does.
 ///
-/// A pass is a short-lived permission to connect to a port. Requests share one, because each new pass is recorded in
-/// the audit log.
+/// A pass is a short-lived permission to connect to a port. Requests to the same work space share a pass, because each
+/// new pass adds an entry to the audit log.
 actor WorkspacePasses {
     typealias Connection = RPCExchange<WirePortConnectRequest, WirePortConnectReply>
     private typealias Attempt = Task<WirePortOpenReply, any Error>
@@ -85,7 +85,7 @@ actor WorkspacePasses {
 }
 
 extension WorkspacePasses.Connection {
-    /// Nil when the program has closed its side.
+    /// The next reply, or nil once the program has closed its side of the connection.
     func nextReply() async throws -> WirePortConnectReply? {
         var iterator = replies.makeAsyncIterator()
         return try await iterator.next().flatMap { $0.isLast ? nil : $0 }

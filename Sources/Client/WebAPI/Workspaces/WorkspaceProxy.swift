@@ -210,7 +210,8 @@ final class WorkspaceProxy: Sendable {
             return try await exchange.response(sending: head)
         } catch {
             await dedicatedClient?.close()
-            // After an outage, the agent in use may be outside the sites that the work space's data must stay in.
+            // After a failover, the pool may use an agent at a site that must not handle this work space's data. Such
+            // an agent refuses the connection, so go back to the configured agents.
             if (error as? RPCFailure)?.code == .forbidden { await pool.returnToFirstAgent(session.credential) }
             throw error
         }

@@ -3,7 +3,7 @@ import Digests
 import Joining
 import TLS
 
-/// The in-memory record of the browsers that are signed in to each work space.
+/// The in-memory record of the browsers that are signed in to each work space (an interactive app such as a notebook).
 struct WorkspaceSessions {
     /// One browser's access to one work space.
     struct Session: Sendable {
