@@ -1,6 +1,6 @@
 package import ClusterModel
 
-// Reading a configuration from its three sources, and writing the files that are shipped.
+// Reads the configuration from a file, the environment and flags, and generates the default configuration files.
 extension AgentConfiguration {
     /// A value given outside the file, with where it came from: `GODWIT_LISTEN_PORT`, `--set listen.port`.
     package struct Override: Sendable, Equatable {
@@ -78,7 +78,7 @@ extension AgentConfiguration {
         return reader.problems.map { DocumentProblem(place: place, path: override.origin, message: $0.message) }
     }
 
-    /// The environment's overrides, sorted by variable, and variables that look mistyped.
+    /// The overrides in the environment, sorted by variable name, and an error for each variable that looks mistyped.
     package static func overrides(environment: [String: String]) -> ([Override], [DocumentProblem]) {
         let fields = ConfigurationField.all
         let prefix = "GODWIT_"
@@ -134,7 +134,7 @@ extension AgentConfiguration {
         return (overrides, problems)
     }
 
-    /// The file that is shipped for a role: every key with its meaning and its default.
+    /// The default configuration file for a node role, which documents every key and its default.
     package static func defaultDocument(role: NodeRole) -> String {
         AgentConfiguration(role: role).documentText(role: role)
     }

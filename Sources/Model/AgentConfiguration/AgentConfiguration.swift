@@ -43,7 +43,7 @@ package struct IdentityConfiguration: Sendable, Equatable {
     package var bundle = "/etc/godwit/node.pem"
     /// The folder with the `ca.crt` and `ca.key` for renewing node certificates.
     ///
-    /// If it is empty, this agent renews none.
+    /// If the path is empty, this agent does not renew certificates.
     package var issuer = ""
 }
 
@@ -76,7 +76,7 @@ package struct ClusterConfiguration: Sendable, Equatable {
     /// The default is `listen.address` or, if that is a wildcard, the machine's first address that is not loopback. The
     /// default port is `listen.port`.
     package var advertise: PeerAddress?
-    /// The HTTP proxy through which other sites are dialled.
+    /// The HTTP proxy through which this agent connects to other sites.
     package var proxy: PeerAddress?
     /// A file with `USER:PASSWORD` for the proxy.
     package var proxyCredentials: String?
@@ -84,7 +84,8 @@ package struct ClusterConfiguration: Sendable, Equatable {
     package var tunnelAddress: PeerAddress?
     /// How often a gateway rotates its WireGuard key.
     package var tunnelKeyPeriod = Duration.seconds(86_400)
-    /// How long containers may run without contact to a leader; a silent node's jobs restart elsewhere only after this.
+    /// How long containers may run without contact to a leader; only then do an unreachable node's jobs restart
+    /// elsewhere.
     package var partitionTimeout: Duration = .seconds(30)
     /// Whether the leader may make this agent a voter.
     package var voter: Voter = .auto
@@ -181,7 +182,7 @@ package struct SamplingConfiguration: Sendable, Equatable {
 package struct AllocationConfiguration: Sendable, Equatable {
     /// The interval between allocation passes; a job's start, end or resize triggers one at once.
     package var controlPeriod: Duration = .seconds(1)
-    /// vCPUs that jobs may be given; 0 means every one of the node, less `reserve`.
+    /// The vCPUs available to jobs; 0 means all of the node's vCPUs minus `reserve`.
     package var capacity: VCPUCount = .zero
     /// vCPUs kept for the system and the agent.
     package var reserve: VCPUCount = .zero
@@ -191,19 +192,19 @@ package struct AllocationConfiguration: Sendable, Equatable {
     package var deadlineGuard: Duration = .seconds(2)
     /// The minimum allocation of a running job, so that it can respond, flush its output and exit.
     package var minimumAllocation: VCPUCount = 0.01
-    /// The interval between evaluations of a job with the `paper` policy.
+    /// The interval between CPU adjustments for a job whose job file selects the allocation policy named `paper`.
     package var paperInterval: Duration = .seconds(120)
 }
 
 /// Checkpoints of this node.
 package struct CheckpointConfiguration: Sendable, Equatable {
-    /// A tmpfs folder that images are dumped into first.
+    /// A tmpfs folder in which checkpoint images are staged before they are compressed.
     package var tmpfs = "/dev/shm/godwit"
     /// Bytes of compressed images that may be kept on disk.
     package var spaceLimit: ByteCount = .gibibytes(64)
     /// Free bytes that a checkpoint leaves on the disk.
     package var minimumFree: ByteCount = .gibibytes(1)
-    /// Threads that compress; 0 means one per vCPU.
+    /// The number of threads that compress a checkpoint; 0 means one per vCPU.
     package var compressionThreads = 0
     /// Checkpoints that may be taken at once.
     package var concurrency = 2
@@ -280,7 +281,7 @@ package struct LimitConfiguration: Sendable, Equatable {
     package var datasetCache = ByteCount.gibibytes(100)
     /// Linux capabilities that jobs may add here, sorted.
     package var capabilities: [String] = []
-    /// CDI names and kinds of the devices that jobs may ask for here.
+    /// The Container Device Interface (CDI) names and kinds of the devices that jobs may request on this node.
     package var devices: [String] = []
     /// Whether isolated jobs may ask for this node's network.
     package var hostNetwork = false
@@ -298,7 +299,7 @@ package struct LimitConfiguration: Sendable, Equatable {
     package var snapshotEntries = 4096
 }
 
-/// This agent's part in autoscaling.
+/// This agent's autoscaling settings.
 package struct MachineConfiguration: Sendable, Equatable {
     /// Folder with a file `NAME.yaml` for each provider that this agent can call.
     package var providers = "/etc/godwit/providers"

@@ -4,11 +4,11 @@ import ClusterModel
 package struct GPUConfiguration: Sendable, Equatable {
     /// Whether jobs of different accounts may share one device.
     package var shareAcrossAccounts = false
-    /// The folders with CDI specifications.
+    /// The folders with Container Device Interface (CDI) specifications.
     ///
     /// Later folders take precedence.
     package var cdiFolders = ["/etc/cdi", "/var/run/cdi"]
-    /// The folder with a subfolder for each device's MPS daemon; nil disables MPS.
+    /// The folder with a subfolder for each GPU's NVIDIA Multi-Process Service (MPS) daemon; nil disables MPS.
     package var mpsFolder: String?
     /// The time after which an unused GPU is reported; zero means never.
     package var idleTime: Duration = .seconds(3600)

@@ -400,7 +400,7 @@ extension ConfigurationField {
 }
 
 extension DocumentReader {
-    /// Reads CDI device names from a list or from comma-separated text.
+    /// Reads Container Device Interface (CDI) device names from a list or from comma-separated text.
     fileprivate mutating func deviceNames(_ node: DocumentNode, path: String) -> [String] {
         var elements = [node]
         if case .sequence(let nodes) = node.content { elements = nodes }

@@ -10,7 +10,7 @@ package struct NetworkConfiguration: Sendable, Equatable {
     package var range: IPv4Range?
     /// The containers' default gateway; nil means that they reach only the subnet.
     package var gateway: IPv4Address?
-    /// The size of the buffer for frames that arrive while a container is frozen.
+    /// The size of the buffer for network packets that arrive while a container is frozen for a checkpoint.
     package var holdBuffer: ByteCount = .mebibytes(4)
 
     /// The network that the node offers to jobs, or nil if it has no bridge or the settings conflict.
@@ -26,7 +26,7 @@ package struct NetworkConfiguration: Sendable, Equatable {
         )
     }
 
-    /// The contradictions between these keys.
+    /// An error for each setting that is missing or inconsistent with the others.
     var problems: [DocumentProblem] {
         func problem(_ key: String, _ message: String) -> DocumentProblem {
             DocumentProblem(place: SourcePosition(line: 1, column: 1), path: "network.\(key)", message: message)

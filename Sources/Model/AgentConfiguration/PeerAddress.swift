@@ -74,7 +74,7 @@ package struct PeerAddress: Sendable, Hashable, CustomStringConvertible {
                 && label.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") }
         }
         guard isWellFormed, text.count <= 253 else { return false }
-        // A name whose last label is numeric must be an IPv4 address, which rules out 10.0.0.
+        // A name whose last label is numeric must be a complete IPv4 address, so `10.0.0` is refused.
         return labels.last.map { !$0.allSatisfy(\.isNumber) } ?? false || isAddress(String(text))
     }
 }

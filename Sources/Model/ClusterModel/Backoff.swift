@@ -1,6 +1,6 @@
 /// Exponential backoff: delays that double from `first` up to `maximum`.
 ///
-/// The replicated state computes retry times with it, so its results must never change.
+/// Every Raft replica computes retry times with this type, so all releases must return the same delays.
 package struct Backoff: Sendable, Equatable {
     package let first: Duration
     package let maximum: Duration
@@ -14,7 +14,7 @@ package struct Backoff: Sendable, Equatable {
     /// The same delay after every attempt.
     package static func constant(_ delay: Duration) -> Backoff { Backoff(first: delay, maximum: delay) }
 
-    /// The delay after a failed attempt; attempts count from 1, and there is no delay before that.
+    /// The delay after the given failed attempt; attempts count from 1, and a lower number gives no delay.
     package func delay(attempt: Int) -> Duration {
         guard attempt >= 1, first > .zero else { return .zero }
         var delay = first

@@ -1,6 +1,6 @@
 /// Stores a large value on the heap, so that the struct that contains it is cheap to copy.
 ///
-/// Modifying the value copies all of it. So does reading it from outside the module that declares the property.
+/// The whole value is copied when it is modified, and when it is read outside the module that declares the property.
 @propertyWrapper @usableFromInline
 package struct Boxed<Value: Sendable>: Sendable {
     @usableFromInline

@@ -31,14 +31,14 @@ extension BoxedOptional: Codable where Value: Codable {
 }
 
 extension KeyedDecodingContainer {
-    /// Reads a missing key as nil; a synthesized initializer chooses this for a ``BoxedOptional`` property.
+    /// Decodes a missing key as nil; a synthesized `init(from:)` uses this overload for a ``BoxedOptional`` property.
     package func decode<Value: Codable>(_: BoxedOptional<Value>.Type, forKey key: Key) throws -> BoxedOptional<Value> {
         BoxedOptional(wrappedValue: try decodeIfPresent(Value.self, forKey: key))
     }
 }
 
 extension KeyedEncodingContainer {
-    /// Leaves the key out for nil.
+    /// Encodes the value, or omits the key if the value is nil.
     package mutating func encode<Value: Codable>(_ optional: BoxedOptional<Value>, forKey key: Key) throws {
         if let value = optional.wrappedValue { try encode(value, forKey: key) }
     }

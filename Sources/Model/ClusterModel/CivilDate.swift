@@ -1,5 +1,7 @@
-/// A day of the proleptic Gregorian calendar (Hinnant, "chrono-compatible low-level date algorithms",
-/// `civil_from_days`).
+/// A day of the proleptic Gregorian calendar.
+///
+/// The formulas are from Hinnant, "chrono-compatible low-level date algorithms". They count from 0000-03-01, which is
+/// 719,468 days before 1970, in eras of 400 years or 146,097 days.
 package struct CivilDate {
     /// The full year, such as 2026.
     package let year: Int64

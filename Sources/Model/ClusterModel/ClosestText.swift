@@ -27,7 +27,7 @@ package func closestText(
     return best?.candidate
 }
 
-/// Lower case without separators; at most 64 characters, which bounds the work.
+/// Lowercases a text, removes `-` and `_`, and truncates it to 64 characters to bound the cost of comparing it.
 private func folded(_ text: String) -> [Character] {
     Array(text.lowercased().filter { $0 != "-" && $0 != "_" }.prefix(64))
 }

@@ -12,7 +12,7 @@ extension Unicode.Scalar {
 
 /// Escapes control characters in JSON's notation, such as `\u001b`, so that a JSON text keeps its meaning.
 ///
-/// Tabs and ends of lines stay, and so do the sequences in `keeping`, each of which begins with a control character.
+/// Tabs and line breaks are not escaped. Neither are the escape sequences that are listed in `keeping`.
 package func escapingControls(_ text: String, keeping: [String] = []) -> String {
     if text.utf8.allSatisfy({ (0x20..<0x7F).contains($0) || $0 == 0x0A }) { return text }
     let kept = (["\n", "\t", "\r\n"] + keeping).map(\.unicodeScalars)

@@ -1,14 +1,14 @@
-/// An entry in a job's history: a message for people, and the numbers behind it.
+/// An entry in a job's history: a human-readable message, and the numbers on which the decision was based.
 package struct Decision: Sendable, Codable, Equatable {
     /// The kind of event.
     package enum Kind: String, Sendable, Codable, CaseIterable {
         case admitted, refused, queued, started, resized, checkpointed, restored, restarted, retried, suspended
         case iterationCompleted, completed, failed, cancelled, adopted, warned
-        /// The deadline passed, or no allocation can keep it any more.
+        /// The deadline can no longer be met with any CPU allocation, was met, or was missed, respectively.
         case deadlineAtRisk, deadlineMet, deadlineMissed
         /// A deadline that was at risk can be kept again.
         case deadlineSafe
-        /// A node was chosen for the job, or the choice was taken back.
+        /// The job was assigned to a node, or that assignment was withdrawn.
         case placed
         /// The job was migrated to another node.
         case migrated
@@ -19,7 +19,7 @@ package struct Decision: Sendable, Codable, Equatable {
         /// The job's files or image were copied to its node, or its output was copied from there.
         case transferred
 
-        /// The general code, for decisions that have no specific one.
+        /// The generic reason code, for a decision of this kind that has no more specific reason.
         package var code: Reason.Code { Reason.Code(rawValue: rawValue) }
     }
 

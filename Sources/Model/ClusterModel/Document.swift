@@ -1,12 +1,12 @@
 /// A configuration or job file as a tree, with the source position of each node.
 ///
-/// The YAML parser produces it for both YAML and JSON, so that the schemas that check it need no I/O.
+/// The YAML parser builds this tree from both YAML and JSON, so the code that validates a document needs no I/O.
 package struct DocumentNode: Sendable, Equatable {
     /// A node's value: a scalar, a sequence or a mapping.
     ///
     /// Scalars keep their text; schemas decide what it means.
     package indirect enum Content: Sendable, Equatable {
-        /// `isQuoted` distinguishes the text "no" from the word no.
+        /// `isQuoted` distinguishes the string `"true"` from the Boolean `true`.
         case scalar(text: String, isQuoted: Bool)
         case sequence([DocumentNode])
         /// In the order of the document.

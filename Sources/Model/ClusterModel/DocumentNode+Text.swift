@@ -7,7 +7,7 @@ extension DocumentNode {
         return lines.joined(separator: "\n") + "\n"
     }
 
-    /// The document as JSON on one line: numbers and flags bare, every other scalar as a string.
+    /// The document as JSON on one line; numbers, Booleans and null are unquoted, and other scalars are strings.
     package var jsonText: String {
         switch content {
         case .scalar(let text, let isQuoted):

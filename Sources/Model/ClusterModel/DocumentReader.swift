@@ -4,7 +4,7 @@
 package struct DocumentReader {
     /// The problems found so far, in schema order.
     package private(set) var problems: [DocumentProblem] = []
-    /// Only the first problems get a suggestion, because the search is slow.
+    /// How many problems get a "did you mean" suggestion; the limit exists because finding a suggestion is slow.
     package static let suggestionLimit = 100
     private let keys: [String]
     private let synonyms: [String: String]
@@ -78,7 +78,8 @@ package struct DocumentReader {
         _ siblingKeys: [String]
     ) -> String {
         let caseInsensitiveMatch = known.first { $0.lowercased() == key.lowercased() }
-        // Another system's word, such as `time`, wins over a key of that name at another level.
+        // If the key is another system's name for a setting, such as `time`, suggest Godwit's name for that setting
+        // rather than a key with the same spelling elsewhere in the schema.
         if caseInsensitiveMatch == nil, synonyms[key] == nil,
             let correctPath = keys.first(where: { Self.name(of: $0) == key })
         {
@@ -86,7 +87,8 @@ package struct DocumentReader {
                 return "'\(key)' belongs at the top level, not under '\(path)'; move it there"
             }
             let parent = correctPath[..<dot]
-            // Suggests a one-line fix only if no other key belongs under that parent, which may appear only once.
+            // Suggest `parent: {key: value}` only if no other key belongs there, because the parent key may not be
+            // repeated.
             let isAlone = !siblingKeys.contains { $0 != key && !known.contains($0) && keys.contains("\(parent).\($0)") }
             guard path.isEmpty, isAlone, !siblingKeys.contains(String(parent)), !parent.contains("["),
                 case .scalar(let text, let isQuoted) = value.content
@@ -158,7 +160,7 @@ package struct DocumentReader {
             return nil
         }
         switch (text, isQuoted) {
-        // The spellings of YAML's core schema (1.2.2, section 10.3.2); spreadsheets write the last ones.
+        // The spellings of YAML's core schema (1.2.2, section 10.3.2); spreadsheets write TRUE and FALSE.
         case ("true", false), ("True", false), ("TRUE", false): return true
         case ("false", false), ("False", false), ("FALSE", false): return false
         default:

@@ -1,4 +1,4 @@
-/// A GPU or a MIG slice, as its node reports it.
+/// A GPU, or a Multi-Instance GPU (MIG) slice of one, as its node reports it.
 package struct GPUDevice: Sendable, Codable, Hashable {
     /// The mechanism that limits a job to its share of the GPU's memory.
     package enum Enforcement: String, Sendable, Codable {
@@ -15,7 +15,7 @@ package struct GPUDevice: Sendable, Codable, Hashable {
     package var id: String
     /// The device's index on its node.
     package var index: Int
-    /// The model and memory; the shares of jobs may add up to that memory.
+    /// The model and memory; the memory shares of the jobs on this device must together fit into that memory.
     package var kind: GPUKind
     /// For a MIG slice, the ID of its card.
     package var parent: String?
@@ -36,7 +36,7 @@ package struct GPUDevice: Sendable, Codable, Hashable {
     /// Zero when it is not known.
     package var memory: ByteCount { kind.memory ?? .zero }
 
-    /// Whether its texts and numbers are within the bounds of the replicated state.
+    /// Whether the device's strings and numbers are within the limits for storing them in the cluster state.
     package var isValid: Bool {
         let texts: [String?] = [id, parent, kind.model, fault?.error, fault?.remedy]
         return !id.isEmpty && index >= 0 && memory >= .zero && memory <= .bytes(1 << 50)
@@ -53,13 +53,13 @@ package struct GPUDevice: Sendable, Codable, Hashable {
     }
 }
 
-/// Why a GPU takes no jobs.
+/// A fault that makes a GPU unschedulable.
 package struct GPUFault: Sendable, Codable, Hashable {
     /// A phrase such as `XID 79`.
     package var error: String
     /// What an administrator should do.
     package var remedy: String
-    /// True if the jobs that run on it may stay.
+    /// True if jobs that already run on the GPU may keep running.
     package var keepsJobs: Bool?
 
     package init(error: String, remedy: String) {

@@ -1,6 +1,6 @@
 /// The model and memory of a GPU, or a job's requirements for them.
 package struct GPUKind: Sendable, Codable, Hashable, CustomStringConvertible {
-    /// The model name; in a requirement, consecutive words of the device's name.
+    /// The model name; in a requirement, a phrase that the device's name must contain, such as `A100`.
     package var model: String?
     /// The device memory; in a requirement, the minimum.
     package var memory: ByteCount?

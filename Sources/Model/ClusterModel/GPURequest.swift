@@ -1,8 +1,8 @@
-/// The GPUs that a job needs, with the packing rule that the queue, placement and the replicated state all use.
+/// A job's GPU request, with the bin-packing rule that queueing, placement and the replicated state all use.
 package struct GPURequest: Sendable, Hashable {
-    /// Fractions are whole millionths of a device, so that their sums are exact.
+    /// A fraction of a GPU is counted in millionths of a device, so that sums are exact integers.
     package static let unitsPerDevice: Int64 = 1_000_000
-    /// The job limit per device, which is the number of clients that every version of MPS accepts.
+    /// The job limit per device: the number of clients that every version of NVIDIA's Multi-Process Service accepts.
     package static let jobsPerDevice = 48
 
     /// The number of devices.
@@ -57,14 +57,14 @@ package struct GPURequest: Sendable, Hashable {
 package struct GPULoad: Sendable {
     /// How many jobs use the device.
     package private(set) var jobs = 0
-    /// Whether one of them belongs to another account.
+    /// Whether any of those jobs belongs to a different account than the job being placed.
     private var hasOtherAccount = false
     private var isWhole = false
     private var memory = ByteCount.zero
 
     package init() {}
 
-    /// Counts a job; without a share it has the whole device.
+    /// Adds a job to the load; a nil `share` means that the job uses the whole device.
     package mutating func add(share: ByteCount?, isOtherAccount: Bool) {
         jobs += 1
         memory = memory + (share ?? .zero)
@@ -72,7 +72,7 @@ package struct GPULoad: Sendable {
         hasOtherAccount = hasOtherAccount || isOtherAccount
     }
 
-    /// The largest share that the job can still get.
+    /// The GPU memory that is still available to the job being placed.
     package func freeMemory(of device: GPUDevice) -> ByteCount {
         if isWhole || jobs >= GPURequest.jobsPerDevice { return .zero }
         return hasOtherAccount && !device.sharesAcrossAccounts ? .zero : max(.zero, device.memory - memory)

@@ -1,6 +1,7 @@
 /// An entry in a job's history, with its cluster-wide sequence number.
 ///
-/// The replicated state hands out the numbers, so that every replica and every replay gives a decision the same one.
+/// The replicated state machine assigns the numbers, so a decision has the same number on every replica and after every
+/// replay of the log.
 package struct NumberedDecision: Sendable, Codable, Equatable {
     /// Rises by one with each decision of the cluster, from 1.
     package var sequence: UInt64

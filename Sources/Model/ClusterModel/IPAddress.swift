@@ -138,7 +138,7 @@ package struct RoutedNetwork: Sendable, Codable, Hashable {
 
     /// The longest packet, in bytes.
     package var mtu: Int
-    /// The 96-bit prefix that forms an IPv6 address together with an IPv4 address.
+    /// The /96 prefix to which a container's IPv4 address is appended to form its IPv6 address.
     package var range6: IPPrefix
 
     package init(mtu: Int, range6: IPPrefix) {

@@ -169,7 +169,7 @@ package struct ContainerNetwork: Sendable, Codable, Hashable {
     package var gateway: IPv4Address?
     /// Nil on a bridge that was configured manually.
     package var routed: RoutedNetwork?
-    /// A domain in which the container looks up short names before those of the node; nil for none.
+    /// A DNS search domain that the container tries before the node's search domains; nil for none.
     package var searchDomain: String?
 
     package init(address: IPv4Prefix, gateway: IPv4Address? = nil) {

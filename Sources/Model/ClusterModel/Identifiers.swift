@@ -1,6 +1,6 @@
-/// A string that names one thing of one kind.
+/// A typed string identifier, such as the ID of a job or the name of a node.
 ///
-/// The conforming types differ only in what they name, so that a job can never be passed where a node is expected.
+/// Each kind of object has its own conforming type, so that a job ID cannot be passed where a node ID is expected.
 package protocol Identifier: RawRepresentable<String>, Hashable, Comparable, Sendable, Codable, CustomStringConvertible
 {
     /// Wraps the text without validating it.
@@ -42,7 +42,7 @@ package struct NodeID: Identifier {
     package init(rawValue: String) { self.rawValue = rawValue }
 }
 
-/// A place with its own network and its own certificate authority; a DNS label.
+/// The name of a site, which is a location with its own network and certificate authority; a DNS label.
 package struct SiteID: Identifier {
     package let rawValue: String
     package init(rawValue: String) { self.rawValue = rawValue }
@@ -60,7 +60,7 @@ package struct ClusterID: Identifier {
     package init(rawValue: String) { self.rawValue = rawValue }
 }
 
-/// Counts the starts of one job's container.
+/// The sequence number of a job's container, which increases with each start.
 ///
 /// Two incarnations of a job never run at once.
 package struct Incarnation: RawRepresentable, Hashable, Comparable, Sendable, Codable, CustomStringConvertible {
@@ -71,7 +71,7 @@ package struct Incarnation: RawRepresentable, Hashable, Comparable, Sendable, Co
     package var description: String { String(rawValue) }
 }
 
-/// Counts the checkpoints of one job, from 1; a generation that was retired is never used again.
+/// The sequence number of a job's checkpoint, from 1; the number of a deleted checkpoint is never reused.
 package struct CheckpointGeneration: RawRepresentable, Hashable, Comparable, Sendable, Codable, CustomStringConvertible
 {
     package let rawValue: UInt32
@@ -85,7 +85,7 @@ package struct CheckpointGeneration: RawRepresentable, Hashable, Comparable, Sen
 
 /// A Raft term (Raft, section 5.1).
 ///
-/// A cluster of one is in term 1 for ever.
+/// A single-node cluster stays in term 1.
 package struct Term: RawRepresentable, Hashable, Comparable, Sendable, Codable, CustomStringConvertible {
     package let rawValue: UInt64
     package init(rawValue: UInt64) { self.rawValue = rawValue }
@@ -97,7 +97,7 @@ package struct Term: RawRepresentable, Hashable, Comparable, Sendable, Codable, 
 package enum NodeRole: String, Sendable, Codable, CaseIterable {
     /// Runs containers.
     case worker
-    /// Connects its site to others; runs containers only when told to.
+    /// Relays traffic between its site and other sites; by default it runs no containers.
     case gateway
 }
 
@@ -127,7 +127,7 @@ package struct QueueID: Identifier {
     package init(rawValue: String) { self.rawValue = rawValue }
 }
 
-/// Capacity that administrators keep free for a time; a DNS label.
+/// The name of a reservation, which sets capacity aside for a period of time; a DNS label.
 package struct ReservationID: Identifier {
     package let rawValue: String
 

@@ -4,8 +4,8 @@ package struct ImageSeal: Sendable, Codable, Hashable {
     package var key: UInt64
     /// The SHA-256 of the checkpoint's index as stored on disk, as 64 lower-case hexadecimal digits.
     ///
-    /// The index is encrypted as one message and says where each encrypted region lies, so that copies with the same
-    /// digest are the same.
+    /// The index is encrypted as one message and lists the location of each encrypted region. Copies with the same
+    /// index digest are therefore copies of the same checkpoint.
     package var digest: String
 
     package init(key: UInt64, digest: String) {

@@ -1,4 +1,4 @@
-/// The non-secret ID of an invitation, shown in lists and in the audit log.
+/// The non-secret ID of an invitation (a join token for a node or user), shown in lists and in the audit log.
 package struct InvitationID: RawRepresentable, Sendable, Hashable, Codable, CustomStringConvertible {
     package let rawValue: String
 

@@ -1,9 +1,9 @@
-/// Something that happened to a job, before it is stamped with the job and the time as a ``Decision``.
+/// An event in a job's life; adding the job's ID and a time turns it into a history entry (a ``Decision``).
 ///
 /// Each kind of event is a static function in a file `JobEvent+….swift`. It takes typed details and renders the reason,
 /// the numbers and the sentence from them, so the three cannot disagree.
 package struct JobEvent: Sendable, Equatable {
-    /// The kind of its decision.
+    /// The kind of history entry that the event becomes.
     package let kind: Decision.Kind
     /// The specific reason, or nil to use the cause of the state transition or the generic code for `kind`.
     package let reason: Reason?

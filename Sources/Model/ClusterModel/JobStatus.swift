@@ -37,9 +37,9 @@ package enum JobState: String, Sendable, Codable, CaseIterable {
 package enum ContainerExit: Sendable, Codable, Equatable {
     case exited(code: Int32)
     case signalled(number: Int32, isOutOfMemory: Bool)
-    /// The container could not be started; the sentence says why and what to do.
+    /// The container could not be started; `reason` gives the cause and the remedy.
     case notStarted(reason: String)
-    /// Its node killed it because the node's lease had expired and it could not be frozen, as during its start.
+    /// The node killed the container: the node's lease had expired, and freezing was impossible, as during startup.
     case fenced
     /// The container disappeared without an exit status, because the machine or the container's supervisor crashed.
     case lost

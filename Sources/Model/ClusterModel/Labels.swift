@@ -1,6 +1,6 @@
 /// A key and a text attached to a job, a node or a machine class.
 package struct Label: Sendable, Codable, Hashable {
-    /// Unique among the labels of one owner.
+    /// Unique among the labels of one job, node or machine class.
     package var key: String
     /// Any text, also empty.
     package var value: String

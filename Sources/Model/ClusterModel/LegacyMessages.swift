@@ -1,8 +1,8 @@
 /// Infers reason codes from messages, for releases up to 0.4.0, which stored and sent only text.
 ///
 /// No other code may match on the text of a message. State formats before 10 cannot store reason codes for waiting
-/// jobs, audit entries or blocked restores. Until the state is upgraded, those are inferred here even if a newer agent
-/// wrote them.
+/// jobs, audit entries or blocked restores. Until the state is upgraded, their reason codes are inferred here, even if
+/// a newer agent wrote the message.
 package enum LegacyMessages {
     /// The specific reason of a failed call, if it has one.
     package static func reason(ofFailure message: String) -> Reason? {
@@ -60,7 +60,7 @@ package enum LegacyMessages {
         return Reason(message.hasPrefix("Job '") ? .jobProblem : .agentProblem)
     }
 
-    /// The reason of a job's message, if that only says that the job runs.
+    /// The reason `running` if a job's status message says only that the job runs, and otherwise nil.
     package static func reason(ofState message: String) -> Reason? { message == "Runs." ? Reason(.running) : nil }
 
     /// Whether the message of a waiting job says that no node can restore its checkpoint.
@@ -68,7 +68,7 @@ package enum LegacyMessages {
         message.hasPrefix("Waits for a node that can go on from checkpoint ")
     }
 
-    /// Whether two wait messages differ at most in amounts, their units, and numbered names.
+    /// Whether two messages about a waiting job are equal, ignoring byte units and all words that contain a digit.
     package static func describeSameWait(_ first: String, _ second: String) -> Bool {
         func outline(_ message: String) -> [Substring] {
             message.split(separator: " ").filter { !$0.contains(where: \.isNumber) && !$0.contains("iB") }

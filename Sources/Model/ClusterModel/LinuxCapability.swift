@@ -17,7 +17,7 @@ package enum LinuxCapability {
     /// The key of the label that lists the capabilities which a node allows.
     package static let labelKey = "godwit-capabilities"
 
-    /// The label for these capabilities; empty if there are none.
+    /// The node label that lists these capabilities as allowed, or no label if `names` is empty.
     package static func labels(allowing names: [String]) -> [Label] {
         names.isEmpty ? [] : [.init(key: labelKey, value: names.joined(separator: ","))]
     }

@@ -10,7 +10,8 @@ package struct Memoized<Element: Equatable & Sendable, Value: Sendable>: Sendabl
     /// The cached or newly computed value; `derive` must depend only on the list.
     package mutating func value(of list: [Element], _ derive: ([Element]) -> Value) -> Value {
         let value = if let cached, cached.list == list { cached.value } else { derive(list) }
-        // Keeps the new list even if it is equal, because the next call will share its storage.
+        // Store the new list even if it equals the old one. The next call will likely pass an array that shares its
+        // storage, which makes the comparison take constant time.
         cached = (list, value)
         return value
     }

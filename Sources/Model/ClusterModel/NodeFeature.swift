@@ -4,7 +4,7 @@
 package enum NodeFeature: String, Sendable, CaseIterable {
     /// Running containers at all.
     case containers
-    /// Limits that the kernel enforces.
+    /// Resource limits that the kernel enforces through cgroups.
     case cgroups
     /// User IDs other than root in a container.
     case userIDs
@@ -15,7 +15,7 @@ package enum NodeFeature: String, Sendable, CaseIterable {
     /// Checkpoints of jobs with `checkpoint.portable`.
     case portableCheckpoints
 
-    /// The key of the label.
+    /// The key of the node label that lists the missing features.
     package static let labelKey = "godwit-lacks"
 
     /// The label that lists these features as missing, or no label if the set is empty.

@@ -2,7 +2,7 @@
 ///
 /// That user has the node's key and can change its programs, so the cluster does not trust the node.
 package struct NodeOwner: Sendable, Codable, Hashable {
-    /// The label that an owned node gets, with its owner's name, so that jobs can ask for such nodes.
+    /// The key of the node label whose value is the owner's name, so that job constraints can select owned nodes.
     package static let labelKey = "godwit-owner"
 
     package var user: UserID

@@ -31,7 +31,7 @@ package struct NodePlatform: Sendable, Codable, Equatable {
     /// The version of the node's CRIU, or nil if it has no working one.
     package var criu: Version?
 
-    /// The page size if it is not 4 KiB, which it always is on amd64.
+    /// The page size, or nil for 4 KiB, the only page size on amd64.
     package var largePageBytes: Int?
 
     package init(
@@ -105,7 +105,7 @@ package struct ProcessorFeatures: Sendable, Equatable {
 
     /// The /proc/cpuinfo names by bit position.
     ///
-    /// Positions are stored, so only append to these lists.
+    /// The bit positions are persisted, so new names may only be appended to these lists.
     package static func names(of architecture: String) -> [String] {
         switch architecture {
         case "amd64": amd64
@@ -139,7 +139,7 @@ package struct ProcessorFeatures: Sendable, Equatable {
 }
 
 extension ProcessorFeatures: Codable {
-    /// Decodes one hexadecimal string, which is compact because every checkpoint record has one.
+    /// Decodes the set from a hexadecimal string; the format must be compact because every checkpoint record stores it.
     package init(from decoder: any Decoder) throws {
         let container = try decoder.singleValueContainer()
         var rest = Substring(try container.decode(String.self))

@@ -1,4 +1,6 @@
-/// The allowed targets of notifications; none by default, because agents can reach hosts that users cannot.
+/// The allowlist of webhook URLs and mail domains for job notifications.
+///
+/// It is empty by default, because agents send the notifications and can reach hosts that users cannot.
 package struct NotifyRules: Sendable, Equatable {
     /// The allowed URL prefixes.
     package var urls: [String] = []

@@ -8,19 +8,19 @@ package struct PrerequisiteReport: Sendable, Codable, Equatable {
     package var isPresent: Bool
     /// The version, path or mode that was found.
     package var detail: String
-    /// One sentence about what is lost without it; empty when it is present.
+    /// One sentence on the consequence of lacking the prerequisite; empty when it is present.
     package var cost: String
     /// One sentence about what to do; empty when it is present.
     package var remedy: String
     /// Whether the node needs this prerequisite to run jobs.
     package var isRequired: Bool
 
-    /// Reports something that is there.
+    /// Creates the report for a prerequisite that is met.
     package static func present(_ name: String, _ detail: String, isRequired: Bool = false) -> PrerequisiteReport {
         PrerequisiteReport(name: name, isPresent: true, detail: detail, cost: "", remedy: "", isRequired: isRequired)
     }
 
-    /// Reports something that is missing.
+    /// Creates the report for a prerequisite that is not met.
     package static func absent(
         _ name: String,
         _ detail: String,

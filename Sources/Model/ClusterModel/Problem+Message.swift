@@ -1,5 +1,5 @@
 extension Problem {
-    /// A problem whose message is rendered from its reason; `moment` writes a time in seconds since 1970.
+    /// Creates a problem and generates its message from `reason`; `moment` formats a Unix time.
     package init(_ reason: Reason, moment: (Double) -> String = { "\(Timestamp(seconds: $0))" }) {
         self.init(reason, message: "")
         message = rendered(moment)

@@ -12,17 +12,17 @@ package struct Problem: Sendable, Hashable {
     package var severity: Severity
     /// A human-readable description and remedy.
     package var message: String
-    /// The other agents that report it about themselves; empty if the answering agent found it.
+    /// The other agents that report having this problem; empty if the agent that answers the request detected it.
     package var reportedBy: [NodeID] = []
 
-    /// A problem whose message comes from elsewhere: from the subsystem that found it, or from another agent.
+    /// Creates a problem with a ready-made message, from the subsystem that detected it or from another agent.
     package init(_ reason: Reason, message: String) {
         self.reason = reason
         self.message = message
         severity = Self.criticalCodes.contains(reason.code) ? .critical : .warning
     }
 
-    /// The message, after the names of the agents that report it.
+    /// The message, prefixed with the names of the reporting agents.
     package var line: String {
         reportedBy.isEmpty ? message : reportedBy.map(\.rawValue).joined(separator: ", ") + ": " + message
     }
@@ -61,7 +61,7 @@ package enum Health: String, Sendable {
         self = counted.isEmpty ? .healthy : counted.contains { $0.severity == .critical } ? .critical : .degraded
     }
 
-    /// 0, 1 or 2, as monitoring plug-ins number OK, WARNING and CRITICAL.
+    /// The health as a Nagios plug-in exit code: 0 (OK), 1 (WARNING) or 2 (CRITICAL).
     package var level: Int {
         switch self {
         case .healthy: 0
@@ -96,9 +96,9 @@ extension Reason.Code {
 
     // MARK: Problems that agents report
 
-    /// Fewer nodes vote than administrators have named.
+    /// The cluster has fewer voters than administrators have designated.
     package static let tooFewVoters = Self(rawValue: "tooFewVoters")
-    /// A GPU takes no jobs.
+    /// A GPU is unschedulable because of a fault.
     package static let gpuUnhealthy = Self(rawValue: "gpuUnhealthy")
     /// A job cannot leave a node that is being drained.
     package static let drainBlocked = Self(rawValue: "drainBlocked")
@@ -124,7 +124,7 @@ extension Reason.Code {
     package static let peerRefused = Self(rawValue: "peerRefused")
     /// Secrets cannot be encrypted or decrypted.
     package static let secretsProblem = Self(rawValue: "secretsProblem")
-    /// A node keeps output that could not be stored.
+    /// A job's output could not be copied to its destination, and is kept on the node.
     package static let outputKept = Self(rawValue: "outputKept")
     /// A site is cut off, a link between sites is down, or a clock is wrong.
     package static let siteProblem = Self(rawValue: "siteProblem")

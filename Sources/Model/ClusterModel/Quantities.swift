@@ -58,7 +58,7 @@ package struct VCPUCount: RawRepresentable, Hashable, Comparable, Sendable, Coda
 
 /// A moment of wall-clock time: nanoseconds since 1970-01-01T00:00:00Z, without leap seconds.
 ///
-/// Deadlines, decisions and ledgers outlive a boot, so they use this; protocol timers use `ContinuousClock.Instant`.
+/// Deadlines and history must survive a reboot, so they use this type. Protocol timers use `ContinuousClock.Instant`.
 /// Arithmetic saturates at the years 1677 and 2262.
 package struct Timestamp: RawRepresentable, Hashable, Comparable, Sendable, Codable, CustomStringConvertible {
     package var rawValue: Int64
@@ -135,7 +135,7 @@ extension Duration {
 }
 
 extension Double {
-    /// The number with a fixed count of decimals and a point, whatever the locale; `nan` and `inf` are spelled so.
+    /// Formats the number with a fixed count of decimals, regardless of locale; non-finite values give `nan` or `inf`.
     ///
     /// This module does not import Foundation, so its formatters are unavailable. Numbers that need more than 15 digits
     /// use Swift's default format.

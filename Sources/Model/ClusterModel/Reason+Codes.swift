@@ -41,7 +41,7 @@ extension Reason.Code {
 
     // MARK: Running jobs
 
-    /// The job runs, and its message says no more than that.
+    /// The job is running, and there is nothing else to report.
     package static let running = Self(rawValue: "running")
     /// One of the job's iterations runs.
     package static let iterating = Self(rawValue: "iterating")
@@ -66,7 +66,7 @@ extension Reason.Code {
     package static let outOfDisk = Self(rawValue: "outOfDisk")
     /// A volume of the container grew beyond its quota.
     package static let volumeFull = Self(rawValue: "volumeFull")
-    /// It used more of a GPU's memory than its share.
+    /// The container exceeded its share of GPU memory.
     package static let outOfGPUMemory = Self(rawValue: "outOfGPUMemory")
 }
 

@@ -5,7 +5,7 @@
 package struct Reason: Sendable, Hashable, Codable {
     /// A stable name in lower camel case.
     ///
-    /// The set is open: each module declares its codes in an extension, and a code of a newer agent passes through.
+    /// Each module declares its own codes in an extension. An unknown code from a newer agent is preserved unchanged.
     package struct Code: Identifier {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }

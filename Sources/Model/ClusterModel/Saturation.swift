@@ -15,9 +15,9 @@ extension FixedWidthInteger {
 }
 
 extension Duration {
-    /// A computed length, limited to three million years in either direction; zero for NaN.
+    /// Converts seconds to a duration, clamped to about three million years in either direction; zero for NaN.
     ///
-    /// The limit leaves room to add and multiply such lengths.
+    /// The limit is low enough that such durations can be added and multiplied without overflow.
     package static func seconds(saturating seconds: Double) -> Duration {
         seconds.isNaN ? .zero : .seconds(min(max(seconds, -1e14), 1e14))
     }

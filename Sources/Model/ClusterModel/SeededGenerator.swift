@@ -1,4 +1,4 @@
-/// A random generator whose whole sequence follows from its seed.
+/// A deterministic pseudorandom number generator.
 ///
 /// xoshiro256** seeded through SplitMix64, as its authors advise (Blackman and Vigna, "Scrambled linear pseudorandom
 /// number generators", 2021, section 3.5). Not for keys: those come from libcrypto.

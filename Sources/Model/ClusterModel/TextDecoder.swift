@@ -1,8 +1,7 @@
-/// Decodes a document's bytes, however an editor has saved them.
+/// Decodes a document's bytes, and normalizes its encoding, line endings and spaces.
 ///
-/// Everything that reads a document reads it through this, so that a file means the same however it was saved: in UTF-8
-/// or UTF-16, with a byte-order mark or without, with the line ends of any system, and with the no-break spaces that
-/// come along from web pages.
+/// All document parsers use this decoder, so that a file means the same however it was saved: in UTF-8 or UTF-16, with
+/// or without a byte order mark, with any system's line endings, or with no-break spaces pasted from a web page.
 package enum TextDecoder {
     /// The text in plain form: lines end with a line feed, and a no-break space is a space.
     ///

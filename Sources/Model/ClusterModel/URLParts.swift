@@ -2,7 +2,7 @@
 package struct URLParts: Sendable {
     /// Everything before the first `://`.
     package let scheme: Substring
-    /// Everything after it, for schemes such as `s3` in which `?` and `#` are ordinary characters.
+    /// Everything after the first `://`, for schemes such as `s3` in which `?` and `#` are ordinary characters.
     package let afterScheme: Substring
 
     /// Splits any text that contains `://`.

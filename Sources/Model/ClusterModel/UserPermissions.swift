@@ -1,18 +1,18 @@
 /// The permissions that a user's credential grants.
 ///
-/// Each role is a set of permissions. Roles are not a hierarchy: `read` can see work that `submit` cannot.
+/// Each role is a set of permissions. Roles are not a hierarchy: `read` sees all users' jobs, but `submit` may not.
 package struct UserPermissions: OptionSet, Sendable {
     package let rawValue: UInt8
 
     package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-    /// See the cluster, and the work that the `privacy` setting lets this user see.
+    /// View the cluster, and the workloads that the `privacy` setting lets this user see.
     package static let view = Self(rawValue: 1)
-    /// See the work of all users.
+    /// View the workloads of all users.
     package static let viewAll = Self(rawValue: 2)
-    /// Submit work, and control the user's own.
+    /// Submit workloads, and control the user's own workloads.
     package static let run = Self(rawValue: 4)
-    /// Change the cluster, and control all work.
+    /// Configure the cluster, and control all users' workloads.
     package static let administer = Self(rawValue: 8)
 
     /// The role `read`.
@@ -22,6 +22,8 @@ package struct UserPermissions: OptionSet, Sendable {
     /// The role `admin`.
     package static let admin: Self = [.view, .viewAll, .run, .administer]
 
-    /// Whether these allow every request that a role may make, though the replies may show less.
+    /// Whether these permissions allow every request that `role` may make.
+    ///
+    /// `viewAll` is ignored, because it only affects how much a reply shows.
     package func allowRequests(of role: Self) -> Bool { isSuperset(of: role.subtracting(.viewAll)) }
 }

@@ -19,12 +19,12 @@ extension JobKey {
         with { $0.binding = Binding(read: read, write: write) }
     }
 
-    /// A check across top-level keys; its name places it in ``readOrder``.
+    /// Declares a validation step that spans several keys; `name` determines its position in ``readOrder``.
     static func check(_ name: String, _ body: @escaping @Sendable (inout Parser, DocumentMapping) -> Void) -> JobKey {
         JobKey(name, "").custom(read: body) { _ in nil }
     }
 
-    /// Stores the key in a field, and writes it when that differs from the default or `writtenIf` holds.
+    /// Binds the key to a field; the key is written only if the field differs from its default or `writtenIf` is true.
     func field<Value: Equatable & Sendable>(
         _ field: any WritableKeyPath<JobSpecification, Value> & Sendable,
         writtenIf isWritten: @escaping @Sendable (JobSpecification) -> Bool = { _ in false },
@@ -61,7 +61,9 @@ extension JobKey {
         self.field(field, read: { [path] in format.read(&$0, $1, path) }, write: { $0.flatMap(format.write) })
     }
 
-    /// Stores the key's text in `JobSpecification.extraKeys`, with its version and privacy, so it needs no field.
+    /// Binds a key that has no field of its own to an entry in `JobSpecification.extraKeys`.
+    ///
+    /// The entry also records the state version that the key needs, and whether its value is hidden from other users.
     func extra(since version: Int, isPrivate: Bool = false, _ format: ValueFormat<String>) -> JobKey {
         (isPrivate ? self.private() : self).since(version).custom { [name, path] parser, mapping in
             guard let node = mapping[name], let text = format.read(&parser, node, path) else { return }

@@ -91,7 +91,9 @@ extension JobKey {
 }
 
 extension JobSpecificationParser {
-    /// Returns the input's path in the container; a text or an outside file becomes an entry of `files`.
+    /// Reads `stdin`, and returns the path in the container from which the program reads its input.
+    ///
+    /// With `stdin.text` or `stdin.from`, an entry is added to `files` that creates the file at that path.
     fileprivate mutating func standardInput(_ node: DocumentNode, _ path: String) -> String? {
         if job.container.isAttended == true {
             reader.report(node.place, path, "an attended job reads from its user; remove `stdin` or `attended`")

@@ -95,7 +95,7 @@ extension JobKey {
         )
     }
 
-    /// Stores the key in the settings of a function.
+    /// Binds the key to a field of `FunctionSettings`.
     private func setting<Value: Equatable & Sendable>(
         _ field: any WritableKeyPath<FunctionSettings, Value> & Sendable,
         _ format: ValueFormat<Value>

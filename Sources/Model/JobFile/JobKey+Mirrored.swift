@@ -39,13 +39,13 @@ extension JobSpecificationParser {
 
     /// Marks a job with `batchScript` as mirrored.
     ///
-    /// This comes first, because it affects how paths in other keys are read.
+    /// Call this before reading the other keys, because it affects how their paths are interpreted.
     mutating func beginMirroredJob(_ root: DocumentMapping) {
         guard root[JobSpecification.batchScriptKey] != nil else { return }
         job.extraKeys[JobSpecification.batchScriptKey] = ExtraKey("", version: 10, isPrivate: false)
         // Every job needs an image. This placeholder is never pulled, and refers to no path on a node.
         job.image = .registry(reference: "batch:script")
-        // No drain or reservation may restart a mirrored job.
+        // Disable recovery, so that a node drain or a reservation never restarts a mirrored job.
         job.checkpoint.recovery = .fail
     }
 
@@ -63,7 +63,7 @@ extension JobSpecificationParser {
         }
         guard let text = reader.text(node, path: key, expected: "a path such as ./job.sh") else { return }
         let inputs = job.files.inputs ?? []
-        // A document that Godwit wrote has the script in `files`.
+        // In a job file that Godwit generated from a parsed job, the script is already an entry of `files`.
         if text == target, inputs.contains(where: { $0.target == target }) { return }
         let source: InputFile.Source?
         if text.hasPrefix("#!") {

@@ -111,7 +111,7 @@ extension JobKey {
         JobKey.check("checkService") { $0.checkService($1) },
     ]
 
-    /// Stores the key in the settings of a service, and refuses it in a job.
+    /// Binds the key to a field of `ServiceSettings`; using the key in a job is an error.
     private func setting<Value: Equatable & Sendable>(
         _ field: any WritableKeyPath<ServiceSettings, Value> & Sendable,
         _ format: ValueFormat<Value>

@@ -84,7 +84,8 @@ extension JobSpecificationParser {
 
     fileprivate mutating func checkStageOut(_ root: DocumentMapping) {
         guard let node = root["stageOut"] else { return }
-        // Several containers would overwrite each other's files.
+        // `output` is the alternative to `stageOut`. Most of the other keys run several containers, which would
+        // overwrite each other's files at the destination.
         for key in ["output", "array", "schedule", "nodes", "service", "function", "batchScript"] where root[key] != nil
         {
             reader.report(node.place, "stageOut", "it cannot be combined with `\(key)`; use `output` instead")

@@ -26,7 +26,7 @@ extension JobSpecificationParser {
     fileprivate mutating func volumes(_ node: DocumentNode) -> [VolumeMount] {
         let all: [VolumeMount]? = entries(node, "volumes") { parser, node, path in
             let volume = parser.volume(node, path)
-            // The next entry's mount point is checked against this one.
+            // Add the volume to the job now, so that later entries' mount points are checked against it.
             if let volume { parser.job.volumes.append(volume) }
             return volume
         }

@@ -1,4 +1,4 @@
-/// The one declaration of a key of a job document: its help, its version, and how it is read and written.
+/// The declaration of a job file key: its help text, the state version that it needs, and how it is read and written.
 ///
 /// The parser, the written document, `godwit help job-file`, the manual page and <doc:JobDocuments> are derived from
 /// the declarations; <doc:JobFile> says how to add one.
@@ -95,12 +95,12 @@ package struct JobKey: Sendable {
         self.defaultText = defaultText
     }
 
-    /// A mapping whose keys depend on each other and are read together; the help lists only those keys.
+    /// Declares a mapping whose child keys are parsed together; the help lists the children but not the mapping itself.
     static func mapping(_ path: String) -> JobKey { JobKey(path, "") }
 
     func help(_ helpText: String) -> JobKey { with { $0.helpText = helpText } }
 
-    /// Names the state version that introduced the key and all keys below it.
+    /// Sets the version of the cluster's state format that introduced this key and its child keys.
     func since(_ version: Int) -> JobKey { with { $0.ownVersion = version } }
 
     func `private`() -> JobKey { with { $0.isPrivate = true } }
@@ -152,7 +152,7 @@ package struct JobKey: Sendable {
     /// The name of a top-level key that agents of earlier releases understand too.
     package static func compatibleName(of name: String) -> String { name == "timeLimit" ? "longestRun" : name }
 
-    /// The names of keys in other systems, from which corrections are suggested.
+    /// Maps other systems' key names to Godwit's keys, for "did you mean" suggestions.
     package static let synonyms = [
         "args": "arguments", "entrypoint": "command", "cmd": "command", "script": "command",
         "binds": "mounts", "workdir": "workingDirectory", "cwd": "workingDirectory", "ram": "resources.memory",

@@ -1,8 +1,8 @@
 import JobModel
 
-// The keys of a function.
+// Parses the keys of a function: a stored job template that runs once for each call or new input file.
 extension JobSpecificationParser {
-    /// Keys of a job that a function cannot have, with the reason.
+    /// The job keys that a function cannot have, each with the explanation for the error message.
     private static let jobOnlyKeys: KeyValuePairs = [
         "name": "`function` names it", "array": "use `atOnce` and `batch`", "schedule": "files and callers start it",
         "after": "chain functions by `output` and `trigger`", "attended": "a call is not interactive",
@@ -16,7 +16,7 @@ extension JobSpecificationParser {
         "workingDirectory", "user", "stdin", "stdout", "stderr", "batch", "checkpoint", "datasets", "progress",
     ]
 
-    /// Makes the file a function, with a function's defaults; the keys that follow may change them.
+    /// If the file has a `function` key, applies the defaults of a function; keys that are read later override them.
     mutating func function(_ root: DocumentMapping) {
         guard root["function"] != nil else { return }
         job.function = FunctionSettings()

@@ -46,7 +46,7 @@ extension JobSpecificationParser {
         return names.isEmpty ? nil : names.sorted()
     }
 
-    /// Reads an objective with `runTime`, and also stores it as CPU time, by which admission control measures work.
+    /// Reads an objective with `runTime`, and also stores the equivalent CPU time, which admission control needs.
     mutating func runTimeObjective(_ mapping: DocumentMapping) {
         refuse(
             mapping,

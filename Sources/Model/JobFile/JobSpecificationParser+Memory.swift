@@ -1,7 +1,7 @@
 import JobModel
 
 extension JobSpecificationParser {
-    /// Checks `resources.maxMemory` against the other keys, and chooses the first limit if the file has none.
+    /// Validates `resources.maxMemory`, and chooses the initial memory limit if the file does not set one.
     mutating func checkMaxMemory(_ root: DocumentMapping) {
         guard let maximum = job.resources.maxMemory, let place = root["resources"]?.place else { return }
         let path = "resources.maxMemory"

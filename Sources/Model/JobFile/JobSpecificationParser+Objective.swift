@@ -2,7 +2,7 @@ import JobModel
 
 // The key `objective`: a job's work and its deadline.
 extension JobSpecificationParser {
-    /// The keys of `objective` that declare work; without them the cluster estimates it.
+    /// The keys of `objective` that declare how much work the job has; without them, the cluster estimates the amount.
     private static let workKeys = ["cpuTime", "runTime", "iterations", "iterationTime", "startOverhead"]
 
     mutating func objective(in root: DocumentMapping) {
@@ -52,7 +52,7 @@ extension JobSpecificationParser {
         return nil
     }
 
-    /// An example of the keys that must accompany a key of `objective`, fitted to its value; nil for other keys.
+    /// For error messages, example values of the keys that must accompany a key of `objective`; nil for other keys.
     static func companion(of path: String, _ value: String) -> String? {
         let length = try? Duration(text: value)
         switch path {
@@ -66,7 +66,7 @@ extension JobSpecificationParser {
         }
     }
 
-    /// A deadline to suggest in messages: twice the time that this CPU time takes on these vCPUs.
+    /// A deadline to suggest in messages: twice the run time that `amount` of CPU time needs on `vcpus`.
     private static func exampleDeadline(for amount: Duration, on vcpus: VCPUCount) -> String {
         let seconds = max(10, amount.inSeconds * 2 / max(0.01, vcpus.rawValue))
         if seconds >= 7200 { return "\(Int(saturating: (seconds / 3600).rounded(.up)))h" }
@@ -160,7 +160,7 @@ extension JobSpecificationParser {
             "the time of '\(text)' cannot be read; write it like 18:00, and a time zone like +01:00 directly after it"
     }
 
-    /// Reads a deadline, given as a duration, a time of day or a date, and returns its distance from the submission.
+    /// Reads a deadline (a duration, a time of day or a date), and returns the time from the submission until then.
     mutating func deadline(_ node: DocumentNode) -> Duration? {
         let path = "objective.deadline"
         if case .scalar(let text, _) = node.content, let time = TimeOfDay(text: text) {

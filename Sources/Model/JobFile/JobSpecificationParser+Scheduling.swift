@@ -1,6 +1,6 @@
 import JobModel
 
-// A job's place in the queue, its time limit, and its GPUs.
+// Parses a job's account and queue names, its time limit, and its GPU request.
 extension JobSpecificationParser {
     mutating func identifier<Name: Identifier>(_ node: DocumentNode, _ path: String) -> Name? {
         guard let text = reader.text(node, path: path, expected: "a name") else { return nil }

@@ -14,7 +14,7 @@ extension JobSpecificationParser {
         "maxOverprogress": "it applies to deadlines", "progress": "a service does not end",
     ]
 
-    /// Makes the file a service, with a service's defaults; the keys that follow may change them.
+    /// If the file has a `service` key, applies the defaults of a service; keys that are read later override them.
     mutating func service(_ root: DocumentMapping) {
         guard root["service"] != nil, job.function == nil else { return }
         job.service = ServiceSettings()
@@ -204,7 +204,7 @@ extension JobSpecificationParser {
 
     // MARK: Objective
 
-    /// The keys of `objective` that a service is scaled by.
+    /// The keys of `objective` that set a service's autoscaling target.
     static let targetKeys = ["latency", "percentile", "cpu", "requests"]
 
     mutating func scalingTarget(_ mapping: DocumentMapping) -> ScalingTarget? {

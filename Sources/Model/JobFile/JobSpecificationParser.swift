@@ -14,7 +14,7 @@ package struct JobSpecificationParser {
     let now: Timestamp
     /// The specification built so far.
     var job = defaults
-    /// Whether the document has a `schedule`, which is read after the deadline.
+    /// Whether the document has a `schedule`; the deadline depends on this, and is parsed before the schedule.
     var hasSchedule = false
     /// The top-level keys that had a problem.
     private(set) var invalidKeys: Set<String> = []
@@ -215,8 +215,8 @@ extension JobSpecificationParser {
         for (index, element) in elements.enumerated() {
             let path = "\(path)[\(index)]"
             if let word = reader.text(element, path: path), hasNoZeroByte(word, at: element.place, path) {
-                // A shell would take the CR of a Windows line ending as part of a command, and JSON writers preserve
-                // it.
+                // Convert Windows line endings in a `sh -c` script. They survive in JSON strings, and the shell would
+                // treat the CR as part of a command.
                 let isScript = (words.last ?? before).map(Self.isScriptOption) ?? false
                 words.append(isScript ? word.replacing("\r\n", with: "\n") : word)
             }

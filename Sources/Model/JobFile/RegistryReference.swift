@@ -3,8 +3,8 @@ package import JobModel
 /// Parses image references: Docker-style names, and references with a skopeo transport.
 ///
 /// The grammar of names is that of the distribution project (`reference/regexp.go`):
-/// `[HOST[:PORT]/]PATH[:TAG][@DIGEST]`. A name without a host means Docker Hub, and one without a folder there its
-/// official images: `python:3.12-slim` is `docker.io/library/python:3.12-slim`.
+/// `[HOST[:PORT]/]PATH[:TAG][@DIGEST]`. A name without a host refers to Docker Hub. If it has no namespace either, it
+/// refers to an official image: `python:3.12-slim` is `docker.io/library/python:3.12-slim`.
 enum RegistryReference {
     /// The skopeo transports that refer to a file on the node.
     private static let fileTransports = ["dir", "docker-archive", "oci", "oci-archive"]
@@ -16,7 +16,7 @@ enum RegistryReference {
             text.contains("://") || fileTransports.contains { text.hasPrefix("\($0):/") }
             || nameTransports.contains { text.hasPrefix("\($0):") }
         if hasTransport { return text }
-        // Such a name is valid in a registry, but the user almost certainly means a file and has left out `./`.
+        // A name such as `image.tar` is valid in a registry, but the user almost certainly means `./image.tar`.
         let endings = [".tar", ".tar.gz", ".tgz", ".sif", ".simg"]
         if endings.contains(where: { text.lowercased().hasSuffix($0) || text.lowercased().contains("\($0):") }) {
             return nil
@@ -24,7 +24,7 @@ enum RegistryReference {
         return isName(text) ? "docker://\(text)" : nil
     }
 
-    /// Whether `text` is a name that a registry can have.
+    /// Whether `text` is a syntactically valid image name.
     private static func isName(_ text: String) -> Bool {
         let parts = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false)
         if parts.count > 1, !isDigest(parts[1]) { return false }

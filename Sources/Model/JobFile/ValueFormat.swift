@@ -1,8 +1,8 @@
 import JobModel
 
-/// How one kind of value is read and written.
+/// How one kind of value, such as a duration, is read from and written to a job file.
 struct ValueFormat<Value>: Sendable {
-    /// Reads a node, given with its key path; nil keeps the default.
+    /// Parses a node, given its key path for error messages; a nil result leaves the field at its default.
     let read: @Sendable (inout JobSpecificationParser, DocumentNode, String) -> Value?
     let write: @Sendable (Value) -> DocumentNode?
 }

@@ -3,7 +3,7 @@ package import JobModel
 extension Workflow {
     /// The deadline of a whole workflow.
     package struct Deadline: Sendable, Equatable {
-        /// The time from the submission, or from the start of each run.
+        /// The time until the deadline, counted from the submission or from the start of each scheduled run.
         package var frame: Duration
         /// For a workflow with a schedule, the time of day that takes the place of ``frame``.
         package var timeOfDay: TimeOfDay?

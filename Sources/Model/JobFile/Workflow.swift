@@ -11,7 +11,7 @@ package struct Workflow: Sendable, Equatable {
     /// The deadline of the whole workflow, which each of its jobs has too.
     package private(set) var deadline: Deadline?
 
-    /// The maximum number of jobs, which must fit into one log entry.
+    /// The maximum number of jobs, because a whole workflow must fit into one Raft log entry.
     package static let jobLimit = 500
 
     /// Parses a document as ``JobSpecificationParser`` does, or returns nil if it does not describe a workflow.
@@ -47,25 +47,26 @@ package struct Workflow: Sendable, Equatable {
             }
         }
         for problem in parser.reader.problems { reader.report(problem.place, problem.path, problem.message) }
-        // Without the workflow's deadline, each job that declares work would be reported too.
+        // Stop if the workflow's deadline is invalid. Otherwise every job with an `objective` would also get an error
+        // for a missing deadline.
         if root?["objective"] != nil, deadline == nil { throw DocumentProblems(reader.problems) }
         var positions: [String: Int] = [:]
         for (position, node) in nodes.prefix(Self.jobLimit).enumerated()
         where reader.problems.count < DocumentReader.suggestionLimit {
             let path = "jobs[\(position)]"
-            if deadline != nil, let own = node.value(at: "objective")?.value(at: "deadline") {
+            if deadline != nil, let jobValue = node.value(at: "objective")?.value(at: "deadline") {
                 let message = "the workflow has a deadline already; remove one of the two"
-                reader.report(own.place, "\(path).objective.deadline", message)
+                reader.report(jobValue.place, "\(path).objective.deadline", message)
             }
-            if schedule != nil, let own = node.value(at: "objective")?.value(at: "deadline"),
-                case .scalar(let text, _) = own.content, TimeOfDay(text: text) != nil
+            if schedule != nil, let jobValue = node.value(at: "objective")?.value(at: "deadline"),
+                case .scalar(let text, _) = jobValue.content, TimeOfDay(text: text) != nil
             {
                 let message = "with a schedule, only the whole workflow can have a time of day; write a duration here"
-                reader.report(own.place, "\(path).objective.deadline", message)
+                reader.report(jobValue.place, "\(path).objective.deadline", message)
             }
-            if deadline != nil, let own = node.value(at: "schedule") {
+            if deadline != nil, let jobValue = node.value(at: "schedule") {
                 let message = "a job cannot repeat within its workflow's deadline; move schedule to the top level"
-                reader.report(own.place, "\(path).schedule", message)
+                reader.report(jobValue.place, "\(path).schedule", message)
             }
             let step = deadline.map { node.settingDeadline(to: $0.frame.documentText) } ?? node
             do {

@@ -6,7 +6,7 @@ package import JobModel
 package struct WorkspaceFile: Sendable {
     private static let templateKeys = ["workspace", "description", "path", "home", "busy"]
 
-    /// Keys of other files that a template cannot have, with the reason.
+    /// The job and service keys that a template cannot have, each with the explanation for the error message.
     private static let refusedKeys: [String: String] = [
         "name": "`workspace` names it", "service": "`workspace` names it", "function": "`workspace` names it",
         "route": "only its owner may reach it", "hostNetwork": "only its owner may reach it",
@@ -64,7 +64,7 @@ package struct WorkspaceFile: Sendable {
         }
     }
 
-    /// The service of one work space; `mountsHome` says whether its owner has a volume `home`.
+    /// Builds the service specification of one work space; `mountsHome` says whether its owner has a `home` volume.
     package func specification(
         named name: String,
         datasets: [String] = [],
@@ -85,11 +85,12 @@ package struct WorkspaceFile: Sendable {
         var job = try JobSpecificationParser.parse(document, folder: "/", now: now)
         job.service?.workspace = workspace
         job.service?.instances = .range(minimum: 0, maximum: 1)
-        // Two instances would write to one home folder.
+        // Stop the old instance before starting a new one, because both would write to the same home folder.
         job.service?.update.surge = 0
         job.service?.update.unavailable = 1
         job.service?.update.readyFor = .zero
-        // Drain only briefly. The node closes live connections, and those left from before a migration would never end.
+        // Keep the connection drain short. The node closes live connections itself, and stale connections from before a
+        // migration would never close.
         job.service?.update.drainTimeout = .seconds(3)
         if document["sleep"]?["after"] == nil { job.service?.sleep.after = .seconds(1800) }
         if document["checkpoint"]?["recovery"] == nil, job.checkpointObstacle == nil {

@@ -59,7 +59,7 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
     ///
     /// False is stored as nil.
     package var usesHostNetwork: Bool?
-    /// The CDI names of the requested devices, sorted.
+    /// The Container Device Interface (CDI) names of the requested devices, sorted.
     package var devices: [String]?
     var volumes: [VolumeMount]?
 
@@ -82,7 +82,7 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
         return nonDefaultCapabilities.first { !allowed.contains($0[...]) }
     }
 
-    /// Whether a text can be a host name, and a word of `/etc/hosts`.
+    /// Whether a text is valid as a host name and safe to write into `/etc/hosts`.
     package static func isHostname(_ text: String) -> Bool {
         text.utf8.count <= 63 && text.allSatisfy(\.isASCII)
             && text.split(separator: ".", omittingEmptySubsequences: false).allSatisfy {
@@ -140,7 +140,7 @@ extension JobSpecification {
     /// Whether it has its own network and user namespace, and limits on its disk and logs.
     package var isIsolated: Bool { givenContainer?.isIsolated == true }
 
-    /// Whether it is isolated without an address, and so can connect only to itself.
+    /// Whether the job is isolated and has no IP address of its own, so that it has only a loopback interface.
     package var hasOnlyLoopback: Bool {
         isIsolated && network == nil && hasContainer && !asksForOwnedNode && !usesHostNetwork
     }
@@ -155,7 +155,7 @@ extension JobSpecification {
         container.stopsAtTimeLimit == true ? min(stopGrace, ContainerSetup.maximumTimeLimitGrace) : nil
     }
 
-    /// The file with the messages of the job, or of the task with this index.
+    /// The path of the job's own log file, with the task index filled in, or `*` if `index` is nil.
     package func logFile(ofTask index: Int?) -> String? {
         container.logFile?.replacing("$GODWIT_TASK_INDEX", with: index.map { "\($0)" } ?? "*")
     }

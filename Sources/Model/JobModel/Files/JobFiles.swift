@@ -4,11 +4,11 @@ import ClusterModel
 package struct JobFiles: Sendable, Codable, Equatable {
     /// The pull policy, which says when the registry is asked to resolve a tag.
     package enum Pull: String, Sendable, Codable, CaseIterable {
-        /// At the first start; a cached copy is used if the registry does not answer.
+        /// Checks the registry at the job's first start, and uses a cached image if the registry does not answer.
         case newer
-        /// At the first start, which fails when no registry answers.
+        /// Checks the registry at the job's first start, and fails if the registry does not answer.
         case always
-        /// Only when the node has no copy.
+        /// Pulls the image only if the node does not have it.
         case missing
     }
 
@@ -72,7 +72,7 @@ package struct JobFiles: Sendable, Codable, Equatable {
         ([imageDigest] + (samples ?? []).map(\.digest) + (call?.inputs ?? []).map(\.digest)).compactMap(\.self)
     }
 
-    /// The digests of all uploads, and of the fetched files that have one.
+    /// The digests of all uploaded files, and of the downloaded files for which a digest is known.
     package var digests: [String] { (inputs ?? []).compactMap(\.digest) + otherUploads }
 
     /// Whether a text is a SHA-256 in lower-case hexadecimal digits.
@@ -132,7 +132,8 @@ package struct InputFile: Sendable, Codable, Equatable {
     /// Whether it comes from the submitting machine.
     package var isUpload: Bool { if case .upload = source { true } else { false } }
 
-    /// Whether every node gets the same content, so that checkpoints need not hold it.
+    /// Whether the content is pinned by a digest, so that checkpoints can omit the file and any node can fetch it
+    /// again.
     package var isFixed: Bool { digest != nil && !isTemplate }
 
     /// A template with `${NAME}` replaced by the variable, and `$${` by `${`.
@@ -209,7 +210,7 @@ package struct S3Location: Sendable, Codable, Equatable, CustomStringConvertible
     package var description: String { "s3://\(bucket)\(key.isEmpty ? "" : "/\(key)")" }
 }
 
-/// How a job gets a secret of its owner: as a variable, as a file, or both.
+/// How one of the owner's secrets is passed to a job: as an environment variable, as a file, or both.
 package struct SecretUse: Sendable, Codable, Equatable {
     /// The maximum size of a secret in bytes.
     package static let byteLimit = 64 << 10

@@ -5,7 +5,7 @@ package struct StagedOutput: Sendable, Codable, Equatable {
         /// An absolute path on the node.
         case node(path: String)
         case storage(S3Location)
-        /// A URL that receives a PUT for each file; the query is private.
+        /// A URL that receives a PUT for each file; the query may hold credentials, and is hidden from other users.
         case url(String, query: String?)
 
         /// The destination as it is written in a job file.
@@ -31,7 +31,7 @@ package struct StagedOutput: Sendable, Codable, Equatable {
         self.destination = destination
     }
 
-    /// The path components below the destination for a match; nil if they would escape from it.
+    /// The path components under which a matching file is stored; nil if the path would escape from the destination.
     package func names(for match: String) -> [String]? {
         guard let prefix else { return [] }
         let names = match.utf8.dropFirst(prefix.utf8.count).split(separator: UInt8(ascii: "/"))

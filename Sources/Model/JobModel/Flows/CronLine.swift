@@ -12,18 +12,18 @@ struct CronLine: Sendable {
     /// Whether the line names a time of day, and so runs exactly once when daylight saving skips or repeats that time.
     private let isFixedTime: Bool
 
-    private static let words = [
+    private static let shorthands = [
         "@hourly": "0 * * * *", "@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@weekly": "0 0 * * 0",
         "@monthly": "0 0 1 * *", "@yearly": "0 0 1 1 *", "@annually": "0 0 1 1 *",
     ]
-    private static let kinds: [(name: String, range: ClosedRange<Int64>, words: String)] = [
+    private static let fieldKinds: [(name: String, range: ClosedRange<Int64>, words: String)] = [
         ("minute", 0...59, ""), ("hour", 0...23, ""), ("day", 1...31, ""),
         ("month", 1...12, "jan feb mar apr may jun jul aug sep oct nov dec"),
         ("weekday", 0...7, "sun mon tue wed thu fri sat"),
     ]
 
     init(text: String) throws(QuantityTextError) {
-        let parts = (Self.words[text.lowercased()] ?? text.lowercased()).split { $0.isWhitespace }
+        let parts = (Self.shorthands[text.lowercased()] ?? text.lowercased()).split { $0.isWhitespace }
             .map { $0 == "?" ? "*" : $0 }
         guard parts.count == 5 else {
             throw QuantityTextError(
@@ -33,7 +33,7 @@ struct CronLine: Sendable {
         }
         matchesDayOrWeekday = parts[2].first != "*" && parts[4].first != "*"
         isFixedTime = parts[0].first != "*" && parts[1].first != "*"
-        for (part, kind) in zip(parts, Self.kinds) {
+        for (part, kind) in zip(parts, Self.fieldKinds) {
             var all: Set<Int64> = []
             for item in part.split(separator: ",", omittingEmptySubsequences: false) {
                 guard let itemValues = Self.values(item, in: kind.range, words: kind.words.split(separator: " ")) else {

@@ -13,7 +13,7 @@ extension JobSpecification {
 
     /// Runs the job repeatedly, like a CronJob of Kubernetes.
     package struct Schedule: Sendable, Codable, Equatable {
-        /// How many missed runs are made up.
+        /// How many missed runs are started late: none, one or all.
         package enum Missed: String, Sendable, Codable, CaseIterable {
             case skip, once, all
         }
@@ -40,7 +40,7 @@ extension JobSpecification {
         /// The required outcome; a cancellation counts as a failure.
         package enum Condition: String, Sendable, Codable, CaseIterable {
             case success, failure, end
-            /// The service has a ready instance or is asleep.
+            /// The service has a ready instance, or is scaled to zero and wakes on demand.
             ///
             /// Stored since state format 10.
             case ready
@@ -68,7 +68,7 @@ extension JobSpecification {
     /// Whether the job is an array or a schedule, has dependencies, or has a delayed start.
     package var hasFlow: Bool { array != nil || startsOnEvent || startsHeld || notBefore != nil }
 
-    /// Whether a schedule or another job starts it, so that its inputs need not exist when it is submitted.
+    /// Whether a schedule or a dependency starts the job, in which case its inputs need not exist at submission.
     package var startsOnEvent: Bool { schedule != nil || after != nil }
 
     /// A copy without dependencies or start conditions, for an exported checkpoint.
@@ -81,7 +81,7 @@ extension JobSpecification {
         return result
     }
 
-    /// The name as a DNS label: `sweep-17` of the task `sweep[17]`, `etl-load` of the job `load` in a workflow.
+    /// The name as a DNS label: `sweep-17` for the task `sweep[17]`, or `etl-load` for the workflow job `etl.load`.
     var nameAsLabel: String {
         String(name.split { "[].".contains($0) }.joined(separator: "-").suffix(63).drop { $0 == "-" })
     }

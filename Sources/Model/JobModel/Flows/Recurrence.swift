@@ -7,7 +7,7 @@ package struct Recurrence: Sendable {
 
     private let form: Form
 
-    /// Reads either form.
+    /// Parses a cron line or an ISO 8601 repeating interval.
     package init(text: String) throws(QuantityTextError) {
         let text = text.split { $0.isWhitespace }.joined(separator: " ")
         let isInterval = text.uppercased().first == "R"
@@ -33,7 +33,8 @@ package struct Recurrence: Sendable {
 
 /// `R[count]/[start]/period` as Chronos reads it, or `R[count]/start/end`.
 ///
-/// Months and days follow the zone's calendar, so `P1D` keeps the time of day and `PT24H` does not.
+/// Months and days follow the zone's calendar: across a daylight saving change, `P1D` keeps the local time of day, but
+/// `PT24H` does not.
 private struct RepeatingInterval {
     private let count: Int64?
     private let start: ParsedDateTime?

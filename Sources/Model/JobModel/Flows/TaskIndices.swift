@@ -56,7 +56,7 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
     /// The number of indices.
     package var count: Int { runs.reduce(0) { $0 + $1.count } }
 
-    /// The index at a position below ``count``.
+    /// The task index at a zero-based position in this list; the position must be below ``count``.
     package subscript(position: Int) -> Int {
         var rest = position
         for run in runs {
@@ -66,7 +66,7 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
         preconditionFailure("\(self) has no position \(position)")
     }
 
-    /// The indices at some positions.
+    /// The task indices in a range of positions in this list.
     package subscript(positions: Range<Int>) -> TaskIndices {
         var result = self
         var precedingCount = 0
@@ -79,7 +79,7 @@ package struct TaskIndices: Sendable, Codable, Equatable, CustomStringConvertibl
         return result
     }
 
-    /// The position of an index; nil if it is not among these.
+    /// The zero-based position of a task index in this list, or nil if the list does not contain it.
     package func position(of index: Int) -> Int? {
         var precedingCount = 0
         for run in runs where run.first <= index {
