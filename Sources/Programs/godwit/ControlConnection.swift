@@ -12,19 +12,19 @@ import Waiting
 /// A connection to a real agent.
 struct ControlConnection: AgentConnection {
     private let client: ControlClient
-    /// The user's timeout for each call; nil uses each method's own.
+    /// The user's `--timeout` for each call; if nil, each RPC method's default timeout applies.
     private let timeout: Duration?
     private let revocations: RevocationFile?
     let user: String?
 
-    /// The time limit for connecting: DNS, TCP, TLS and the hello.
+    /// The time limit for connecting: DNS, TCP, TLS and the RPC handshake.
     private static let connectLimit = Duration.seconds(10)
 
     private static let hasWarned = Atomic(false)
 
     /// Warns once per command that a reply comes from an agent without a leader.
     ///
-    /// Status replies are exempt, because they report that themselves.
+    /// No warning is printed for a status reply, which already reports the missing leader.
     private static func warnIfStale(_ reply: some Message) {
         guard let seconds = reply.staleSeconds, !(reply is WireStatusReply),
             !hasWarned.exchange(true, ordering: .relaxed)

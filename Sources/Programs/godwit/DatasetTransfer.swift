@@ -55,7 +55,7 @@ final class DatasetTransfer {
         }
     }
 
-    /// Has a node scan a source, and commits the result as a version.
+    /// Asks a node to list and hash the files of a bucket or shared folder, and commits the result as a version.
     ///
     /// If `requestedSource` is nil, the newest version's source is rescanned.
     func scan(_ requestedSource: WireDatasetSource?) async throws -> WireDatasetTransferReply {
@@ -116,7 +116,8 @@ final class DatasetTransfer {
 
     private static func isEscapingLink(_ entry: Manifest.Entry) -> Bool {
         guard entry.kind == .link else { return false }
-        // A link target cannot contain NUL, so it cannot leave this root and enter it again.
+        // Resolve the target below a made-up root folder named NUL. No link target can contain that name, so a target
+        // that leaves the root with `..` cannot re-enter it and appear to be inside.
         let root = "/\0/"
         let target = absolute(entry.content, from: root + (Manifest.split(entry.path).folder ?? ""))
         return !(target + "/").utf8.starts(with: root.utf8)

@@ -7,7 +7,7 @@ import Transport
 
 /// The program's exit status, as documented in `godwit --help` and godwit(1).
 struct ExitStatus: Sendable, Equatable {
-    /// The exit code, which can be any number because `godwit run` passes on its container's.
+    /// The exit code, which can be any number because `godwit run` exits with its container's exit code.
     let rawValue: Int32
 
     static let success = Self(rawValue: 0)

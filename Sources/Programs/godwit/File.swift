@@ -17,7 +17,7 @@ enum File {
     static func replace(_ path: String, with bytes: [UInt8], mode: mode_t = 0o644) throws {
         let temporary = "\(path).\(getpid()).new"
         let descriptor = unsafe open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
-        guard descriptor >= 0 else { throw CommandFailure(.failure, "cannot create \(temporary): \(reason())") }
+        guard descriptor >= 0 else { throw CommandFailure(.failure, "cannot create \(temporary): \(errnoText())") }
         let errorNumber = write(bytes, to: descriptor)
         close(descriptor)
         if let errorNumber {
@@ -25,7 +25,7 @@ enum File {
             throw CommandFailure(.failure, "cannot write \(path): \(unsafe String(cString: strerror(errorNumber)))")
         }
         if unsafe rename(temporary, path) != 0 {
-            let errorText = reason()
+            let errorText = errnoText()
             unsafe unlink(temporary)
             throw CommandFailure(.failure, "cannot replace \(path): \(errorText)")
         }
@@ -39,7 +39,7 @@ enum File {
     /// The folder in which the program was started.
     static func workingDirectory() throws -> String {
         guard let path = unsafe getcwd(nil, 0) else {
-            throw CommandFailure(.failure, "cannot determine the working directory: \(reason())")
+            throw CommandFailure(.failure, "cannot determine the working directory: \(errnoText())")
         }
         defer { unsafe free(path) }
         return unsafe String(cString: path)
@@ -48,7 +48,7 @@ enum File {
     /// The absolute path of the folder that holds `path`, with symbolic links resolved.
     static func folder(of path: String) throws -> String {
         guard let resolved = unsafe realpath(path, nil) else {
-            throw CommandFailure(.failure, "cannot open \(path): \(reason())")
+            throw CommandFailure(.failure, "cannot open \(path): \(errnoText())")
         }
         defer { unsafe free(resolved) }
         let text = unsafe String(cString: resolved)
@@ -75,5 +75,5 @@ enum File {
         return nil
     }
 
-    private static func reason() -> String { unsafe String(cString: strerror(errno)) }
+    private static func errnoText() -> String { unsafe String(cString: strerror(errno)) }
 }

@@ -6,7 +6,7 @@ import Reports
 import SwiftProtobuf
 import Transport
 
-/// A job that runs as if it were a program of the user's shell, for `godwit run` and `srun`.
+/// A job that runs in the foreground like a local shell command, for `godwit run` and `srun`.
 struct ForegroundJob {
     let options: ClusterOptions
     let interactive: Bool
@@ -14,7 +14,7 @@ struct ForegroundJob {
 
     private var isInteractive: Bool { interactive || tty }
 
-    /// Follows a submitted job to its end, cancels it at an interruption, and returns its exit status.
+    /// Follows a submitted job until it ends, cancels it on Ctrl-C or SIGTERM, and returns its exit status.
     func follow(
         _ reply: WireJobSubmitReply,
         until interrupts: (AsyncStream<ExitStatus>, AsyncStream<ExitStatus>.Continuation),
@@ -60,7 +60,7 @@ struct ForegroundJob {
         }
     }
 
-    /// Starts the job's program on the user's input and terminal; the job ends with it.
+    /// Starts the job's program attached to the user's input and terminal; the job ends when the program exits.
     private func runSession(_ id: String, in context: CommandContext) async throws {
         let follower = JobFollower(options: options)
         let waitingStates = [JobState.queued, .starting].map(\.rawValue)

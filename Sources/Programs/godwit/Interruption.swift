@@ -5,7 +5,7 @@ import Synchronization
 enum Interruption {
     /// The final note, which restores the terminal and says what keeps running.
     static let note = Note()
-    /// If set, it receives the next signal, and the process does not exit.
+    /// If set, this stream receives the next signal as an exit status, and the process does not exit.
     static let receiver = Mutex<AsyncStream<ExitStatus>.Continuation?>(nil)
 
     /// A string that is shared with the signal thread.
@@ -23,7 +23,8 @@ enum Interruption {
 
     /// Installs the signal handlers and starts the signal thread.
     ///
-    /// Blocking them for sigwait(3) would not do: Dispatch parks the main thread with no signal blocked.
+    /// Blocking the signals and calling sigwait(3) would not work: Dispatch parks the main thread with all signals
+    /// unblocked, so they could be delivered to that thread instead.
     static func prepare() {
         guard signalPipe != nil else { return }
         var handle = pthread_t()
@@ -48,10 +49,10 @@ enum Interruption {
                 receiver.yield(ExitStatus(rawValue: 128 + number))
                 continue
             }
-            // Reset the handler first, so that a second signal ends a process that blocks on the note.
+            // Reset the handler first, so that a second signal kills the process if writing the note blocks.
             _ = signal(number, SIG_DFL)
             _ = File.write(note.bytes, to: STDERR_FILENO)
-            // Die from the signal itself, since only then does a calling shell leave its loop.
+            // Re-raise the signal instead of exiting: a shell aborts a loop only if its child was killed by the signal.
             kill(getpid(), number)
         }
     }

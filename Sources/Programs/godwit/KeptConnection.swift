@@ -41,7 +41,7 @@ private final class ConnectionCache: Sendable {
     }
 }
 
-/// A connection that is kept for reuse when it is closed, provided that all of its calls were answered.
+/// A connection that `close()` returns to the cache, unless a call has failed or it was used for streaming.
 private final class KeptConnection: AgentConnection {
     private let connection: any AgentConnection
     private let cache: ConnectionCache

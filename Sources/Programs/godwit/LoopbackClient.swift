@@ -15,9 +15,9 @@ extension LoopbackClient {
         self.server = Self.procAddresses(of: server)
     }
 
-    /// Whether its socket belongs to this process's user or to root.
+    /// Whether the client's socket belongs to this process's user or to root.
     var isOwn: Bool {
-        // A table is not read atomically, so a row can be missed once.
+        // Read each socket table up to twice, because reading is not atomic and can miss a row.
         for file in ["tcp", "tcp6", "tcp", "tcp6"] {
             guard let table = try? FileSystem.readText("/proc/net/\(file)", limit: 64 << 20), let user = user(in: table)
             else { continue }
@@ -26,7 +26,7 @@ extension LoopbackClient {
         return false
     }
 
-    /// The owner of its socket in `/proc/net/tcp` or `tcp6`; nil if it is not listed, or closed.
+    /// Finds the user ID of the client's socket in a `/proc/net/tcp` or `tcp6` table; nil if it is absent or closed.
     func user(in table: String) -> UInt32? {
         for row in table.split(separator: "\n") {
             // Columns 1 and 2 are the local and remote address, 7 is the user ID, and 9 the inode.

@@ -152,7 +152,7 @@ struct ArgumentProblem: Error, CustomStringConvertible, Equatable {
     let description: String
 }
 
-/// Reads a duration as job files do, but refuses a bare number, whose unit would be a guess.
+/// Parses a duration in job file syntax, but rejects a number without a unit.
 func parseDuration(_ text: String) throws -> Duration {
     let malformed = ArgumentProblem(
         description: "write a number and a unit: 250ms, 10s, 5min, 2h, 1d, or a sum like 1h30min"
@@ -181,7 +181,7 @@ private func terms(ofSum text: String) -> [String] {
     return terms
 }
 
-/// Rewrites the numbers that options accept and job files do not: `.5`, `5.`, and those of more than 20 digits.
+/// Normalizes decimal numbers that the job file parser would reject: `.5`, `5.`, and numbers of more than 20 digits.
 private func withPlainNumber(_ quantity: String) -> String {
     let digits = quantity.prefix { $0.isNumber || $0 == "." }
     guard digits.contains("."), Double(digits) != nil else { return quantity }
@@ -221,7 +221,7 @@ enum VCPULimit: Sendable, Equatable {
     case vcpus(Double)
 }
 
-/// Reads a size as job files do, but refuses 0 and a bare number.
+/// Parses a size in job file syntax, but rejects 0 and a number without a unit.
 func parseMemory(_ text: String) throws -> ByteCount {
     guard text.contains(where: \.isLetter), let size = try? ByteCount(text: withPlainNumber(trimmed(text))),
         size > .zero, size < .bytes(1 << 60)

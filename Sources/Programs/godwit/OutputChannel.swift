@@ -29,13 +29,13 @@ final class OutputChannel: Sendable {
     /// Writes text, ignoring a closed output.
     func write(_ text: String) { try? send(text) }
 
-    /// Writes a drawing, ignoring a closed output.
+    /// Writes text with terminal escape sequences, ignoring a closed output.
     func write(_ drawing: Drawing) { try? send(drawing) }
 
     /// Writes text; throws if the output is closed.
     func send(_ text: String) throws { try writeOrThrow(Array((isTerminal ? Terminal.sanitized(text) : text).utf8)) }
 
-    /// Writes a drawing; throws if the output is closed.
+    /// Writes text with terminal escape sequences; throws if the output is closed.
     func send(_ drawing: Drawing) throws { try writeOrThrow(Array(drawing.text.utf8)) }
 
     /// Writes untrusted bytes, such as a job's log; throws if the output is closed.
@@ -60,7 +60,8 @@ final class OutputChannel: Sendable {
 
     /// Counts the bytes of an incomplete UTF-8 character at the end.
     ///
-    /// The leading ones of a character's first byte give its length. Continuation bytes have a single leading one.
+    /// The number of leading 1 bits in a character's first byte is its length in bytes. Continuation bytes have a
+    /// single leading 1 bit.
     private static func partialCharacterLength(_ bytes: [UInt8]) -> Int {
         for (count, byte) in zip(1...3, bytes.reversed()) {
             let ones = (~byte).leadingZeroBitCount

@@ -4,7 +4,7 @@ import ControlAPI
 import LinuxSystem
 import TLS
 
-/// The program's entry.
+/// The program's entry point.
 @main
 enum Program {
     /// Whether the command line contains `--`, which ArgumentParser does not expose.
@@ -28,7 +28,7 @@ enum Program {
 
     /// Guesses the value of `--identity` before parsing.
     ///
-    /// A wrong guess only costs time.
+    /// The guess is used to preload the identity file. A wrong guess only costs time.
     static func likelyIdentity(in arguments: [String]) -> String? {
         let leadingArguments = arguments.prefix { $0 != "--" }
         if let index = leadingArguments.firstIndex(of: "--identity") {
@@ -126,7 +126,8 @@ enum Program {
 
     /// The command line as the parser expects it: the command's words first, and all in their current spelling.
     private static func normalized(_ arguments: [String]) -> [String] {
-        // Hoisting stops at a former name, so it is repeated once that is replaced.
+        // `hoistingGlobalOptions` does not recognize subcommand names from earlier releases, so run it again after
+        // those names have been replaced.
         hoistingGlobalOptions(FormerSpellings.replaced(in: hoistingGlobalOptions(arguments)))
     }
 

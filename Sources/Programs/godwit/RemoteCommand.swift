@@ -7,7 +7,7 @@ import Methods
 import SwiftProtobuf
 import Transport
 
-/// A program in the container of a job.
+/// A program that runs in a job's container, with its input and output forwarded through an agent.
 struct RemoteCommand: Sendable {
     private let call: RPCExchange<WirePortConnectRequest, WirePortConnectReply>
 
@@ -35,7 +35,7 @@ struct RemoteCommand: Sendable {
     /// Forwards a stream to the program's input in a separate task, because a read cannot be cancelled.
     func feed(from input: BlockingStream?, thenClosing closes: Bool = true) {
         Task(name: "command.input") {
-            // The reply stream reports a failure.
+            // Send errors are ignored here, because `status` gets the same failure from the reply stream.
             while let bytes = await input?.read(), (try? await call.send(.with { $0.data = Data(bytes) })) == true {}
             // On a terminal, Ctrl-D signals the end of input.
             if closes { call.finish() } else if input != nil { _ = try? await call.send(.with { $0.data = Data([4]) }) }

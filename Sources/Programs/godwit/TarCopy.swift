@@ -7,12 +7,12 @@ struct TarCopy {
     /// The unpacking tar's directory, and the member's name there.
     private let target: (folder: String, member: String)
 
-    /// `isFolder`: whether the destination is a folder, or a link to one.
+    /// Plans the copy; `isFolder` says whether the destination is a folder or a symbolic link to a folder.
     init(source: String, destination: String, isFolder: Bool) {
         let from = Self.split(source)
         let to = Self.split(destination)
         let isContent = ["", ".", ".."].contains(from.name)
-        // A final slash follows a link, and makes anything but a folder an error.
+        // As with cp, a trailing slash follows a symbolic link and makes the copy fail unless the source is a folder.
         let packsContents = isContent || source.hasSuffix("/") || !isFolder && destination.hasSuffix("/")
         origin = packsContents ? (Self.explicitPath(source), ".") : (from.folder, "./" + from.name)
         target =
@@ -40,7 +40,7 @@ struct TarCopy {
             let name = target.member.unicodeScalars.map {
                 ("\\,&".unicodeScalars.contains($0) ? "\\" : "") + String($0)
             }
-            // S: the targets of symbolic links stay as they are.
+            // Rename the member. The flag S keeps tar from also rewriting the targets of symbolic links.
             local.append("--transform=s,^\\.\(origin.member == "." ? "" : "/[^/]*"),\(name.joined()),S")
         }
         if isUpload { return (packArguments + local + [origin.member], unpackArguments) }

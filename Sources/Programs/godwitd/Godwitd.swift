@@ -25,7 +25,10 @@ struct Godwitd: AsyncParsableCommand {
         ]
     )
 
-    /// Enters the user namespace before the first `await` starts threads, since only a single-threaded process can.
+    /// Enters the user namespace if needed, and then runs the command.
+    ///
+    /// Only a single-threaded process can enter a user namespace, so this must precede the first `await`, which starts
+    /// threads.
     @MainActor
     static func main() async {
         AgentProgram.serveCUDAIfAsked()

@@ -164,7 +164,8 @@ struct ClusterEvents: GodwitCommand {
         request.untilUnixSeconds = until?.seconds(in: context) ?? 0
         if watch { context.onInterrupt("") }
         let style = options.outputOptions.presentation(on: context.output, in: context)
-        // Events repeat after a reconnect. Skip them by index, because their timestamps come from different clocks.
+        // After a reconnect, the agent sends recent events again. Recognize the duplicates by index, because event
+        // timestamps come from the clocks of different nodes.
         var last: UInt64 = 0
         var wasAnswered = false
         var attempts = 0

@@ -7,7 +7,7 @@ import Methods
 import Reports
 import SwiftProtobuf
 
-/// The data set and the files of a new version.
+/// The arguments that name a data set and the source of the files for its new version.
 struct DatasetSourceOptions: ParsableArguments {
     @Argument(help: "The name of the data set.")
     var name: String

@@ -66,7 +66,8 @@ struct ForwardCommand: GodwitCommand {
         }
         if isForJob { request.job = target.name } else { request.address = target.name }
         let pass = try await options.withConnection(in: context) { try await $0.call(.portOpen, request) }
-        // Pin the target: later the name may mean another job, or an agent in another network may answer.
+        // Reuse the resolved job ID and node in later requests. By then the job's name may belong to another job, or
+        // the agent that answers may be in another network.
         request.job = pass.jobID
         request.node = pass.node
         let agents = ConnectionRequest(agents: options.agents, identity: options.identity, timeout: options.timeout)
@@ -107,7 +108,7 @@ struct ForwardCommand: GodwitCommand {
         return .success
     }
 
-    /// The listener yields nil for a connection that it has refused.
+    /// Opens the local listening socket, which yields nil for each connection that it refuses.
     private func listen(on loop: any EventLoop) async throws -> NIOAsyncChannel<TunnelledSocket?, Never> {
         do {
             return try await ServerBootstrap(group: loop).serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
@@ -179,7 +180,7 @@ private final class Forwarder: Sendable {
             try await socket.relay { bytes in
                 guard let call = try await establishedCall.futureResult.get() else { return }
                 guard let bytes else { return call.finish() }
-                // The reply stream reports a failure, after the bytes that preceded it.
+                // Ignore a send error: the reply stream reports the failure after delivering the data that preceded it.
                 _ = try? await call.send(.with { $0.data = bytes })
             } receive: {
                 defer { establishedCall.succeed(nil) }

@@ -190,7 +190,7 @@ struct ResultOptions: ParsableArguments {
         return reply
     }
 
-    /// Downloads the results, and returns the closing message.
+    /// Downloads the results, and returns the lines to print afterwards.
     private func download(
         _ call: WireFunctionCall,
         from agent: any AgentConnection,

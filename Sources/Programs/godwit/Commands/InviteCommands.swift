@@ -235,7 +235,7 @@ struct InviteRevoke: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        // A token that is given by mistake must not leave this machine.
+        // Check the format locally, so that a secret token given instead of the ID is never sent to an agent.
         guard id.utf8.count == 12, id.allSatisfy(\.isHexDigit) else {
             throw CommandFailure(.usage, "an invitation's ID has 12 hexadecimal digits; 'godwit invite list' shows it")
         }

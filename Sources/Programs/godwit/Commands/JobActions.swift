@@ -76,7 +76,8 @@ struct JobRestore: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireJobRestoreRequest()
         request.job = job.reference
-        // An older agent ignores `fromBeginning` and would restore a checkpoint if sent 0. `.max` makes it refuse.
+        // An older agent ignores `fromBeginning`, and reads generation 0 as "restore the newest checkpoint". Send
+        // `.max`, a generation that does not exist, so that such an agent refuses the request.
         request.generation = fromBeginning ? .max : generation ?? 0
         request.fromBeginning = fromBeginning
         let finalRequest = request

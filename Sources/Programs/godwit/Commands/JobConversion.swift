@@ -41,7 +41,7 @@ struct JobConvert: GodwitCommand {
     }
 }
 
-/// The differences from the original file's behaviour that the user accepts.
+/// The `--accept` option: the ways in which a job converted from another system's file may behave differently.
 struct AcceptedDifferences: ParsableArguments {
     @Option(
         name: .customLong("accept"),

@@ -45,7 +45,7 @@ struct JobEdit: GodwitCommand {
         guard details.job.parentID.isEmpty,
             let old = Self.parse(Array(details.specificationJson.utf8), in: "/", now: now),
             !details.job.hasCounts || old.array != nil || old.schedule != nil,
-            try await !hasTemplates(details.job, old, in: context)
+            try await !isScheduledWorkflow(details.job, old, in: context)
         else {
             throw CommandFailure(
                 .failure,
@@ -80,7 +80,7 @@ struct JobEdit: GodwitCommand {
     }
 
     /// Whether the job is a scheduled workflow, which cannot be edited because its file is not available.
-    private func hasTemplates(
+    private func isScheduledWorkflow(
         _ job: WireJobSummary,
         _ old: JobSpecification,
         in context: CommandContext

@@ -107,7 +107,7 @@ struct LogReader {
     var since = -Double.infinity
     /// The width of the job's name before each line; nil if there is only one job.
     var nameWidth: Int?
-    /// Whether the lines of a job on several nodes begin with their member's number.
+    /// Whether each line of a multi-node job begins with the number (rank) of the member that wrote it.
     var labelsMembers = false
     /// Whether the job is known to exist, so that even the first failed connection is retried.
     var isJobKnown = false
@@ -136,7 +136,7 @@ struct LogReader {
                     wasConnected = true
                     try await connection.stream(.jobLogs, finalRequest) { reply in
                         let lines = cursors.unseenLines(reply.lines)
-                        // Only new lines count as progress.
+                        // Reset the retry count only for new lines, not for lines resent after a reconnect.
                         if !lines.isEmpty { attempts = 0 }
                         if cursors.takeGap() {
                             context.diagnostics.write("godwit: lines are missing here: the log was rotated meanwhile\n")
@@ -152,7 +152,7 @@ struct LogReader {
                 if attempts == 0 {
                     context.diagnostics.write("godwit: \(oneLine(failure.message)); reconnecting\n")
                 }
-                // A job that has ended gets one more attempt: it may have ended while its agent was down.
+                // Retry once more after the job has ended, to fetch output that it wrote while its agent was down.
                 guard attempts < JobFollower.reconnectLimit, !hadEnded else { throw failure }
                 hadEnded = await hasEnded(job, in: context)
                 attempts += 1

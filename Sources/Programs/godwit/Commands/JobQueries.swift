@@ -77,7 +77,7 @@ struct JobWatch: GodwitCommand {
     }
 }
 
-/// Follows jobs with a watch: for `job watch` and `job submit --wait`.
+/// Follows jobs through the agent's stream of status updates, for `job watch` and `job submit --wait`.
 struct JobFollower {
     /// The most attempts to reconnect, one a second; enough for a restart or an upgrade of the agent.
     static let reconnectLimit = 120
@@ -88,7 +88,7 @@ struct JobFollower {
     /// The message printed when Ctrl-C ends the command.
     var interruptNote = ""
 
-    /// Shows the watch until the job has ended, or for ever when no job is named.
+    /// Displays status updates until the job has ended, or indefinitely if no job is named.
     ///
     /// Reconnects when the agent restarts, since jobs keep running. Returns the last displayed state of the jobs.
     @discardableResult
@@ -172,7 +172,7 @@ struct JobFollower {
     }
 }
 
-/// The display of a watch: redrawn in place, appended as lines, or JSON.
+/// Renders job status updates: redrawn in place, appended as lines, or as JSON.
 private struct WatchDisplay {
     private let options: OutputOptions
     private let context: CommandContext
@@ -203,7 +203,7 @@ private struct WatchDisplay {
         view.receive(reply)
         hasShown = true
         var style = options.presentation(on: context.output, in: context)
-        // Relative times use the agent's clock, which all of its timestamps come from.
+        // Compute relative times from the agent's clock, because the timestamps in the reply come from that clock.
         if reply.timeUnixSeconds > 0 { style.now = reply.timeUnixSeconds }
         if options.output == .json {
             try context.output.send(jsonText(reply, isIndented: false))

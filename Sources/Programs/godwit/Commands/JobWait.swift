@@ -30,7 +30,8 @@ struct JobWait: GodwitCommand {
     func validate() throws { try validateJobNames(jobs) }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        // Resolve all names first: a wrong one fails at once, and a name may pass to another job during the wait.
+        // Resolve all names to IDs first, so that an unknown name fails immediately, and a new job that reuses a name
+        // during the wait is not mistaken for the old job.
         let found = try await options.withConnection(in: context) { connection in
             try await jobs.concurrentMap { try await Self.find($0, on: connection) }.flatMap { $0 }
         }
@@ -66,7 +67,7 @@ struct JobWait: GodwitCommand {
                 return []
             }
         }.flatMap { $0 }
-        // Ask for the first index, so that the agent explains why there is no such job.
+        // If no task was found, look up the first task again to throw the agent's error, which explains why.
         return found.isEmpty ? try await find("\(parent)[\(indices[0])]", on: connection) : found
     }
 }

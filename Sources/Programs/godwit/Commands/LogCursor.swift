@@ -1,13 +1,14 @@
 import ControlMessages
 
-/// The read position in the output of each member of a multi-node job.
+/// The read position in the output of each member (rank) of a multi-node job.
 ///
 /// A single-node job counts as member 0.
 struct LogCursors {
     private var cursors: [UInt32: LogCursor] = [:]
     /// The timestamp of the first line read.
     ///
-    /// `--tail` may have omitted all earlier lines of some members.
+    /// After a reconnect, a member without a cursor is read from this time on, because `--tail` may have omitted all of
+    /// that member's earlier lines.
     private var firstTime: Double?
     private var skipsEarlier = false
 
@@ -47,7 +48,7 @@ struct LogCursor {
     private var count = 0
     /// The number of lines with the timestamp `repeatedTime` that must still be skipped.
     private var linesToSkip = 0
-    /// `time` and `latestTime` when the connection broke.
+    /// The values that `time` and `latestTime` had when the connection broke.
     private var repeatedTime = -Double.infinity
     private var repeatsUntil = -Double.infinity
     private var isRereading = false

@@ -179,7 +179,7 @@ struct QueueReserve: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     private static func parseStart(_ text: String) throws -> TimeArgument {
-        if let parseStart = try? TimeArgument(text) { return parseStart }
+        if let start = try? TimeArgument(text) { return start }
         throw ArgumentProblem(description: "write a delay (2h), a date (2027-01-09), or a time (2027-01-09T08:00)")
     }
 

@@ -191,7 +191,7 @@ struct RunOptions: ParsableArguments {
     }
 }
 
-/// Docker's `512m` and `2g` are powers of 1024.
+/// Parses a memory size, also accepting Docker's one-letter units (`512m`, `2g`), which are powers of 1024.
 func parseDockerMemory(_ text: String) throws -> ByteCount {
     let unit = ["b": "B", "k": "KiB", "m": "MiB", "g": "GiB", "t": "TiB"][text.suffix(1).lowercased()]
     guard let unit, text.dropLast().last?.isLetter == false else { return try parseMemory(text) }
@@ -282,6 +282,6 @@ private struct Job: Encodable {
     var capabilities: [String: [String]]?
     var stop: [String: String]?
     var ulimits: [String: String]?
-    /// A user who watches a command does not expect it to run twice.
+    /// Makes the job fail instead of being recovered, because the user does not expect the command to run twice.
     var checkpoint = ["recovery": "fail"]
 }

@@ -6,7 +6,7 @@ import ControlMessages
 import Methods
 import SwiftProtobuf
 
-/// `--wait` of the commands that change a service.
+/// The `--wait` option of the commands that change a service.
 struct ServiceWait: ParsableArguments {
     @Flag(
         help: """
@@ -88,7 +88,7 @@ struct ServiceWait: ParsableArguments {
         }
     }
 
-    /// The failure that stops a version from running; nil if it runs or still can.
+    /// Returns the reason why the rollout of `version` has failed, or nil if it has succeeded or still can.
     static func failure(of service: WireService, version: UInt32) -> CommandFailure? {
         let subject = "version \(version) of service \(service.name)"
         let cause = withoutFinalPeriod(service.versions.first { $0.number == version }?.failure ?? "")

@@ -199,7 +199,7 @@ struct ServiceExplain: GodwitCommand {
 
 /// `godwit service logs`.
 struct ServiceLogs: GodwitCommand {
-    /// Each instance that is followed takes a connection.
+    /// The maximum number of instances followed at once, since each needs its own connection.
     private static let followLimit = 64
 
     static let configuration = CommandConfiguration.ofCommand(
@@ -253,7 +253,8 @@ struct ServiceLogs: GodwitCommand {
                         return false
                     }
                 }
-                // The pause is a task, so that a reader's error, such as a closed pipe, ends the command.
+                // Sleep in a child task, so that `group.next()` below can meanwhile throw a log reader's error, such as
+                // a closed pipe. The sleeping task returns true, and the log readers return false.
                 group.addTask {
                     try await context.sleep(.seconds(1))
                     return true

@@ -16,7 +16,7 @@ extension DocumentArgument {
     /// The extensions of job files in a folder; `.sh` is left out, since most such files are not jobs.
     private static let jobFileExtensions = [".yaml", ".yml", ".json", ".nomad", ".hcl"] + scriptExtensions
 
-    /// One file without arguments, and with the options of `other`.
+    /// Creates the argument for a single file, with no script arguments and with the options copied from `other`.
     static func only(_ file: String, like other: Self? = nil) -> Self {
         var document = Self()
         document.file = file
@@ -84,7 +84,7 @@ extension DocumentArgument {
 }
 
 extension SubmitOptions {
-    /// Submits files in order and stops at the first that fails, since later ones may come `after` it.
+    /// Submits files in order and stops at the first failure, since later jobs may depend on the job that failed.
     func submitAll(_ files: [DocumentArgument.Loaded], in context: CommandContext) async throws -> [WireJobSummary] {
         var jobs: [WireJobSummary] = []
         for (file, source) in files {

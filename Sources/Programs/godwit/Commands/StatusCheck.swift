@@ -44,7 +44,7 @@ struct StatusOptions: ParsableArguments {
 
     private static let states = ["OK", "WARNING", "CRITICAL", "UNKNOWN"]
 
-    /// A summary with performance data, then one line for each problem.
+    /// Formats Nagios plug-in output: a summary with performance data, then one line for each problem.
     private static func report(_ reply: WireStatusReply, _ verdict: HealthSummary) -> String {
         var codes: [String] = []
         for code in verdict.problems.map(\.reason.code.rawValue) where !codes.contains(code) { codes.append(code) }

@@ -132,7 +132,7 @@ extension DocumentArgument {
 }
 
 extension ClusterOptions {
-    /// A submission that shows its remarks and the progress of its uploads.
+    /// Creates a submission that prints file conversion notes and upload progress on standard error.
     func submission(of source: WireDocument, in context: CommandContext) -> Submission {
         let request = ConnectionRequest(agents: agents, identity: identity, timeout: timeout)
         var submission = Submission(source, by: context.submitter, now: context.now, sleep: context.sleep) {

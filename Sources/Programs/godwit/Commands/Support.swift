@@ -6,10 +6,10 @@ import Methods
 import SwiftProtobuf
 import Transport
 
-/// Asks ArgumentParser to complete names of jobs by asking the agent.
+/// Shell completion for job names, which are fetched from the agent.
 let jobCompletion = CompletionKind.shellCommand("godwit completions jobs 2>/dev/null")
 
-/// Asks ArgumentParser to complete names of nodes by asking the agent.
+/// Shell completion for node names, which are fetched from the agent.
 let nodeCompletion = CompletionKind.shellCommand("godwit completions nodes 2>/dev/null")
 
 /// The job that a command is about.
@@ -56,8 +56,8 @@ extension ClusterOptions {
         case .json: try context.output.send(jsonText(message, isIndented: context.output.isTerminal))
         case .table:
             let style = outputOptions.presentation(on: context.output, in: context)
-            // The connection has already warned about a reply that is marked as stale. Agents of 0.5.0 do not mark
-            // their replies, so those need a note here.
+            // `ControlConnection` has already printed a warning if the reply is marked as stale. Agents of version
+            // 0.5.0 do not set that mark, so add a note about the age of their replies here.
             let lines = (message.staleSeconds == nil ? style.ageNote(of: message) : []) + table(style)
             if !lines.isEmpty { try context.output.send(lines.joined(separator: "\n") + "\n") }
         }
@@ -101,7 +101,7 @@ extension ClusterOptions {
         }
     }
 
-    /// Runs a request about a job, and shows what delays it if it takes unusually long.
+    /// Runs a request about a job, and prints the reason for the delay if the request takes more than three seconds.
     func withProgress<Result: Sendable>(
         _ verb: String,
         _ job: JobArgument,

@@ -47,7 +47,7 @@ struct UnknownList: GodwitCommand {
     }
 }
 
-/// The arguments that select unknown data.
+/// The arguments that select unknown data: data on the nodes that the cluster has no record of.
 struct UnknownSelection: ParsableArguments {
     static var help: ArgumentHelp { "An ID, or its first parts, such as dataset/scans or logs." }
 
@@ -76,7 +76,7 @@ struct UnknownSelection: ParsableArguments {
 }
 
 extension ClusterOptions {
-    /// Sends a request for each item; one that is refused does not stop the others.
+    /// Sends a request for each item, and continues with the remaining items if a request is refused.
     fileprivate func change<Request>(
         _ items: [WireUnknownItem],
         with method: Method<Request, WireUnknownReply>,

@@ -47,7 +47,7 @@ struct UsageCommand: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: GlobalOptions<Format>
 
-    /// Parses a date without a time as midnight UTC, where the report's days begin.
+    /// Parses a time argument, reading a date without a time as midnight UTC because the report uses UTC days.
     private static func moment(_ text: String) throws -> TimeArgument {
         try ParsedDateTime(text: text + "T00:00Z").map(TimeArgument.written) ?? TimeArgument(text)
     }

@@ -197,7 +197,7 @@ struct UserRemove: GodwitCommand {
             $0.force = force
         }
         if !yes { try context.confirmDeletion(of: "user \(name), with all work\(deleteData ? " and data" : "")") }
-        // Each request waits a while for the user's containers to stop.
+        // Each request waits only a limited time for the user's containers to stop, so try up to six times.
         for _ in 0..<6 {
             let reply = try await options.withConnection(in: context) { try await $0.call(.userTransfer, request) }
             guard reply.user.state == "removed" else { continue }

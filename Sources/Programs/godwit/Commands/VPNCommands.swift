@@ -62,7 +62,8 @@ struct VPNAdd: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        // Do everything that can fail first, so that no VPN client is registered whose key is lost.
+        // Try the local steps that can fail (key, QR code, output file) before registering the client. A failure
+        // afterwards would leave a registered client whose private key is lost.
         let secret = try SecureRandom.bytes(SealingKey.byteCount)
         var request = WireGuest.with {
             $0.name = name

@@ -34,7 +34,7 @@ extension Presentation {
         return table.lines(self)
     }
 
-    /// One checkpoint, everything that is known of it.
+    /// Renders all details of one checkpoint.
     func checkpointDetails(_ reply: WireCheckpointShowReply) -> [String] {
         let job = reply.checkpoint
         let checkpoint = reply.checkpoint.checkpoint

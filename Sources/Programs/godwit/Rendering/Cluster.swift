@@ -3,7 +3,7 @@ import JobModel
 import ControlMessages
 
 extension Presentation {
-    /// The cluster in a few lines.
+    /// Renders the cluster summary of `godwit status`.
     func status(_ reply: WireStatusReply) -> [String] {
         var fields = FieldList()
         let verdict = HealthSummary(reply, self)
@@ -148,7 +148,7 @@ extension Presentation {
         return lines
     }
 
-    /// The CPU features of a node; a container can migrate only to a node that has all of them.
+    /// Renders a node's CPU features, all of which a destination must have for a container to migrate there.
     private func processorLines(_ processor: WireProcessor) -> [String] {
         var facts = [processor.architecture]
         if processor.stateBytes > 0 { facts.append("\(processor.stateBytes) bytes of state") }

@@ -67,7 +67,7 @@ extension Presentation {
             + wrapped(printable(resultsNote), to: width)
     }
 
-    /// The versions and jobs of a lineage graph, with details of the job that produced its root.
+    /// Renders a lineage graph's versions and jobs, then details of the job that produced the queried version.
     func lineage(_ graph: WireLineageReply) -> [String] {
         var table = Self.table("JOB ID USER STATE STARTED READ WROTE")
         table.rows = graph.jobs.map { job in

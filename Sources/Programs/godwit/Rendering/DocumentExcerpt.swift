@@ -23,7 +23,7 @@ func documentExcerpt(
         let place = "\(printable(name)):\(problem.line):\(max(1, problem.column)):"
         text += style.paint(place, .strong) + " \(path)\(oneLine(problem.message))\n"
         guard Int(problem.line) <= lines.count else { continue }
-        // Tabs become one space each, so that the mark stands below its character.
+        // Each tab becomes one space, so that the caret lines up with the offending character.
         let line = printable(String(decoding: lines[Int(problem.line) - 1], as: UTF8.self))
         let number = String(problem.line)
         let margin = max(5, number.count + 1)

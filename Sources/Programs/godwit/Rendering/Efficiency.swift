@@ -2,7 +2,7 @@ import ControlMessages
 import Reports
 
 extension Presentation {
-    /// What an ended job has used, and the values that would fit it.
+    /// The peak resource usage of an ended job, and suggested resource settings based on that usage.
     func usedResourceFields(_ reply: WireJobShowReply) -> FieldList {
         let used = reply.used
         let scope =

@@ -89,7 +89,7 @@ extension Presentation {
         return table.lines(self) + (rest > 0 ? ["and \(count(rest, "older call"))"] : [])
     }
 
-    /// The present state, and why files wait, for the end of `function explain`.
+    /// The last lines of `function explain`: the function's state, and why input files have not been processed yet.
     func functionDiagnosis(_ function: WireFunction) -> [String] {
         let name = function.name
         let trigger = function.trigger

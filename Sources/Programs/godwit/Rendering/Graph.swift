@@ -5,8 +5,9 @@ import SwiftProtobuf
 extension Presentation {
     /// Draws one row per job, with a line down to the last job that depends on it.
     func graphLines(_ graph: WireJobGraphReply) -> [String] {
-        var lastUse: [UInt32: Int] = [:]
-        for (row, job) in graph.jobs.enumerated() { for edge in job.after { lastUse[edge.from] = row } }
+        // Maps the row of each job to the last row that depends on that job.
+        var lastRows: [UInt32: Int] = [:]
+        for (row, job) in graph.jobs.enumerated() { for edge in job.after { lastRows[edge.from] = row } }
         var table = Table(columns: [
             .init(title: ""), .init(title: "JOB"), .init(title: "STATE", isOptional: true),
             .init(title: "PARTS", dropOrder: 0, isOptional: true),
@@ -14,7 +15,7 @@ extension Presentation {
         ])
         var lanes: [UInt32?] = []
         for (row, job) in graph.jobs.enumerated() {
-            let drawing = draw(row, after: Set(job.after.map(\.from)), lanes: &lanes, lastUse: lastUse)
+            let drawing = draw(row, after: Set(job.after.map(\.from)), lanes: &lanes, lastRows: lastRows)
             let after = job.after.map { $0.on == "success" ? $0.job : "\($0.on) of \($0.job)" }
             let parts = "\(job.counts.done) done, \(job.counts.failed) failed, \(job.counts.left) left"
             table.rows.append([
@@ -26,17 +27,18 @@ extension Presentation {
         return table.lines(self)
     }
 
-    private func draw(_ row: Int, after: Set<UInt32>, lanes: inout [UInt32?], lastUse: [UInt32: Int]) -> String {
+    private func draw(_ row: Int, after: Set<UInt32>, lanes: inout [UInt32?], lastRows: [UInt32: Int]) -> String {
         let dependencyLanes = lanes.indices.filter { lanes[$0].map(after.contains) ?? false }
-        let endingLanes = dependencyLanes.filter { lanes[$0].flatMap { lastUse[$0] } == row }
-        // Lanes are freed one row late, so that a job is not drawn directly below an unrelated one.
+        let endingLanes = dependencyLanes.filter { lanes[$0].flatMap { lastRows[$0] } == row }
+        // A lane is a column for one vertical line, as in `git log --graph`. Lanes are freed one row late, so that a
+        // job is not drawn directly below an unrelated job.
         let jobLane = endingLanes.first ?? lanes.firstIndex(of: nil) ?? lanes.count
         if jobLane == lanes.count { lanes.append(nil) }
         let left = min(jobLane, dependencyLanes.first ?? jobLane)
         let right = max(jobLane, dependencyLanes.last ?? jobLane)
         var text = ""
         for lane in lanes.indices {
-            let isOpen = lanes[lane].flatMap { lastUse[$0] } ?? -1 >= row
+            let isOpen = lanes[lane].flatMap { lastRows[$0] } ?? -1 >= row
             let marks = Array(endingLanes.contains(lane) ? "└┴┘" : "├┼┤")
             if lane == jobLane {
                 text += "●"

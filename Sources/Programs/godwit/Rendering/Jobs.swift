@@ -60,7 +60,7 @@ extension Presentation {
         return table
     }
 
-    /// One job with everything that is known of it.
+    /// Renders all details of one job, for `job show`.
     func jobDetail(_ reply: WireJobShowReply) -> [String] {
         let job = reply.job
         var lines = [jobTitle(job)]
@@ -166,7 +166,7 @@ extension Presentation {
         return table.lines(self)
     }
 
-    /// For example `name · running · on time`.
+    /// Renders a job's title line, for example `name · running · on time`.
     func jobTitle(_ job: WireJobSummary) -> String {
         var parts = [paint(printable(job.name), .strong), paint(printable(job.stateText), job.stateTone)]
         if !job.condition.isEmpty { parts.append(paint(printable(job.conditionText), job.conditionTone)) }

@@ -9,7 +9,7 @@ struct LiveScreen {
 
     init(height: Int) { self.height = max(4, height) }
 
-    /// The drawing that replaces the previous frame; lines must fit the terminal's width.
+    /// Returns the terminal output that overwrites the previous frame; lines must fit the terminal's width.
     mutating func redraw(_ lines: [String]) -> Drawing {
         // A frame taller than the terminal would scroll, and the cursor could not return to its top.
         var shown = lines

@@ -5,7 +5,7 @@ import ControlMessages
 extension Presentation {
     private static let noClasses = "no machine classes; 'godwit scale set' creates one"
 
-    /// Classes, machines and problems.
+    /// Renders `scale status`: the machine classes (node pools), their machines, and autoscaling problems.
     func scaleStatus(_ reply: WireScaleReply) -> [String] {
         guard !reply.classes.isEmpty else { return [Self.noClasses] }
         var classes = Table(columns: [.init(title: "CLASS"), .init(title: "STATE", isOptional: true)])
@@ -40,7 +40,7 @@ extension Presentation {
         return classes.lines(self) + (reply.machines.isEmpty ? [] : [""] + machines.lines(self)) + problems(reply)
     }
 
-    /// All settings of one class.
+    /// Renders all settings of one machine class.
     func machineClass(_ name: String, _ reply: WireScaleReply) -> [String] {
         guard let nodePool = reply.classes.first(where: { $0.name == name }) else { return [] }
         func pairs(_ all: [String: String]) -> String { all.map { "\($0)=\($1)" }.sorted().joined(separator: ", ") }
@@ -92,7 +92,7 @@ extension Presentation {
         return sentences.flatMap { wrapped(message($0), to: width) } + problems(reply)
     }
 
-    /// Decisions, oldest first.
+    /// Renders past autoscaling decisions, oldest first.
     func scaleHistory(_ reply: WireScaleReply) -> [String] {
         guard !reply.events.isEmpty else { return ["no autoscaling decisions yet"] }
         return reply.events.flatMap { event in
@@ -112,7 +112,7 @@ extension Presentation {
         reply.machines.count { $0.className == nodePool.name && $0.power != "off" && $0.power != "suspended" }
     }
 
-    /// The price, and what is spent today and this month; empty for a class that costs nothing.
+    /// The hourly price and the spending of today and this month; all are empty for a class without a price.
     private func costs(_ nodePool: WireMachineClass) -> [String] {
         guard nodePool.price > 0 else { return ["", "", ""] }
         func spent(_ amount: Double, of budget: Double?) -> String {

@@ -106,7 +106,7 @@ extension Presentation {
         return table.lines(self) + failures.map { "Version \($0.number) failed: \(oneLine($0.failure))" }
     }
 
-    /// The present state, and what is wrong, for the end of `service explain`.
+    /// The last lines of `service explain`: the service's current state and its problems.
     func serviceDiagnosis(_ service: WireService) -> [String] {
         [serviceLine(service)] + [service.message, limit(service)].filter { !$0.isEmpty }.map { oneLine($0) }
     }

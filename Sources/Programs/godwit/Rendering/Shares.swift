@@ -26,7 +26,7 @@ extension Presentation {
         return table.lines(self) + [paint(note, .faint)]
     }
 
-    /// One account.
+    /// Renders the details of one account.
     func account(_ name: String, _ reply: WireSharesReply) -> [String] {
         guard let account = reply.accounts.first(where: { $0.name == name }) else { return [] }
         func hours(_ seconds: Double) -> String { (seconds / 3600).text(decimals: 2) }

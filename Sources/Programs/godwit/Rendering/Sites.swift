@@ -99,7 +99,7 @@ extension Presentation {
         return gatewayLines(table, silent: reply.silent) + missingRouteLines
     }
 
-    /// The links that carry packets.
+    /// Renders the table of gateway-to-gateway links that carry container traffic.
     func siteLinks(_ reply: WireSiteLinksReply) -> [String] {
         var table = Table(columns: [
             .init(title: "FROM"), .init(title: "TO"), .init(title: "STATE"), .init(title: "SINCE", dropOrder: 1),

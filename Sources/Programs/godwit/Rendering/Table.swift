@@ -45,7 +45,7 @@ struct Table {
         fileprivate var widths: [Int]?
     }
 
-    /// The table with its header, one text for each line, without spaces at line ends.
+    /// Renders the table with its header, as one string per line without trailing spaces.
     func lines(_ style: Presentation) -> [String] {
         var layout = Layout()
         return lines(style, &layout)
@@ -87,7 +87,7 @@ struct Table {
         return (isFirst ? [header] : []) + rows.map { line($0, visibleColumns, widths, style) }
     }
 
-    /// Shortens the widest column that may be shortened until all fit; false when they cannot.
+    /// Repeatedly narrows the widest shrinkable column until the table fits, and returns false if it cannot fit.
     private func fit(_ widths: inout [Int], naturalWidths: [Int], visibleColumns: [Int], available: Int) -> Bool {
         widths = naturalWidths
         while visibleColumns.reduce(2 * (visibleColumns.count - 1), { $0 + widths[$1] }) > available {
@@ -127,7 +127,7 @@ struct Table {
 struct FieldList {
     private var fields: [(name: String, value: String, tone: Presentation.Tone)] = []
 
-    /// Adds a field; one without a value is left out.
+    /// Adds a field, unless its value is empty.
     mutating func add(_ name: String, _ value: String, _ tone: Presentation.Tone = .plain) {
         if !value.isEmpty { fields.append((name, printable(value), tone)) }
     }

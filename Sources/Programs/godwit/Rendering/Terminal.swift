@@ -6,7 +6,7 @@ enum Terminal {
     /// The program's own escape sequences; none of them can hide text, move the cursor or query the terminal.
     private static let ownSequences = Presentation.Tone.allCases.map(\.sequence) + [LiveScreen.showCursor]
 
-    /// The text with all other control characters escaped.
+    /// Escapes all control characters in the text, except those in `ownSequences`.
     static func sanitized(_ text: String) -> String {
         RawText.isEnabled ? text : escapingControls(text, keeping: ownSequences)
     }
@@ -49,13 +49,13 @@ extension Presentation.Tone {
 }
 
 extension Presentation {
-    /// The text with the colour of its tone.
+    /// Wraps the text in the ANSI colour codes for `tone`, if colours are enabled.
     func paint(_ text: String, _ tone: Tone) -> String {
         guard usesColor, tone != .plain, !text.isEmpty else { return text }
         return tone.sequence + text + Tone.plain.sequence
     }
 
-    /// A bar of `width` columns whose `fraction` is filled.
+    /// Renders a progress bar that is `width` columns wide and filled up to `fraction`.
     func bar(_ fraction: Double, width: Int) -> String {
         let part = fraction.isFinite ? min(max(fraction, 0), 1) : 0
         guard usesUnicode else {

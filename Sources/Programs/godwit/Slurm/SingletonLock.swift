@@ -6,7 +6,7 @@ struct SingletonLock {
 
     private let descriptor: Int32
 
-    /// Nil if the file cannot be locked within a minute.
+    /// Takes the lock, trying every 50 ms; returns nil if the file cannot be locked within a minute.
     init?(sleep: (Duration) async throws -> Void) async {
         descriptor = unsafe open(Self.path, O_RDWR | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { return nil }

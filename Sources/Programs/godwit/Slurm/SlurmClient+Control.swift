@@ -109,7 +109,7 @@ extension SlurmClient {
         }
     }
 
-    /// Tries each job once, since these requests must not take effect twice.
+    /// Runs `body` once for each job, without retries, because a signal or requeue must not take effect twice.
     private func forEach(
         _ jobs: [SlurmJob],
         _ body: (SlurmJob, any AgentConnection) async throws -> Void

@@ -14,7 +14,7 @@ import Transport
 
 // `sbatch`, and `srun` outside a job.
 extension SlurmClient {
-    /// A script with all that its submission needs.
+    /// A batch script with its `sbatch` options and its arguments.
     private struct Script {
         var call: SbatchCall
         var bytes: [UInt8] = []
@@ -178,8 +178,8 @@ extension SlurmClient {
         submission.conversion.sbatch = call
         submission.conversion.arguments = script.arguments
         submission.conversion.image = script.options["container-image"]
-        // Accept the remaining differences from Slurm, which are only guesses from the script's text. Unsupported
-        // options are rejected separately.
+        // Accept all behaviour differences from Slurm that the converter reports, because here they are only guesses
+        // based on the script's text. Unsupported options are rejected separately.
         submission.conversion.accepted = Difference.allCases
         var shouldWarn = showsWarnings(of: script)
         submission.report = { event in
@@ -219,7 +219,7 @@ extension SlurmClient {
 
     /// Waits for a job, and returns the highest exit code of its tasks.
     ///
-    /// It holds no connection meanwhile, so a job that waits for another can be checkpointed.
+    /// No connection stays open between polls, so a job that runs `sbatch --wait` can be checkpointed.
     private func wait(for id: String) async throws -> ExitStatus {
         var selection = try SlurmSelection(jobs: id)
         var pause = Duration.milliseconds(100)

@@ -20,7 +20,9 @@ struct SlurmClient: Sendable {
     let command: String
     let context: CommandContext
     let caller: SlurmCaller
-    /// The credentials, or the error from loading them, which is deferred because some commands need none.
+    /// The credentials, or the error from loading them.
+    ///
+    /// The error is thrown only on use, because some commands need no credentials.
     let credentials: Result<Credentials, any Error>
 
     init(_ command: String, in context: CommandContext) {
@@ -66,7 +68,8 @@ struct SlurmClient: Sendable {
         request.jobs = selection.references
         request.users = selection.users
         if let since = selection.endedSince { request.endedSinceUnixSeconds = Double(since) }
-        // Skip the prefix filter for names with a dot or bracket, which may be workflow jobs or scheduled runs.
+        // Do not filter by name prefix on the agent if the name has a dot or bracket, because it may then name a job in
+        // a workflow or a run of a schedule.
         if selection.names.count == 1, let name = selection.names.first, !name.contains(where: ".[".contains) {
             request.namePrefix = SbatchCall.namePrefix(of: name)
         }

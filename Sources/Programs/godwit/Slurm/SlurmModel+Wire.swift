@@ -5,7 +5,7 @@ import SlurmCLI
 import Transport
 
 extension SlurmJob {
-    /// Slurm's words for Godwit's wait reasons; all others are `Resources`.
+    /// Maps Godwit's wait reasons to Slurm's pending reason codes; unlisted reasons are reported as `Resources`.
     private static let reasons = [
         "queued": "Priority", "priority": "Priority", "held": "JobHeldUser", "dependency": "Dependency",
         "dependencyFailed": "DependencyNeverSatisfied", "throttled": "JobArrayTaskLimit", "notBefore": "BeginTime",
@@ -74,7 +74,7 @@ extension SlurmJob {
         exitCode = Int(whole: row.exit.numbers["exitCode"] ?? 0)
         signal = Int(whole: row.exit.numbers["signal"] ?? 0)
         guard state == .failed, exitCode == 0 else { return }
-        // Never report a failed job as 0:0, which scripts read as success.
+        // Never report a failed job with the ExitCode 0:0 (exit code and signal), which scripts read as success.
         reason = "JobLaunchFailure"
         exitCode = signal == 0 ? 1 : 0
     }

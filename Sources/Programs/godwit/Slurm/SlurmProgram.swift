@@ -4,12 +4,12 @@ import LinuxSystem
 import Reports
 import SlurmCLI
 
-/// One of Slurm's commands; as in Slurm, every failure has the exit status 1.
+/// An emulated Slurm command, such as `sbatch`; as in Slurm, every failure has the exit status 1.
 struct SlurmProgram {
     private let name: String
     private let commandArguments: [String]
 
-    /// Nil unless the arguments are `slurm` and the name of a command.
+    /// Returns nil unless the arguments begin with `slurm` and the name of a Slurm command.
     init?(_ arguments: [String]) {
         guard arguments.count >= 2, arguments[0] == "slurm", SbatchCall.commands.contains(arguments[1]) else {
             return nil
