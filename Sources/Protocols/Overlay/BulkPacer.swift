@@ -2,13 +2,13 @@ import ClusterModel
 
 /// Paces bulk transfers to one site.
 ///
-/// The rate never exceeds the administrator's limit. When heartbeats queue on the link, it falls to 70 % of the
-/// measured rate, and grows again while they do not.
+/// The rate never exceeds the administrator's limit. When the link's heartbeats show queueing delay, the rate falls to
+/// 70 % of the measured throughput. It grows again while there is no such delay.
 package struct BulkPacer: Sendable {
     private static let tolerableQueueing = Duration.milliseconds(50)
     /// The bounds of the throttled rate, in bytes per second.
     private static let rateRange = 62_500.0...2e9
-    /// How much sending time a late timer may catch up on.
+    /// The most unused sending time that may be made up in a burst when a timer fires late.
     private static let catchUpLimit = Duration.milliseconds(20)
 
     /// The administrator's rate limit, in bytes per second.
@@ -26,7 +26,8 @@ package struct BulkPacer: Sendable {
     /// Reserves the next slot for up to `count` bytes, and returns how many may be sent and when.
     package mutating func reserve(_ count: Int, now: Duration) -> (count: Int, at: Duration) {
         let rate = min(limit ?? .infinity, throttledRate ?? .infinity)
-        // Slots of 5 ms let streams share the link evenly, without bursts.
+        // Allow 5 ms worth of data at a time, but at least one packet (1400 bytes), so that streams share the link
+        // evenly and without bursts.
         let count = rate.isFinite ? min(count, max(1400, Int(rate / 200))) : count
         sentBytes += count
         let start = max(nextSlot, now - Self.catchUpLimit)
@@ -46,7 +47,7 @@ package struct BulkPacer: Sendable {
             }
         } else if measuredRate > Self.rateRange.lowerBound, now >= nextThrottling {
             throttledRate = max(Self.rateRange.lowerBound, 0.7 * min(measuredRate, throttledRate ?? measuredRate))
-            // Until `nextThrottling`, heartbeats still reflect the old rate.
+            // Do not throttle again before `nextThrottling`: until then, the measured delay reflects the old rate.
             uncongestedCount = 0
             nextThrottling = now + queueing + LinkHealth.period * 3
         }

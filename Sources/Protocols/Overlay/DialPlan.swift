@@ -2,16 +2,17 @@ package import ClusterModel
 
 /// Decides to which nodes a node opens links.
 ///
-/// Every node dials the gateways of its site. Gateways, and the nodes of sites without one, also dial other sites. A
-/// node without a route is always tried, so sites connect whenever any chain of links is possible.
+/// Every node dials the gateways of its own site. Gateways, and the nodes of sites that have no gateway, also dial
+/// other sites. A peer to which there is no route yet is always dialled, so two sites become connected whenever some
+/// chain of links between them is possible.
 package struct DialPlan: Sendable {
     /// With this many links to other sites, a node dials only nodes to which it has no route.
     private static let sufficientLinks = (gateway: 16, worker: 2)
 
     private let sitesWithGateway: Set<SiteID>
-    /// Gateways, and the nodes of sites that have none.
+    /// The nodes that dial other sites: gateways, and the nodes of sites that have no gateway.
     private let borderNodes: [OverlayNode]
-    /// Whether the cluster has any use for links: a second site and a gateway.
+    /// Whether the cluster needs links at all, which is the case if it has a gateway and at least two sites.
     package let needsLinks: Bool
 
     /// `overlayNodes` must contain all known nodes, including this one.
@@ -22,7 +23,7 @@ package struct DialPlan: Sendable {
         needsLinks = !sites.isEmpty && overlayNodes.contains { $0.site != overlayNodes[0].site }
     }
 
-    /// Whether a node has links to other sites itself.
+    /// Whether a node connects to other sites directly, rather than through a gateway of its site.
     package func dialsOtherSites(_ own: OverlayNode) -> Bool { own.isGateway || !sitesWithGateway.contains(own.site) }
 
     /// Whether a node has fewer than `sufficientLinks` links to other sites.

@@ -2,7 +2,9 @@
 package struct LinkHealth: Sendable {
     /// The heartbeat interval.
     package static let period = Duration.milliseconds(100)
-    /// The window of the minimum round trip, in heartbeats; it is limited because network paths change.
+    /// The number of heartbeats over which the minimum round trip is taken.
+    ///
+    /// Older samples expire because network paths change.
     private static let windowHeartbeats = 300
 
     /// The time when data last arrived.
@@ -15,13 +17,13 @@ package struct LinkHealth: Sendable {
 
     package init(now: Duration) { lastArrival = now }
 
-    /// Records that something has arrived.
+    /// Records that data has arrived on the link.
     package mutating func recordArrival(at now: Duration) {
         longestSilence = max(longestSilence, now - lastArrival)
         lastArrival = now
     }
 
-    /// Discounts the time for which this process was stalled.
+    /// Excludes the time for which this process was stalled from the link's measured silence.
     package mutating func discountStall(_ time: Duration, now: Duration) { lastArrival = min(now, lastArrival + time) }
 
     /// Records the round trip of one heartbeat.
@@ -41,7 +43,7 @@ package struct LinkHealth: Sendable {
     /// The queueing delay: the shortest of the last three round trips, minus `roundTrip`.
     package var queueing: Duration { (recentRoundTrips.min() ?? .zero) - (roundTrip ?? .zero) }
 
-    /// Whether the link answers; `silenceLimit` must leave TCP time to repeat one lost segment.
+    /// Whether data has arrived recently enough; `silenceLimit` must allow for one TCP retransmission.
     ///
     /// A link that has stalled before gets more time, because reconnecting would add to the load of a busy gateway.
     package func isLive(at now: Duration, silenceLimit: Duration) -> Bool {

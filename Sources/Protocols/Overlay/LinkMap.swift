@@ -43,7 +43,7 @@ package struct LinkMap: Sendable {
     /// Whether this sequence number is newer than the node's stored advert.
     package func isNewer(_ sequence: UInt64, of node: NodeID) -> Bool { sequence > adverts[node]?.sequence ?? 0 }
 
-    /// Records a node's links with their round trips, unless something newer is known.
+    /// Records a node's links with their round trips, unless the stored advert is at least as new.
     package mutating func applyAdvert(_ links: [NodeID: Duration], of overlayNode: OverlayNode, sequence: UInt64) {
         if isNewer(sequence, of: overlayNode.node) { adverts[overlayNode.node] = (overlayNode, sequence, links) }
     }
@@ -56,7 +56,7 @@ package struct LinkMap: Sendable {
         members.merging(adverts.mapValues(\.overlayNode)) { first, _ in first }.values.sorted { $0.node < $1.node }
     }
 
-    /// A member, or another node that has sent an advert.
+    /// Looks up a node among the cluster's members, and then among the senders of adverts.
     package func overlayNode(_ node: NodeID) -> OverlayNode? { members[node] ?? adverts[node]?.overlayNode }
 
     /// The round trip of a link; nil if the adverts do not confirm the link.

@@ -4,9 +4,9 @@ package import ClusterModel
 package typealias LogIndex = UInt64
 
 extension Term {
-    /// Before the first election.
+    /// The term before the first election.
     package static let zero = Term(rawValue: 0)
-    /// The term that a candidate begins.
+    /// The following term, which a candidate starts when it stands for election.
     var next: Term { Term(rawValue: rawValue + 1) }
 }
 
@@ -53,7 +53,9 @@ extension Entry.Payload {
 package struct HardState: Sendable, Equatable {
     package var term: Term
     package var vote: RaftMemberID?
-    /// A hint that lets a restarted member apply at once what it knew to be committed; it may lag behind.
+    /// The commit index, stored so that a restarted member can apply committed entries immediately.
+    ///
+    /// It is only a hint, and may be lower than the actual commit index.
     package var commit: LogIndex
 
     package init(term: Term = .zero, vote: RaftMemberID? = nil, commit: LogIndex = 0) {
@@ -69,7 +71,7 @@ package struct SnapshotMetadata: Sendable, Equatable {
     package var index: LogIndex
     /// That entry's term.
     package var term: Term
-    /// The members at that entry.
+    /// The membership in effect at `index`.
     package var membership: Membership
 
     package init(index: LogIndex, term: Term, membership: Membership) {

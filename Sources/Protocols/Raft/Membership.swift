@@ -1,6 +1,6 @@
 internal import ClusterModel
 
-/// The voters and learners of a group (thesis, chapter 4).
+/// The voters and learners of a Raft group (Ongaro's thesis, chapter 4).
 ///
 /// All lists are sorted, free of duplicates and disjoint, except that an outgoing voter may also be in `voters` or
 /// `nextLearners`.
@@ -18,9 +18,9 @@ package struct Membership: Sendable, Equatable {
 
     /// The maximum number of members.
     ///
-    /// Each holds the whole log and state, and the leader sends each of them every entry.
+    /// Each member stores the whole log and state, and the leader sends every entry to every member.
     package static let memberLimit = 1024
-    /// The limit on the total length of all lists; a joint membership has some members in two.
+    /// The limit on the total length of all lists, with slack for members listed twice during joint consensus.
     package static let listEntryLimit = memberLimit + 32
 
     /// Creates a membership with sorted lists.
@@ -43,7 +43,7 @@ package struct Membership: Sendable, Equatable {
     /// Whether the member receives the log.
     package func contains(_ id: RaftMemberID) -> Bool { isVoter(id) || learners.containsSorted(id) }
 
-    /// Whether nobody is a member, as before a log has begun.
+    /// Whether there are no members, which is the case while the log is still empty.
     package var isEmpty: Bool { voters.isEmpty && learners.isEmpty && outgoingVoters.isEmpty }
 
     /// Whether `id` is the only member of the group.

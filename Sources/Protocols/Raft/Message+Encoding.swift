@@ -1,7 +1,7 @@
 internal import ClusterModel
 package import WireFormat
 
-/// The layout of `proto/raft.md`.
+/// The wire encoding of Raft messages, as specified in `proto/raft.md`.
 extension Message {
     /// The version of the layout of messages, hard states, entries and snapshot metadata.
     package static let encodingVersion: UInt8 = 1
@@ -102,7 +102,7 @@ extension Message {
         }
     }
 
-    /// Reads a message that fills `bytes`.
+    /// Decodes one message, which must occupy all of `bytes`.
     ///
     /// - Throws: `DecodeError` if the message is malformed.
     package static func decode(_ bytes: Span<UInt8>) throws(DecodeError) -> Message {
@@ -224,7 +224,7 @@ extension Message {
     }
 }
 
-/// Encodes messages, and reuses the bytes when the leader sends the same one to many members.
+/// Encodes messages, and reuses the encoding when the leader sends the same message to many members.
 package struct MessageWriter {
     private var last: (message: Message, bytes: [UInt8])?
 

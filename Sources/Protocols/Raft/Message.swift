@@ -30,9 +30,10 @@ package struct Message: Sendable, Equatable {
         case appendResponse(round: UInt64, outcome: AppendOutcome)
         /// AppendEntries without entries or a log position; the receiver has all entries up to `commit`.
         ///
-        /// Round 0 carries only the commit index, and gets no reply.
+        /// The leader numbers its heartbeat broadcasts (rounds). A heartbeat with round 0 only announces the commit
+        /// index, and gets no reply.
         case heartbeat(commit: LogIndex, round: UInt64)
-        /// The heartbeat of a quiescent leader; the next follows after `RaftConfiguration.learnerHeartbeatInterval`.
+        /// A heartbeat from an idle leader, which sends the next after `RaftConfiguration.learnerHeartbeatInterval`.
         case quiescentHeartbeat(commit: LogIndex, round: UInt64)
         case heartbeatResponse(round: UInt64)
         /// InstallSnapshot (Raft, figure 13).
@@ -81,14 +82,16 @@ package struct Append: Sendable, Equatable {
 package enum AppendOutcome: Sendable, Equatable {
     /// The follower's log matches the leader's and is durable up to this index.
     case matches(LogIndex)
-    /// The previous entry does not match; the hint is the follower's last entry whose term is not newer.
+    /// The follower's log does not match at `previousIndex`.
+    ///
+    /// The hint is the follower's last entry up to that index whose term is at most the append's `previousTerm`.
     case rejected(previousIndex: LogIndex, hintIndex: LogIndex, hintTerm: Term)
 }
 
 /// A part of a snapshot.
 package struct SnapshotChunk: Sendable, Equatable {
     package var metadata: SnapshotMetadata
-    /// Bytes of the whole snapshot.
+    /// The size of the whole snapshot.
     package var totalByteCount: UInt64
     /// Where the chunk begins.
     package var offset: UInt64

@@ -3,7 +3,7 @@ package import WireFormat
 
 /// The on-disk encoding of Raft state, as specified in `proto/raft.md`.
 extension HardState {
-    /// Version, term, vote (0: none) and commit index: 25 bytes.
+    /// Encodes the version, term, vote (0 if there is none) and commit index in 25 bytes.
     package func encoded() -> [UInt8] {
         var bytes = [Message.encodingVersion]
         bytes.appendInteger(term.rawValue)
@@ -25,10 +25,10 @@ extension HardState {
 }
 
 extension Entry {
-    /// Bytes of the shortest entry of an append: term, payload kind and length.
+    /// The minimum encoded size of an entry in an append message: term (8 bytes), payload kind (1) and length (4).
     static let shortestEncoding = 13
 
-    /// Version, index, term and payload.
+    /// Encodes the version, index, term and payload.
     package func encoded() -> [UInt8] {
         var bytes = [Message.encodingVersion]
         bytes.appendInteger(index)
@@ -85,7 +85,7 @@ extension Entry {
 }
 
 extension SnapshotMetadata {
-    /// Version, index, term and membership.
+    /// Encodes the version, index, term and membership.
     package func encoded() -> [UInt8] {
         var bytes = [Message.encodingVersion]
         encode(into: &bytes)
@@ -128,7 +128,7 @@ extension Membership {
         }
     }
 
-    /// Counts from this value on are encoded as this byte followed by a 16-bit count.
+    /// The escape byte for list lengths: a length of 255 or more is encoded as this byte and a 16-bit length.
     private static var longCount: Int { 255 }
 
     static func decode(_ bytes: Span<UInt8>, at offset: inout Int) throws(DecodeError) -> Membership {

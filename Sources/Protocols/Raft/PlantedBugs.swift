@@ -1,6 +1,6 @@
 /// Known Raft implementation mistakes, which tests enable one at a time to prove that the simulator finds each.
 ///
-/// Not visible outside this module and its tests; a node has none unless a test sets them.
+/// The type is visible only to this module and its tests. No bug is enabled unless a test enables it.
 struct PlantedBugs: OptionSet, Sendable {
     let rawValue: UInt32
 
@@ -8,9 +8,9 @@ struct PlantedBugs: OptionSet, Sendable {
     static let votesTwice = PlantedBugs(rawValue: 1 << 0)
     /// Votes are given to candidates with older logs.
     static let ignoresOlderLog = PlantedBugs(rawValue: 1 << 1)
-    /// Entries of earlier terms are committed by counting (Raft, section 5.4.2, figure 8).
+    /// Entries of earlier terms are committed by counting replicas (Raft, section 5.4.2, figure 8).
     static let commitsOldTermByCounting = PlantedBugs(rawValue: 1 << 2)
-    /// A leader counts its own entries before they are on its disk.
+    /// A leader counts itself towards an entry's quorum before the entry is on its disk.
     static let countsItselfEarly = PlantedBugs(rawValue: 1 << 3)
     /// A follower keeps entries that conflict with the leader's.
     static let keepsConflicts = PlantedBugs(rawValue: 1 << 4)
@@ -32,6 +32,6 @@ struct PlantedBugs: OptionSet, Sendable {
     static let forgetsMembershipOfSnapshot = PlantedBugs(rawValue: 1 << 14)
     /// Learners count towards check-quorum and the lease.
     static let countsLearners = PlantedBugs(rawValue: 1 << 13)
-    /// The bug is in the code that drives the node, so a broken invariant must not trap.
+    /// Marks that a test has planted a bug in the node's caller, so the node must not trap on a broken invariant.
     static let ofShell = PlantedBugs(rawValue: 1 << 15)
 }

@@ -19,7 +19,7 @@ struct Progress: Sendable {
         var acknowledged = 0
         /// Bytes that were sent.
         var sent = 0
-        /// Whether anything was sent: an empty snapshot is one empty chunk.
+        /// Whether any chunk was sent, which `sent` cannot show because an empty snapshot is sent as one empty chunk.
         var hasBegun = false
         /// When the follower last made progress.
         ///
@@ -34,23 +34,25 @@ struct Progress: Sendable {
     var countsSince: ContinuousClock.Instant
     /// The highest index known to match the leader's log and be on the follower's disk, "matchIndex".
     var match: LogIndex = 0
-    /// The newest round of heartbeats when `match` was learned.
+    /// The number of the leader's latest heartbeat broadcast (round) when `match` last advanced.
     private(set) var matchRound: UInt64 = 0
     /// The next entry to send, "nextIndex".
     var next: LogIndex
     var state = State.probe(isPaused: false)
-    /// Appends in flight: their last entry and their bytes.
+    /// The last index and the size of each unacknowledged append.
     private(set) var inflight: [(lastIndex: LogIndex, byteCount: Int)] = []
     private(set) var inflightByteCount = 0
     /// The last commit index sent to the follower.
     var sentCommit: LogIndex = 0
-    /// The latest heartbeat round that the follower answered, and its start time, when this leader was still accepted.
+    /// The latest heartbeat round that the follower has answered.
+    ///
+    /// The answer proves that the follower still accepted this leader at `roundStart`, when that round began.
     var round: UInt64 = 0
     var roundStart: ContinuousClock.Instant?
     var roundTrip = RoundTrip()
     /// When the follower was last heard from.
     var contact: ContinuousClock.Instant
-    /// When a learner last contacted the leader outside Raft, plus the pause that it announced.
+    /// When a learner last sent the leader a request outside Raft, plus its announced delay until the next request.
     var requestAt: ContinuousClock.Instant?
     /// The time from which the follower's silence is measured.
     var heardUntil: ContinuousClock.Instant { max(contact, requestAt ?? contact) }
@@ -142,13 +144,13 @@ struct Progress: Sendable {
     }
 }
 
-/// The minimum of the last 32 to 64 round trips, which excludes waits for disks and CPUs.
+/// Tracks the minimum of the last 32 to 64 round trips; taking the minimum filters out disk and CPU delays.
 struct RoundTrip: Sendable {
     private var count = 0
     private var older: Duration?
     private var newer: Duration?
 
-    /// Nil before the third sample.
+    /// The minimum round trip; nil before the third sample.
     var shortest: Duration? { count < 3 ? nil : newer.map { min($0, older ?? $0) } }
 
     mutating func add(_ time: Duration) {

@@ -3,9 +3,9 @@ package enum VoteResult: Sendable, Equatable {
     case pending, won, lost
 }
 
-/// Majorities of one set of voters.
+/// Majority calculations over one set of voters.
 ///
-/// An empty set agrees to everything, so that a membership without outgoing voters behaves as a simple one.
+/// An empty set never blocks a decision, so the joint consensus rules also work when there are no outgoing voters.
 package enum Quorum {
     /// The largest value that a majority of the voters has reached; nil when there are no voters.
     package static func agreed<Value: Comparable>(

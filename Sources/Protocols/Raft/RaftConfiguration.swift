@@ -1,8 +1,8 @@
-/// The timeouts and limits of a member, which are the same on all members except during a change.
+/// The timeouts and limits of a Raft member, which are the same on all members except while they are reconfigured.
 package struct RaftConfiguration: Sendable, Equatable {
     /// The interval between heartbeats to voters.
     ///
-    /// Half of a round trip or more, and at most a third of `electionTimeout`.
+    /// It should be at least half a round trip, and must be at most a third of `electionTimeout`.
     package var heartbeatInterval: Duration = .milliseconds(50)
     /// The interval between heartbeats to a learner that is up to date.
     ///
@@ -15,15 +15,15 @@ package struct RaftConfiguration: Sendable, Equatable {
     /// A member also refuses votes for this long after hearing from a leader, and a leader steps down after this long
     /// without a quorum (thesis, sections 4.2.3 and 6.2). It should exceed ten round trips and a typical disk stall.
     package var electionTimeout: Duration = .milliseconds(250)
-    /// By how much the lease is shorter than `electionTimeout`.
+    /// The amount by which the leader's read lease is shorter than `electionTimeout`.
     ///
     /// Lease reads are linearizable while no two clocks drift apart by more than this within one `electionTimeout`.
     package var leaseMargin: Duration = .milliseconds(25)
-    /// How long a write may take before a leader steps down and a voter stops campaigning.
+    /// How long a disk write may take before a leader steps down and a voter stops campaigning.
     ///
     /// The only voter of a group waits 20 times as long.
     package var persistTimeout: Duration = .milliseconds(500)
-    /// The idle time after which the group becomes quiescent, if ``RaftNode/mayQuiesce``.
+    /// The idle time after which the group sends fewer heartbeats (quiescence), if ``RaftNode/mayQuiesce`` is set.
     package var quiescenceDelay: Duration = .seconds(10)
 
     /// The most bytes of entries in one append.
@@ -63,7 +63,7 @@ package struct RaftConfiguration: Sendable, Equatable {
     /// Whether a follower forwards proposals to the leader, once and best effort, instead of refusing them.
     package var forwardsProposals = false
 
-    /// No configuration allows longer proposals, because the largest control frame could not carry them.
+    /// The upper bound of `proposalByteLimit`; a larger proposal would not fit in the transport's largest frame.
     package static let absoluteProposalByteLimit = 1 << 20
 
     package init() {}
@@ -74,7 +74,7 @@ package struct RaftConfiguration: Sendable, Equatable {
     /// A quiescent leader wakes when a voter has not answered within this time.
     var quiescentReplyTimeout: Duration { heartbeatInterval * 3 }
 
-    /// The extension of all timeouts during quiescence, so that a lost heartbeat is tolerated as usual.
+    /// The time added to all timeouts during quiescence, so that a lost heartbeat still causes no election.
     var quiescenceSlack: Duration { learnerHeartbeatInterval + quiescentReplyTimeout }
 
     /// An up-to-date learner gets one heartbeat in this many intervals.

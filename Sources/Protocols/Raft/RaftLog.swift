@@ -5,7 +5,7 @@ internal import ClusterModel
 /// `entries` is contiguous and starts after `offset`. Of the entry at `offset`, only the term is kept.
 struct RaftLog: Sendable {
     private(set) var entries: [Entry]
-    /// The last compacted entry.
+    /// The index of the last compacted entry.
     private(set) var offset: LogIndex
     private(set) var offsetTerm: Term
     /// The last entry that was given to the caller to persist.
@@ -53,8 +53,9 @@ struct RaftLog: Sendable {
         return entries[first..<end]
     }
 
-    /// The last entry up to `index` whose term is at most `term`: where two logs may still agree (Raft, end of section
-    /// 5.3).
+    /// Finds the last index up to `index` whose term is at most `term`.
+    ///
+    /// This is the highest index at which a leader's and a follower's logs can still match (Raft, end of section 5.3).
     func lastIndex(upTo index: LogIndex, termAtMost term: Term) -> LogIndex {
         var index = min(index, lastIndex)
         while index > offset, let found = self.term(at: index), found > term { index -= 1 }

@@ -4,8 +4,8 @@ internal import ClusterModel
 extension RaftNode {
     /// Starts an election without waiting for the timer, for example on the only member of a new group.
     ///
-    /// - Returns: false if this member is not a voter, is the leader, has recently heard from one, or has a stalled
-    ///   disk.
+    /// - Returns: false if this member is not a voter, is the leader, has recently heard from a leader, or has a
+    ///   stalled disk.
     @discardableResult
     package mutating func standForElection(now: Instant) -> Bool {
         self.now = max(self.now, now)
@@ -84,9 +84,9 @@ extension RaftNode {
 
     /// Counts a vote, once per voter.
     mutating func countVote(_ kind: VoteRequest.Kind, isGranted: Bool, from voter: RaftMemberID) {
-        guard case .candidate(let ours, var votes) = state, ours == kind, votes[voter] == nil else { return }
+        guard case .candidate(let ownKind, var votes) = state, ownKind == kind, votes[voter] == nil else { return }
         votes[voter] = isGranted
-        state = .candidate(kind: ours, votes: votes)
+        state = .candidate(kind: ownKind, votes: votes)
         switch result(of: votes) {
         case .pending: break
         case .won: win(kind)

@@ -4,7 +4,7 @@ internal import ClusterModel
 extension RaftNode {
     /// Acknowledges the sender as the leader of this term.
     ///
-    /// - Returns: false when this member leads the term itself.
+    /// - Returns: false if this member is itself the leader of the term.
     mutating func follow(_ leader: RaftMemberID) -> Bool {
         guard checkInvariant(!isLeader, "members \(id) and \(leader) both lead term \(term)") else { return false }
         state = .follower(leader: leader)
@@ -24,8 +24,8 @@ extension RaftNode {
 
     mutating func receiveHeartbeat(commit: LogIndex, round: UInt64, from sender: RaftMemberID) {
         guard follow(sender) else { return }
-        // The leader sends only a commit index that this log has acknowledged. If the entry is missing, the disk was
-        // restored from a backup.
+        // A heartbeat's commit index never exceeds the entries that this member has acknowledged. If that entry is
+        // missing, the disk was restored from a backup, so reject the heartbeat to make the leader resend the entries.
         guard commit <= log.lastIndex || plantedBugs.contains(.commitsUnmatched) else {
             guard round > 0 else { return }
             let outcome = AppendOutcome.rejected(

@@ -20,15 +20,15 @@ extension RaftNode {
         var lastBatchEnd: LogIndex = 0
         /// The number of learners that are receiving a snapshot, recounted at each heartbeat interval.
         var snapshotReceivers = 0
-        /// The latest heartbeat round, counted from 1, and the start times of recent rounds.
+        /// The number of the latest heartbeat broadcast (round), counted from 1, and the start times of recent rounds.
         var round: UInt64 = 0
         var roundStarts: [Instant] = []
-        /// Reads that wait for a round, in the order in which they came.
+        /// The reads that wait for a quorum to answer a heartbeat round, in order of arrival.
         var reads: [PendingRead] = []
         /// Whether a read waits for a round that has not begun.
         var needsRound = false
         var transfer: Transfer?
-        /// Set once TimeoutNow was sent, because its target may be elected within the lease.
+        /// Whether TimeoutNow was sent, which voids the read lease: the target may be elected before the lease ends.
         var hasForfeitedLease = false
         /// Bytes of entries of this term that are not committed.
         var uncommittedByteCount = 0
@@ -56,7 +56,7 @@ extension RaftNode {
         let context: UInt64
         /// The commit index when the read arrived; nil until the term's first entry is committed.
         var index: LogIndex?
-        /// A quorum must have answered this round.
+        /// The heartbeat round that a quorum must answer before the read is confirmed.
         let round: UInt64
     }
 
@@ -77,8 +77,8 @@ extension RaftNode {
         }
     }
 
-    /// Begins to lead: "upon election, send initial empty AppendEntries RPCs" (Raft, figure 2), with the term's first
-    /// entry.
+    /// Becomes the leader, and appends the no-op entry that begins its term (Raft, figure 2, "upon election", and
+    /// section 8).
     mutating func becomeLeader() {
         let first = log.lastIndex + 1
         let others = membership.members.filter { $0 != id }
@@ -131,8 +131,8 @@ extension RaftNode {
 
     /// Whether a member gets a heartbeat in this interval.
     ///
-    /// Voters always do, because elections and leases depend on it. Learners take turns, but a live one also gets
-    /// heartbeats while it lags or has unconfirmed updates.
+    /// A voter gets every heartbeat, because elections and leases depend on them. A learner gets one in every
+    /// `learnerStride` intervals, and more often if it is alive but lags or has unconfirmed updates.
     private func isHeartbeatDue(_ progress: Progress, _ learnerStride: UInt64) -> Bool {
         if progress.isVoter { return true }
         if asLeader.quiescence.isQuiescent { return !needsNoHeartbeat(progress) }
@@ -174,7 +174,8 @@ extension RaftNode {
         let progress = asLeader.progress[position]
         let commit = plantedBugs.contains(.commitsUnmatched) ? commitIndex : min(commitIndex, progress.match)
         asLeader.progress[position].sentCommit = max(progress.sentCommit, commit)
-        // A reply to this heartbeat does not prove that the member knows the full commit index.
+        // This heartbeat carries less than the leader's commit index, so the member must not count as up to date when
+        // it replies.
         if commit < commitIndex {
             asLeader.progress[position].recordUpdate(round: asLeader.round, at: progress.updatedAt)
         }
@@ -263,7 +264,7 @@ extension RaftNode {
         switch progress.state {
         case .snapshot: return
         case .replicate:
-            // Ignores a stale rejection. Otherwise an earlier append was lost, so this resumes after `match`.
+            // Ignore a stale rejection. Any other rejection means that an append was lost, so resend after `match`.
             guard previousIndex > progress.match else { return }
             asLeader.progress[position].becomeProbe(next: progress.match + 1)
         case .probe:
@@ -310,6 +311,6 @@ extension RaftNode {
 }
 
 extension ContinuousClock.Instant {
-    /// Long enough ago that every timeout is over.
+    /// An instant so long before `now` that any timeout started then has expired.
     static func distantPast(before now: Self) -> Self { now - .seconds(86_400 * 365) }
 }

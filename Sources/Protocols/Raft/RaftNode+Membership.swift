@@ -55,7 +55,7 @@ extension RaftNode {
         }
         progress.sort { $0.id < $1.id }
         asLeader.progress = progress
-        // Fewer votes may be needed now.
+        // The new membership may have a smaller quorum, which could commit pending entries.
         advanceLeaderCommit()
     }
 

@@ -3,7 +3,8 @@ internal import ClusterModel
 /// Quiescence: an idle group sends heartbeats less often.
 ///
 /// The leader becomes quiescent when all live members are up to date and nothing has happened for a while. A new entry
-/// or a late voter wakes it. Quiescence lengthens only timeouts and never the lease, so safety does not depend on it.
+/// or an overdue reply from a voter ends quiescence. Quiescence lengthens only timeouts and never the lease, so safety
+/// does not depend on it.
 extension RaftNode {
     /// The leader's quiescence state.
     struct Quiescence: Sendable {
@@ -21,7 +22,7 @@ extension RaftNode {
 
     // MARK: The leader
 
-    /// When the leader steps down unless a quorum is heard before.
+    /// The time at which the leader steps down unless it has heard from a quorum by then.
     var quorumDeadline: Instant {
         let quiescence = asLeader.quiescence
         let since =
@@ -39,18 +40,18 @@ extension RaftNode {
         let answered = voters.lazy.compactMap { leader.progress(of: $0)?.round }.min() ?? leader.round
         guard answered < leader.round else { return nil }
         // Counts from the oldest unanswered round, so that rounds started by reads do not postpone the deadline.
-        let open = min(Int(leader.round - answered), leader.roundStarts.count)
-        return leader.roundStarts[leader.roundStarts.count - open] + configuration.quiescentReplyTimeout
+        let openRounds = min(Int(leader.round - answered), leader.roundStarts.count)
+        return leader.roundStarts[leader.roundStarts.count - openRounds] + configuration.quiescentReplyTimeout
     }
 
-    /// Ends quiescence, or restarts the idle time before it.
+    /// Ends quiescence, and restarts the idle period that must pass before the group becomes quiescent again.
     mutating func wake() {
         asLeader.quiescence.busyAt = now
         guard asLeader.quiescence.isQuiescent else { return }
         asLeader.quiescence.isQuiescent = false
         asLeader.quiescence.wokeAt = now
         asLeader.heartbeatDeadline = now
-        // Outside quiescence, only a learner's replies show that it is alive.
+        // Outside quiescence, only replies show that a learner is alive, so cancel the pauses that learners announced.
         for position in asLeader.progress.indices { endPause(at: position) }
     }
 
@@ -90,7 +91,8 @@ extension RaftNode {
     /// Whether a learner needs no heartbeat, because it contacts the leader regularly itself.
     func needsNoHeartbeat(_ progress: Progress) -> Bool {
         guard let requestAt = progress.requestAt, progress.isUpToDate(at: log.lastIndex) else { return false }
-        // Even after the wait for the next heartbeat, the learner's silence stays within `learnerTimeout`.
+        // Resume heartbeats after 2.5 intervals. Even if the next heartbeat is a full interval away, it then reaches
+        // the learner within `learnerTimeout`, which is at least four intervals.
         return now < requestAt + configuration.learnerHeartbeatInterval * 5 / 2
     }
 
@@ -119,7 +121,7 @@ extension RaftNode {
 
     /// On a learner, treats the leader's reply to a request outside Raft as a heartbeat.
     ///
-    /// `pause` is the extra delay before its next request, which the learner announced in this one.
+    /// `pause` is the extra delay before the learner's next request, as announced in the request that was answered.
     package mutating func recordReply(from member: RaftMemberID, pause: Duration = .zero, now: Instant) {
         self.now = max(self.now, now)
         if !mayCampaign, !isLeader, leader == member {
@@ -137,7 +139,7 @@ extension RaftNode {
         guard isLeaderQuiescent, let leaderContact else { return }
         isLeaderQuiescent = false
         let timeout = configuration.electionTimeout
-        // All voters notice this at once, so jitter prevents a split vote.
+        // All voters lose the connection at the same time, so add jitter to prevent a split vote.
         electionDeadline = min(electionDeadline, max(leaderContact + timeout, self.now) + timeout * generator.unit())
     }
 }

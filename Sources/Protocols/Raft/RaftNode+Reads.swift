@@ -2,13 +2,13 @@ internal import ClusterModel
 
 /// How a read is made linearizable.
 package enum ReadMode: Sendable, Equatable, CaseIterable {
-    /// A quorum confirms after the request that this member leads (thesis, section 6.4).
+    /// A quorum confirms this member's leadership after the read has arrived (ReadIndex; thesis, section 6.4).
     case quorum
     /// Answers at once while the leader's lease is valid, and otherwise like `quorum` (thesis, section 6.4.1).
     ///
     /// Clock drift must stay within `RaftConfiguration.leaseMargin`.
     case lease
-    /// Like `lease`, but waits for the next heartbeat of a quiescent group instead of sending one.
+    /// Like `lease`, but an idle (quiescent) leader waits for its next regular heartbeat instead of sending one early.
     case nextHeartbeat
 }
 
@@ -49,7 +49,7 @@ extension RaftNode {
             return
         }
         guard asLeader.reads.count < configuration.readLimit else { throw .busy }
-        // All reads that come before the next `Ready` share one round.
+        // All reads that arrive before the next call of `ready()` share one round of heartbeats.
         if mode != .nextHeartbeat || !asLeader.quiescence.isQuiescent { asLeader.needsRound = true }
         let index = knowsCommit ? commitIndex : nil
         asLeader.reads.append(PendingRead(context: context, index: index, round: asLeader.round + 1))
@@ -72,7 +72,7 @@ extension RaftNode {
             plantedBugs.contains(.countsLearners)
             ? Quorum.agreed(by: membership.members, roundStart) : membership.agreed(roundStart)
         guard let start else { return false }
-        // Uses the initial timeout, because a restarted voter may not know of a longer one yet.
+        // Use the initial election timeout, because a restarted voter may not know yet that the timeout was extended.
         return now < start + initialConfiguration.electionTimeout - configuration.leaseMargin
     }
 
@@ -85,7 +85,7 @@ extension RaftNode {
         confirmReads()
     }
 
-    /// Answers the reads whose round a quorum has answered.
+    /// Releases the pending reads for which a quorum has replied to the required heartbeat round.
     mutating func confirmReads() {
         let leader = asLeader
         guard !leader.reads.isEmpty else { return }

@@ -12,8 +12,8 @@ extension RaftNode {
         // A change of only the commit index is not persisted, because the leader resends it after a restart.
         if hasNewTermOrVote || ((ready.snapshot != nil || !ready.entries.isEmpty) && hardState != handedHardState) {
             ready.hardState = hardState
-            // Stores no commit index beyond the durable log. After a torn write it would otherwise commit the old
-            // entries that this write was to replace.
+            // Never store a commit index beyond the durable log. If a crash saved that index but not the new entries,
+            // the restarted member would treat the old entries that they were meant to replace as committed.
             ready.hardState?.commit = min(hardState.commit, log.persisted)
             handedHardState = hardState
         }
@@ -34,7 +34,7 @@ extension RaftNode {
         return ready
     }
 
-    /// The next committed entries; the ones after them wait until these have been applied.
+    /// Returns the next batch of committed entries, or none until the previous batch has been applied.
     private mutating func takeCommitted() -> [Entry] {
         guard appliedIndex >= handedForApply, handedForApply < commitIndex else { return [] }
         let entries = Array(log.slice(handedForApply + 1...commitIndex, byteLimit: configuration.applyByteLimit))
@@ -42,7 +42,7 @@ extension RaftNode {
         return entries
     }
 
-    /// Records that everything of the `Ready` of this number, and of those before, is on disk and synced.
+    /// Records that the `Ready` batch with this number and all earlier batches have been written and synced to disk.
     ///
     /// Never call this after a failed sync. The disk's content is then unknown, and the member must restart.
     package mutating func persisted(_ number: UInt64, now: Instant) {

@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// The sending half of replication: what is in flight to each follower (Raft, section 5.3; thesis, section 10.2).
+/// The leader's side of log replication, with pipelining and batching (Raft, section 5.3; thesis, section 10.2).
 extension RaftNode {
     /// Sends each follower the pending entries that its window allows.
     ///
@@ -116,7 +116,7 @@ extension RaftNode {
         guard asLeader.transfer == nil else { throw .transferring }
         let byteCount = proposals.reduce(0) { $0 + 24 + $1.count }
         let uncommitted = asLeader.uncommittedByteCount
-        // Accept any batch when nothing is uncommitted, or one larger than the limit would be refused forever.
+        // Accept any batch if no entries are uncommitted; otherwise a batch larger than the limit could never succeed.
         guard uncommitted == 0 || uncommitted + byteCount <= configuration.uncommittedByteLimit else { throw .busy }
         let first = log.lastIndex + 1
         for proposal in proposals {

@@ -6,7 +6,9 @@ extension RaftNode {
     struct IncomingSnapshot: Sendable {
         let metadata: SnapshotMetadata
         let totalByteCount: UInt64
-        /// Two members may write the same state differently, so chunks of different senders are not mixed.
+        /// The sending member.
+        ///
+        /// Two members may serialize the same state differently, so chunks from different senders must not be mixed.
         let sender: RaftMemberID
         var data: [UInt8] = []
     }
@@ -26,7 +28,7 @@ extension RaftNode {
     /// Discards the log up to a snapshot that is durably stored.
     ///
     /// - Parameters:
-    ///   - snapshot: with the metadata of `snapshotMetadata(at:)`; one that is not newer than the last is ignored.
+    ///   - snapshot: a snapshot with the metadata from `snapshotMetadata(at:)`; ignored unless it is the newest.
     ///   - byteCount: how many bytes of log to retain for followers that lag slightly.
     /// - Returns: the index of the last discarded entry; the caller may delete the log on disk up to it.
     package mutating func compact(to snapshot: Snapshot, keeping byteCount: Int) -> LogIndex {
@@ -39,7 +41,7 @@ extension RaftNode {
         return log.offset
     }
 
-    /// The last entry that can be compacted without hurting followers.
+    /// The last index that can be compacted while keeping the entries that lagging followers are likely to need.
     private func lastCompactable(keeping byteCount: Int) -> LogIndex {
         var kept = 0
         var index = log.lastIndex
@@ -68,7 +70,7 @@ extension RaftNode {
     }
 
     mutating func beginSnapshot(to position: Int) {
-        // Skips an unreachable member, to which the snapshot would have to be sent again.
+        // Skip an unreachable member, because the chunks would be lost and would have to be sent again.
         let progress = asLeader.progress[position]
         guard isAlive(progress) else { return }
         if !progress.isVoter {

@@ -4,11 +4,13 @@ package import ClusterModel
 extension RaftNode {
     /// When a leader with a quorum was last known to exist; nil if there has been none since startup.
     ///
-    /// On the leader, this is the last reply of a quorum. On others it is the leader's last message, whose quorum may
-    /// be one election timeout older.
+    /// On the leader, this is when a quorum last replied. On other members it is when the leader's last message
+    /// arrived; the leader's own contact with a quorum may be up to one election timeout older.
     package var lastLeaderContact: Instant? { isLeader ? quorumContact : leaderContact }
 
-    /// The start of the leader's silence: the last contact, or the end of a pause that this member announced.
+    /// The time from which the leader counts as silent.
+    ///
+    /// This is the last contact or, if later, the end of a pause in requests that this learner announced to the leader.
     package var leaderHeardUntil: Instant? { lastLeaderContact.map { max($0, pauseEnd ?? $0) } }
 
     /// The term of an entry; nil when the log does not hold it.
@@ -39,10 +41,10 @@ package struct PeerStatus: Sendable, Equatable {
     ///
     /// Until its first reply, this is when it was added or when this leader was elected.
     package var contact: ContinuousClock.Instant
-    /// The start of its silence: the last contact, or the end of a pause that it announced.
+    /// The time from which the member counts as silent: its last contact, or the end of a pause that it announced.
     package var heardUntil: ContinuousClock.Instant
     /// Whether it is being sent a snapshot.
     package var receivesSnapshot: Bool
-    /// The shortest of the latest round trips to it; nil before a few heartbeats were answered.
+    /// The minimum recent round-trip time to the member; nil until it has answered three heartbeats.
     package var roundTrip: Duration?
 }

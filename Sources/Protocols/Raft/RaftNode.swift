@@ -28,7 +28,7 @@ package struct RaftNode: Sendable {
     ///
     /// Between sites a round trip is a large part of the election timeout, so split votes would be frequent.
     package var defersToOtherCandidates = false
-    /// Whether all members understand quiescent heartbeats.
+    /// Whether all members support quiescence, in which an idle leader sends heartbeats less often.
     package var mayQuiesce = false
     var state = State.follower(leader: nil)
     var hardState: HardState
@@ -42,9 +42,9 @@ package struct RaftNode: Sendable {
     /// The last one is in effect, committed or not (thesis, section 4.1).
     var memberships: [(index: LogIndex, membership: Membership)]
     var generator: SeededGenerator
-    /// The latest time that was seen.
+    /// The latest clock reading that the caller has passed in.
     var now: Instant
-    /// When a follower or candidate gives up waiting.
+    /// When the election timeout of a follower or candidate expires.
     var electionDeadline: Instant
     /// When a leader was last heard from.
     ///
@@ -52,7 +52,7 @@ package struct RaftNode: Sendable {
     var leaderContact: Instant?
     /// Whether the leader's last message was a quiescent heartbeat.
     var isLeaderQuiescent = false
-    /// The end of the pause that this learner last announced to its leader.
+    /// The end of the pause in requests that this learner last announced to its leader.
     var pauseEnd: Instant?
     /// The latest term that began with a leadership transfer; only voters know it.
     package internal(set) var transferTerm: Term?
@@ -120,7 +120,8 @@ package struct RaftNode: Sendable {
         generator = SeededGenerator(seed: seed)
         self.now = now
         electionDeadline = now
-        // A leader's lease may rely on this member's last reply, so it grants no vote for one election timeout.
+        // A leader's lease may rely on a reply that this member sent just before it restarted. Act as if the leader had
+        // just been heard, so that this member grants no vote for one election timeout.
         leaderContact = hardState.term == .zero ? nil : now
         if !isSoleVoter { restartElectionTimer() }
     }
@@ -150,7 +151,7 @@ extension RaftNode {
     package var commitIndex: LogIndex { hardState.commit }
     /// The last entry of the log, committed or not.
     package var lastIndex: LogIndex { log.lastIndex }
-    /// The entry before the first that has not been compacted.
+    /// The index of the last compacted entry, which precedes the first entry of the log.
     package var compactedIndex: LogIndex { log.offset }
     /// Bytes of the log in memory, by which a shell decides when to take a snapshot.
     package var logByteCount: Int { log.byteCount }
@@ -159,7 +160,7 @@ extension RaftNode {
     package var membership: Membership { memberships[memberships.count - 1].membership }
     /// The entry that brought `membership` into force.
     package var membershipIndex: LogIndex { memberships[memberships.count - 1].index }
-    /// Whether the membership in force is committed, so that it stays.
+    /// Whether the membership in force is committed, and so can no longer be rolled back.
     package var isMembershipCommitted: Bool { membershipIndex <= commitIndex }
 
     /// Whether this member leads its term.
@@ -205,7 +206,8 @@ extension RaftNode {
     /// Whether a write has exceeded `persistTimeout`.
     var isDiskStalled: Bool {
         guard let oldest = beingPersisted.first else { return false }
-        // Nobody can take over from the only voter, so it waits out a busy disk. It still gives up on a hung one.
+        // No member can replace a sole voter, so it waits 20 times as long: enough for a busy disk, but not a hung
+        // disk.
         let isOnlyVoter = membership.voters.count == 1 && !membership.isJoint
         return oldest.since + configuration.persistTimeout * (isOnlyVoter ? 20 : 1) <= now
     }
@@ -324,7 +326,10 @@ extension RaftNode {
         }
     }
 
-    /// A member's index in `progress`; this is a separate function so that no copy of the array outlives it.
+    /// Returns a member's index in `progress`.
+    ///
+    /// This is a separate function so that its copy of the leader's state is released before the caller modifies that
+    /// state, which avoids copy-on-write.
     private func leaderPosition(of member: RaftMemberID) -> Int? {
         guard case .leader(let leader) = state else { return nil }
         return leader.position(of: member)
@@ -345,7 +350,7 @@ extension RaftNode {
 // MARK: Terms and messages
 
 extension RaftNode {
-    /// Whether a leader is alive as far as this member knows, so that nobody else should become one.
+    /// Whether this member is the leader or has recently heard from the leader, in which case it refuses to vote.
     var hearsFromLeader: Bool {
         if isLeader { return true }
         guard let leaderContact else { return false }

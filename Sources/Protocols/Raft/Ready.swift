@@ -19,7 +19,7 @@ package struct Ready: Sendable, Equatable {
     package var entries: [Entry] = []
     /// Messages that must wait for the writes: votes, acknowledgements and vote requests.
     package var messages: [Message] = []
-    /// Committed entries to apply; they follow the previous ones or `snapshot`, and each is returned once.
+    /// Committed entries to apply, which continue after the previous batch or `snapshot`; each is returned once.
     package var committed: [Entry] = []
     package var reads: [ReadAnswer] = []
 
@@ -51,7 +51,7 @@ package struct PersistedState: Sendable, Equatable {
     package var snapshot: Snapshot
     /// The contiguous log after the snapshot.
     ///
-    /// It may begin earlier, and entries that the snapshot covers are ignored.
+    /// The array may also include entries that the snapshot covers, which are ignored.
     package var entries: [Entry]
 
     package init(hardState: HardState, snapshot: Snapshot, entries: [Entry]) {

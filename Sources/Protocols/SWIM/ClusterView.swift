@@ -34,8 +34,9 @@ package struct PoolSnapshot: Sendable {
 
     /// Merges the views of an agent's pools into one entry per node, sorted by key.
     ///
-    /// A pool that the node has not left wins. Then a site's pool wins over the common one, because it probes more
-    /// often and from nearby. Then the agent's own pool wins over relayed information.
+    /// If several pools list a node, the entry is chosen by these rules, in order. Prefer a pool that the node has not
+    /// left. Prefer a site's pool to the common pool, because it probes more often and over a shorter distance. Prefer
+    /// a pool that this agent belongs to over information relayed from other pools.
     package static func combined(_ snapshots: [PoolSnapshot]) -> [SeenMember] {
         let home = snapshots.map(\.pool).max() ?? .common
         var best: [MemberKey: SeenMember] = [:]

@@ -5,7 +5,7 @@
 package struct DisseminationQueue: Sendable {
     private struct Update: Sendable {
         var bytes: [UInt8]
-        /// Distinguishes the current entry in `levels` from replaced ones.
+        /// A sequence number that distinguishes this update's entry in `levels` from the entries of replaced updates.
         var stamp: UInt64
         var sendCount: Int
     }
@@ -46,7 +46,7 @@ package struct DisseminationQueue: Sendable {
 
     /// The number of pending updates.
     package var count: Int { updates.count }
-    /// Whether nothing waits.
+    /// Whether no updates are pending.
     package var isEmpty: Bool { updates.isEmpty }
 
     /// Whether an update about this member is pending.
@@ -65,7 +65,7 @@ package struct DisseminationQueue: Sendable {
     /// Removes the update about a member.
     package mutating func remove(_ key: MemberKey) { updates[key] = nil }
 
-    /// Appends what fits into `packet` until it holds `byteLimit` bytes, least often sent first.
+    /// Appends as many updates to `packet` as fit within `byteLimit`, starting with those sent least often.
     ///
     /// - Returns: the number of updates appended.
     @discardableResult

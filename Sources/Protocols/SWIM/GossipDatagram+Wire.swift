@@ -1,9 +1,9 @@
 import ClusterModel
 package import WireFormat
 
-/// The layouts of `proto/gossip.md`.
+/// The wire encoding of gossip datagrams, as specified in `proto/gossip.md`.
 extension GossipDatagram {
-    /// Bytes in front of the first message.
+    /// The size of the header: the version (1 byte) and the sender's key (8 bytes).
     static let headerByteCount = 9
 
     /// The datagram as bytes.
@@ -286,7 +286,7 @@ extension Span<UInt8> {
         return (key, try readIncarnation(at: &offset))
     }
 
-    /// Refuses the maximum, so that a member can always refute with a higher incarnation.
+    /// Reads an incarnation and rejects `UInt32.max`, so that a member can always refute with a higher incarnation.
     func readIncarnation(at offset: inout Int) throws(DecodeError) -> MemberIncarnation {
         let number: UInt32 = try readInteger(at: &offset)
         guard number < .max else { throw .invalid(field: "incarnation", value: UInt64(number)) }
@@ -304,7 +304,7 @@ extension Span<UInt8> {
             let high: UInt64 = try readInteger(at: &offset)
             let low: UInt64 = try readInteger(at: &offset)
             endpoint = MemberEndpoint(ipv6High: high, low: low, port: try readInteger(at: &offset))
-            // Each address must have one encoding, or equal views could have different bytes.
+            // Reject IPv4-mapped addresses, so that equal member tables always have the same encoding.
             guard endpoint.ipv4 == nil else { throw .invalid(field: "address family", value: 6) }
         default:
             throw .invalid(field: "address family", value: UInt64(family))

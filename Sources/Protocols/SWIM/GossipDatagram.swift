@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// Bounds that are part of the layout in `proto/gossip.md`, the same in every pool.
+/// The limits of the wire format in `proto/gossip.md`, which are the same in every gossip pool.
 package enum GossipLimits {
     /// The protocol version, which is the first byte of every datagram and exchange.
     package static let version: UInt8 = 1
@@ -16,7 +16,7 @@ package enum GossipLimits {
     package static let digestCount = 60
     /// The maximum size of a length-prefixed message, including unknown kinds.
     package static let unknownByteCount = 8_192
-    /// Kinds from here on carry their length, so that a member that does not know them skips them.
+    /// Message kinds from this number on have a length prefix, so that a member can skip kinds that it does not know.
     package static let firstSkippableKind: UInt8 = 32
 }
 
@@ -24,8 +24,8 @@ package enum GossipLimits {
 package enum GossipMessage: Sendable, Hashable {
     /// Asks a member for an ack.
     ///
-    /// `target` is the lower half of the member's key, so that a node that has reused its address does not answer for
-    /// it.
+    /// `target` is the lower 32 bits of the member's key. It keeps another node that has taken over the member's
+    /// address from answering the probe.
     case probe(sequence: UInt32, target: UInt32)
     /// Answers a probe, directly or through the helper of an indirect probe.
     case ack(sequence: UInt32)
@@ -35,7 +35,7 @@ package enum GossipMessage: Sendable, Hashable {
     case indirectProbe(sequence: UInt32, target: MemberKey, endpoint: MemberEndpoint)
     /// Announces a member with its address and facts; only the member itself creates one, to join or to refute.
     ///
-    /// A refutation has the address too, because the node may have restarted at another one.
+    /// A refutation includes the address too, because the node may have restarted at a different address.
     case alive(GossipEntry)
     /// The member is suspected by 1 to `GossipLimits.accuserCount` accusers, which could not reach it.
     case suspect(MemberKey, MemberIncarnation, accusers: [MemberKey])
@@ -49,13 +49,13 @@ package enum GossipMessage: Sendable, Hashable {
     ///
     /// The reply is `viewsAreEqual` or `buckets`.
     case digest(root: UInt64, liveCount: UInt32)
-    /// The fingerprint was the same.
+    /// The reply to a `digest` that matches the receiver's member table.
     case viewsAreEqual
     /// The fingerprints of the member table's 256 buckets, each truncated to 32 bits.
     case buckets([UInt32])
     /// A member of another pool, as that pool sees it.
     case poolEntry(PoolEntry)
-    /// Fingerprints of other pools, 1 to `GossipLimits.digestCount`; `isWhole` when the sender knows no others.
+    /// The fingerprints of 1 to `GossipLimits.digestCount` other pools; `isWhole` if they cover all the sender knows.
     case poolDigest([PoolFingerprint], isWhole: Bool)
     /// The 256 bucket fingerprints of another pool's member table, each truncated to 32 bits.
     case poolBuckets(tag: UInt32, [UInt32])
@@ -65,7 +65,7 @@ package enum GossipMessage: Sendable, Hashable {
 
 /// The full description of a member, for receivers that may not know it.
 package struct GossipEntry: Sendable, Hashable {
-    /// A DNS label.
+    /// The node's name, which must be a DNS label.
     package var node: NodeID
     package var endpoint: MemberEndpoint
     package var incarnation: MemberIncarnation

@@ -5,7 +5,7 @@
 package struct LocalHealth: Sendable, Equatable {
     /// From 0, healthy, to `limit`.
     package private(set) var score = 0
-    /// The paper's S: where the score saturates.
+    /// The maximum score, called S in the Lifeguard paper.
     package let limit: Int
 
     package init(limit: Int) { self.limit = limit }
@@ -19,9 +19,10 @@ package struct LocalHealth: Sendable, Equatable {
         case probeSucceeded
         /// A probe failed.
         ///
-        /// Adds 1 for each helper that sent no nack in time, or 1 if no helper was asked.
+        /// Helpers are the members asked to probe indirectly. The score rises by 1 for each helper that sent no nack in
+        /// time, or by 1 if no helper was asked.
         case probeFailed(helpers: Int, nacks: Int)
-        /// Somebody suspected this node, which had to refute it: +1.
+        /// Another member suspected this node, which had to refute the suspicion: +1.
         case refutedSuspicion
         /// The process was stalled: +1.
         case stalled

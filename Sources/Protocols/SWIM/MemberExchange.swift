@@ -137,7 +137,7 @@ package struct MemberExchange: Sendable, Hashable {
         let tag = part.isAboutOtherPool ? try bytes.readInteger(UInt32.self, at: &offset) : 0
         let buckets = try BucketSet.decode(bytes, at: &offset)
         let count = Int(try bytes.readInteger(UInt32.self, at: &offset))
-        // An entry takes at least 24 bytes, so this bounds what a false count can make us reserve.
+        // An entry takes at least 24 bytes, so reject an impossible count before reserving memory for it.
         guard count <= bytes.count / 24 else {
             throw .tooLong(field: "entries", count: count, limit: bytes.count / 24)
         }

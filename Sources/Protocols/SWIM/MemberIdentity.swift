@@ -2,8 +2,8 @@ package import ClusterModel
 
 /// Names a member in eight bytes, so that datagrams stay small.
 ///
-/// FNV-1a over the node's name, then the finaliser of SplitMix64, so that keys are spread evenly over the ring. Two of
-/// 10,000 names share a key with a chance of 3 in 10^12; a name whose key is taken is refused.
+/// The key is the FNV-1a hash of the node's name, passed through the SplitMix64 finaliser to spread keys evenly. Among
+/// 10,000 names, the chance of a collision is 3 in 10^12. A node whose key is already taken is refused.
 package struct MemberKey: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     package let rawValue: UInt64
     package init(rawValue: UInt64) { self.rawValue = rawValue }
@@ -30,10 +30,10 @@ func mixed(_ value: UInt64) -> UInt64 {
     return word ^ (word >> 31)
 }
 
-/// The number that only a member itself raises, to refute what others say about it (SWIM, section 4.2).
+/// A counter that only the member itself increments, to refute claims that it has failed (SWIM, section 4.2).
 ///
-/// A process should start above the incarnations of its earlier runs, for example with the Unix time. If the cluster
-/// remembers a higher one, the member exceeds it while joining.
+/// A process should start with a higher incarnation than its earlier runs had, for example the Unix time. If the
+/// cluster remembers a still higher incarnation, the member raises its own above that value while joining.
 package struct MemberIncarnation: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     package let rawValue: UInt32
     package init(rawValue: UInt32) { self.rawValue = rawValue }
@@ -48,7 +48,7 @@ package struct MemberIncarnation: RawRepresentable, Hashable, Comparable, Sendab
 package struct MemberEndpoint: Hashable, Sendable, CustomStringConvertible {
     /// The first eight bytes of the IPv6 address.
     package let high: UInt64
-    /// The last eight; an IPv4 address is held mapped, as `::ffff:a.b.c.d` (RFC 4291, section 2.5.5.2).
+    /// The last eight bytes; an IPv4 address is stored as `::ffff:a.b.c.d` (RFC 4291, section 2.5.5.2).
     package let low: UInt64
     /// The port for both datagrams and streams.
     package let port: UInt16

@@ -1,16 +1,16 @@
 /// Assigns each member its observers, the members that probe it regularly.
 ///
-/// Each member probes its predecessors in the ring of keys. Equal views give equal rings, so this needs no
-/// coordination. Rapid uses one ring per observer, but one is enough here: keys are hashes, so neighbours are unlikely
-/// to fail together.
+/// Each member probes its predecessors in the ring of sorted member keys. Members with equal tables compute the same
+/// ring, so this needs no coordination. The Rapid membership protocol uses a separate ring per observer. A single ring
+/// is enough here, because keys are hashes, so neighbours in the ring are unlikely to fail together.
 extension MemberTable {
     /// The most steps in a walk around the ring, which bounds the cost when many members are dead.
     private static let walkLimit = 256
 
-    /// The members that `observer` probes: those with fewer than `count` alive members between them and it.
+    /// The members that `observer` probes: its live predecessors in the ring, up to the `count`-th that is not suspect.
     ///
-    /// A suspect is observed but does not count as an observer, so the next in the ring takes its place before it is
-    /// declared dead.
+    /// A suspected member is still probed but does not count as an observer, so the next member in the ring takes over
+    /// its probing even before it is declared dead.
     /// - Returns: nearest first, at most four times `count`.
     package func subjects(of observer: MemberKey, count: Int) -> [MemberKey] {
         var found: [MemberKey] = []

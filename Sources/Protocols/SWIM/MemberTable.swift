@@ -37,10 +37,10 @@ package struct MemberTable: Sendable {
         for member in members.sorted(by: { $0.key < $1.key }) where slots[member.key] == nil { insert(member) }
     }
 
-    /// Members of every status.
+    /// The number of members of any status.
     package var count: Int { ring.count }
 
-    /// Members of one status.
+    /// The number of members with the given status.
     func count(of status: MemberStatus) -> Int {
         switch status {
         case .alive: liveCount - suspectCount
@@ -60,7 +60,7 @@ package struct MemberTable: Sendable {
         chunks[Int(slot) / Self.chunkSize][Int(slot) % Self.chunkSize]
     }
 
-    /// The slot of a member, a small number that stays with it until it is removed.
+    /// A member's storage index, which does not change until the member is removed.
     func slot(of key: MemberKey) -> UInt32? { slots[key] }
 
     /// The member in a slot, unless the slot is vacant.
@@ -84,7 +84,7 @@ package struct MemberTable: Sendable {
         }
         slots[member.key] = slot
         ring.insert(member.key, at: lowerBound(of: member.key))
-        account(for: member, before: nil)
+        updateSummaries(for: member, before: nil)
     }
 
     /// Changes a member in place.
@@ -92,7 +92,7 @@ package struct MemberTable: Sendable {
         guard let slot = slots[key] else { return }
         let before = self[slot: slot]
         change(&chunks[Int(slot) / Self.chunkSize][Int(slot) % Self.chunkSize])
-        account(for: self[slot: slot], before: before)
+        updateSummaries(for: self[slot: slot], before: before)
     }
 
     /// Forgets a member.
@@ -107,7 +107,7 @@ package struct MemberTable: Sendable {
         ring.remove(at: index)
     }
 
-    private mutating func account(for member: Member, before: Member?) {
+    private mutating func updateSummaries(for member: Member, before: Member?) {
         let change = member.fingerprint ^ (before?.fingerprint ?? 0)
         buckets[Self.bucket(of: member.key)] ^= change
         root ^= change

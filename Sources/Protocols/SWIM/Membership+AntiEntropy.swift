@@ -206,8 +206,8 @@ extension Membership {
 
     /// Merges a peer's entry for a member that it considers dead or left.
     ///
-    /// One peer's view is not trusted, because after a partition each side considers the other dead. The death becomes
-    /// a confirmed suspicion, which the member can refute.
+    /// A single peer's report of a death is not trusted, because after a partition each side considers the other dead.
+    /// The report is therefore treated as a fully confirmed suspicion, which the member can still refute.
     private mutating func mergeEnded(_ entry: MemberExchange.Entry, key target: MemberKey, from sender: MemberKey) {
         let incarnation = entry.member.incarnation
         if target == key { return refuteAccusation(incarnation) }
@@ -225,7 +225,7 @@ extension Membership {
     private mutating func storeTombstone(_ entry: MemberExchange.Entry) {
         let age = Int64(entry.ageSeconds) * 1_000_000_000
         let remainingRetention = configuration.deadRetention.wholeNanoseconds - age
-        // Skips old tombstones, which would otherwise circulate for ever among nodes that have just dropped them.
+        // Skip tombstones past half their retention, or nodes that have just dropped them would keep relearning them.
         guard remainingRetention > configuration.deadRetention.wholeNanoseconds / 2,
             members.count < configuration.memberLimit
         else { return }

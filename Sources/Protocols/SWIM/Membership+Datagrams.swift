@@ -59,8 +59,8 @@ extension Membership {
 
     /// Sends the reply, with any refutation and accusation.
     ///
-    /// A sender that this node considers suspect, dead or left is told so, because only it can refute that. This is
-    /// Lifeguard's buddy system (section IV-C), applied in both directions.
+    /// If this node considers the sender suspect, dead or left, the reply says so, because only the sender can refute
+    /// that. This is Lifeguard's buddy system (section IV-C), applied to replies as well as to probes.
     mutating func answer(_ reply: inout Reply) {
         if reply.mustRefute, state != .leaving, state != .left {
             reply.messages.insert(.alive(refutation), at: 0)
@@ -72,7 +72,7 @@ extension Membership {
         send(reply.messages, to: reply.source)
     }
 
-    /// This node's entry without its facts, which anti-entropy delivers if the receiver lacks them.
+    /// This node's entry without its metadata (facts), which anti-entropy delivers if the receiver lacks it.
     private var refutation: GossipEntry {
         let own = own
         return GossipEntry(node: own.node, endpoint: own.endpoint, incarnation: own.incarnation)
@@ -97,7 +97,9 @@ extension Membership {
         emit(bytes, to: endpoint)
     }
 
-    /// Sends a message about other pools in its own datagram, because older releases drop the whole datagram.
+    /// Sends a message about other gossip pools in a separate datagram.
+    ///
+    /// Older releases drop any datagram that contains such a message, so other messages in it would be lost.
     mutating func sendAlone(_ message: GossipMessage, to endpoint: MemberEndpoint) {
         emit(GossipDatagram(sender: key, messages: [message]).encoded(), to: endpoint)
     }
@@ -122,7 +124,10 @@ extension Membership {
         effects.append(.send(bytes, to: endpoint))
     }
 
-    /// How often an update is sent; it uses the current pool size, so that a growing pool's early updates last.
+    /// The number of times that an update is sent.
+    ///
+    /// It depends on the current pool size, so that an update queued while the pool was small is sent often enough
+    /// after the pool has grown.
     var transmitLimit: Int {
         Scaling.transmitLimit(
             memberCount: members.liveCount,
@@ -142,7 +147,7 @@ extension Membership {
         }
         guard !gossipIsDue else { return }
         gossipIsDue = true
-        // The jitter keeps members that heard at the same moment from sending at the same moment.
+        // Jitter keeps members that received an update at the same time from all forwarding it at the same time.
         after(timings.gossipDelay / 2 + random(timings.gossipDelay / 2 + 1), .gossip)
     }
 
@@ -150,7 +155,8 @@ extension Membership {
     mutating func gossip() {
         gossipIsDue = false
         var chosen = [key]
-        // Random gossip misses a member about once in a hundred times, so a death is also passed along the ring.
+        // Random gossip misses a member about once in a hundred times, so a death is also sent to this node's nearest
+        // alive neighbour in the ring of member keys.
         var neighbour = hasNewDeath ? subjects.compactMap { members[$0] }.first { $0.status == .alive } : nil
         hasNewDeath = false
         for _ in 0..<configuration.gossipFanout {

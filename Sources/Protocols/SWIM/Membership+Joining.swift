@@ -56,7 +56,7 @@ extension Membership {
         speedUpAntiEntropy()
     }
 
-    /// Announces that this node leaves; `leaveFinished` is reported once that has spread or timed out.
+    /// Announces that this node is leaving, and reports `leaveFinished` once the announcement has spread or timed out.
     package mutating func leave(now: ContinuousClock.Instant) {
         advance(to: now)
         guard state != .leaving, state != .left else { return }

@@ -1,11 +1,11 @@
 import ClusterModel
 
-/// Handling `alive` messages and the facts of members.
+/// Handles `alive` messages and the metadata (facts) that members gossip about themselves.
 extension Membership {
     /// Handles an `alive` message.
     ///
-    /// If `shouldGossip` is true, the message is gossiped further. It is false for a seed's reply, which the whole pool
-    /// already knows.
+    /// If `shouldGossip` is true, the message is gossiped further. It is false for the entries that a seed sends to a
+    /// joining node, because the rest of the pool already knows them.
     mutating func handleAlive(_ entry: GossipEntry, shouldGossip: Bool = true) {
         let target = MemberKey(entry.node)
         guard entry.facts.bytes.count <= configuration.factsByteLimit else { return }
@@ -18,8 +18,8 @@ extension Membership {
             return
         }
         if member.endpoint != entry.endpoint, member.status.isLive {
-            // A clone must not displace a live member. If that member is gone, its observers notice within seconds, and
-            // the newcomer gets in at a later comparison.
+            // A second node with the same name must not displace a live member. If the old member is really gone, it is
+            // declared dead within seconds, and a later anti-entropy round then admits the new node.
             report(.nameConflict(member, claimant: entry.endpoint))
             return
         }
@@ -58,7 +58,9 @@ extension Membership {
         if member.status.isLive { noteRingChange(at: member.key) }
     }
 
-    /// The oldest among a random sample of left, or else dead, members; sampling avoids a scan of the full table.
+    /// Picks the oldest of 8 randomly sampled members that have left or, if none has left, that are dead.
+    ///
+    /// Sampling avoids a scan of the full table.
     private mutating func oldestTombstone() -> Member? {
         let tombstones = members.leftKeys.isEmpty ? members.deadKeys : members.leftKeys
         guard !tombstones.isEmpty else { return nil }

@@ -1,6 +1,6 @@
 import ClusterModel
 
-/// Bridging: sharing membership between pools.
+/// Bridging: sharing membership between gossip pools, such as a site's pool and the common pool that links the sites.
 ///
 /// Each pool detects the failures of its own members. A node in two pools copies changes from one into the other, where
 /// gossip and anti-entropy spread them. Entries are ordered by incarnation and then by status, so the result does not
@@ -91,8 +91,9 @@ extension Membership {
 
     /// Merges an entry about a member of another pool.
     ///
-    /// `acceptsSameFacts` accepts a higher version of identical facts. Members of one pool need that for their views to
-    /// converge. A bridge ignores it, because load changes raise the version but are not sent to other pools.
+    /// If `acceptsSameFacts` is true, a member's metadata (facts) is accepted with a higher version even if its bytes
+    /// are unchanged. Members of one pool need that for their tables to converge. A bridging node passes false, because
+    /// changes in a node's load raise the version although the load is not sent to other pools.
     mutating func mergePoolEntry(_ poolEntry: PoolEntry, shouldGossip: Bool = true, acceptsSameFacts: Bool = true) {
         guard poolEntry.pool != pool, state != .left else { return }
         let update = poolEntry.entry.member
@@ -121,7 +122,7 @@ extension Membership {
             }
             if hasFacts { $0.facts = update.facts }
         }
-        note(key, of: poolEntry.pool, shouldGossip: shouldGossip)
+        recordChange(key, of: poolEntry.pool, shouldGossip: shouldGossip)
         let change: MemberChange? =
             switch (before, poolEntry.entry.status) {
             case _ where !isLater: .factsChanged
@@ -155,11 +156,11 @@ extension Membership {
         )
         member.changedAt = clock - age
         otherPoolTables[poolEntry.pool, default: MemberTable()].insert(member)
-        note(member.key, of: poolEntry.pool, shouldGossip: shouldGossip)
+        recordChange(member.key, of: poolEntry.pool, shouldGossip: shouldGossip)
         if member.status.isLive { report(.changedInOtherPool(poolEntry.pool, member, .joined)) }
     }
 
-    private mutating func note(_ key: MemberKey, of pool: PoolName, shouldGossip: Bool) {
+    private mutating func recordChange(_ key: MemberKey, of pool: PoolName, shouldGossip: Bool) {
         if isBridging { otherPoolChanges[pool, default: []].insert(key) }
         guard shouldGossip, let member = otherPoolTables[pool]?[key] else { return }
         // The key combines member and pool, so that each pair has its own pending update.
@@ -197,7 +198,7 @@ extension Membership {
         )
     }
 
-    /// Replies with the bucket fingerprints of a few pools on which the sender differs.
+    /// Replies with the bucket fingerprints of a few pools whose member tables differ from the sender's.
     mutating func compare(_ fingerprints: [PoolFingerprint], isWhole: Bool, reply: inout Reply) {
         var differing: [(tag: UInt32, buckets: [UInt64])] = []
         let none = [UInt64](repeating: 0, count: MemberTable.bucketCount)
@@ -214,7 +215,7 @@ extension Membership {
         }
         guard !differing.isEmpty else { return }
         statistics.differences += 1
-        // Starts at a random pool, so that one that cannot be repaired does not starve the others.
+        // Start at a random pool, so that a pool whose tables never converge does not starve the others.
         let start = Int(random(Int64(differing.count)))
         for offset in 0..<min(differing.count, Self.differingLimit) {
             let (tag, buckets) = differing[(start + offset) % differing.count]

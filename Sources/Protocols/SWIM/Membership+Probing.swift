@@ -22,7 +22,10 @@ extension Membership {
     ///
     /// With the default periods, only four are in progress.
     private static let probeLimit = 64
-    /// How many protocol periods a node stays alert, probing all members that it observes (its subjects).
+    /// The number of protocol periods for which a node stays alert after a sign of failure.
+    ///
+    /// Each node observes a few predecessors in the ring of member keys (its subjects). It probes all of them while
+    /// alert, and otherwise only the nearest.
     ///
     /// This exceeds the 15 periods that a neighbour needs to recover from the worst local health score.
     private static let alertPeriods: Int64 = 20
@@ -31,7 +34,7 @@ extension Membership {
 
     private var isAlert: Bool { clock < alertUntil }
 
-    /// Probes the nearest subject or, while alert, all in turn, spread evenly over the protocol period.
+    /// Probes the nearest subject or, while alert, each subject in turn, spread evenly over the protocol period.
     mutating func observeNext() {
         guard state != .left else { return }
         let period = timings.protocolPeriod * Int64(health.multiplier)
@@ -42,8 +45,8 @@ extension Membership {
         }
         let share = period / Int64(subjects.count)
         guard isAlert else {
-            // Probe at half the rate. Because the probes are evenly spaced, the gaps are no longer than with several
-            // unsynchronized observers.
+            // Send half as many probes as when alert. They are evenly spaced, so the subject goes unprobed for no
+            // longer than it would with several unsynchronized observers.
             after(min(period, 2 * share), .observe)
             return probe(nearest)
         }
@@ -68,7 +71,7 @@ extension Membership {
             // Without observers, `observeNext` already does this once per protocol period.
             guard configuration.observerCount > 0 else { return }
         }
-        // Skips a few dead members; after more, the probe waits for the next period.
+        // Skip at most 16 members that are not live; if no target is found, wait for the next period.
         for _ in 0..<min(16, probeOrder.count) {
             guard let slot = probeOrder.next(using: &generator) else { return }
             guard let member = members.member(inSlot: slot), member.status.isLive, member.key != subjects.first
@@ -118,7 +121,7 @@ extension Membership {
         after(wait, .probeIndirectly(sequence: probe.sequence))
     }
 
-    /// A suspect is told of the suspicion with the probe: the buddy system (Lifeguard, section IV-C).
+    /// Sends a probe, and tells a suspected member of the suspicion (the buddy system; Lifeguard, section IV-C).
     private mutating func sendProbe(_ probe: Probe, to member: Member) {
         var messages = [
             GossipMessage.probe(
@@ -143,7 +146,7 @@ extension Membership {
         for _ in 0..<configuration.indirectProbeCount {
             guard let helper = members.randomLiveMember(besides: excluded, using: &generator) else { break }
             excluded.append(helper.key)
-            // A suspect would probably not answer, and its silence would count against this node.
+            // Skip a suspected helper: it would probably send no nack, which would worsen this node's health score.
             if helper.status == .alive { helpers.append(helper) }
         }
         probes[index].helpers = helpers.map(\.key)

@@ -2,8 +2,9 @@ import ClusterModel
 
 /// Suspicion and refutation (SWIM, section 4.2; Lifeguard, sections IV-B and IV-C).
 ///
-/// A failed probe makes a member suspect, and confirmations by other observers shorten the timeout. The member is then
-/// declared dead, unless it has refuted the suspicion with a higher incarnation.
+/// A failed probe makes a member suspect. Confirmations by its other observers (the members that probe it regularly)
+/// shorten the timeout. When the timeout expires, the member is declared dead, unless it has refuted the suspicion with
+/// a higher incarnation.
 extension Membership {
     /// The number of reminders sent to a suspect within the minimum timeout.
     ///
@@ -71,9 +72,10 @@ extension Membership {
 
     /// The time at which a suspect is declared dead.
     ///
-    /// This differs from Lifeguard in two ways. The maximum timeout grows with the local health multiplier, so an
-    /// unhealthy node waits longer unless others confirm. And a node that only heard of the suspicion adds the time
-    /// that gossip needs, which leaves the decision to the accusers, who hear a refutation first.
+    /// This differs from Lifeguard in two ways. First, the maximum timeout grows with the local health multiplier, so
+    /// an unhealthy node waits longer unless others confirm the suspicion. Second, a node that knows of the suspicion
+    /// only through gossip also waits for as long as gossip takes to spread. That leaves the decision to the nodes
+    /// whose probes failed, which are the first to receive a refutation.
     func end(of suspicion: Suspicion) -> Int64 {
         let minimum = suspicionMinimum
         let others = members.liveCount - 2
@@ -90,10 +92,10 @@ extension Membership {
         return suspicion.startedAt + length + grace
     }
 
-    /// Lifeguard's Min: α log10(n) protocol periods, and at least α.
+    /// The minimum suspicion timeout (Lifeguard's Min): α log10(n) protocol periods, and at least α periods.
     ///
-    /// With fixed observers the logarithm is omitted. It allows time for gossip to reach the suspect and for the
-    /// refutation to return. An observer contacts the suspect directly, which takes one round trip in a pool of any
+    /// The logarithm allows time for gossip to reach the suspect and for the refutation to return. It is omitted with
+    /// fixed observers, because an observer contacts the suspect directly, which takes one round trip in a pool of any
     /// size.
     var suspicionMinimum: Int64 {
         let base = Double(timings.protocolPeriod) * configuration.suspicionMultiplier

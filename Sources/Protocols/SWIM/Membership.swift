@@ -79,7 +79,7 @@ package struct Membership: Sendable {
 
     var memberUpdates: DisseminationQueue
     var factUpdates: DisseminationQueue
-    /// Updates about other pools, which are sent separately because older releases drop such datagrams.
+    /// Updates about other pools, sent in separate datagrams because older releases drop any datagram containing them.
     var poolUpdates: DisseminationQueue
     var gossipIsDue = false
     /// Whether a member was declared dead since the last gossip round.
@@ -164,10 +164,10 @@ package struct Membership: Sendable {
         return own
     }
 
-    /// Members that are alive or suspect, this one included.
+    /// The number of members that are alive or suspect, including this node.
     package var liveCount: Int { members.liveCount }
 
-    /// Members of one status, in constant time.
+    /// Returns the number of members with the given status, in constant time.
     package func count(of status: MemberStatus) -> Int { members.count(of: status) }
 
     /// The number of pending timers, probes, relays, suspicions and updates, all of which are bounded.
@@ -194,7 +194,7 @@ package struct Membership: Sendable {
 
     /// Handles an authenticated datagram.
     ///
-    /// Answers go to `source`, where it came from.
+    /// Replies are sent to `source`, the datagram's source address.
     /// - Throws: `DecodeError` if the bytes are malformed; the state is then unchanged.
     package mutating func receive(
         _ bytes: Span<UInt8>,
@@ -248,7 +248,7 @@ package struct Membership: Sendable {
         }
     }
 
-    /// Starts the timers before any join, so that a node that remembers a pool takes part at once.
+    /// Starts the timers without waiting for a join, so that members remembered from an earlier run are probed at once.
     private mutating func startTimers() {
         refreshSubjects()
         timers.add(.observe, at: random(timings.protocolPeriod))

@@ -6,8 +6,8 @@ package struct MembershipConfiguration: Sendable, Equatable {
 
     /// The probe interval; 100 ms to 60 s.
     ///
-    /// In each period, a member that is alert to a possible failure probes every member that it observes. Without
-    /// observers, it probes one member of the pool.
+    /// After a sign of failure, a member probes each member that it observes (see `observerCount`) once per period. If
+    /// `observerCount` is 0, it probes one member of the pool per period.
     package var protocolPeriod: Duration
     /// The timeout of a direct probe, after which indirect probes start; at most half the protocol period.
     package var probeTimeout: Duration
@@ -17,10 +17,10 @@ package struct MembershipConfiguration: Sendable, Equatable {
     package var indirectProbeCount = 3
     /// The number of fixed observers that probe each member; 0 to 8.
     ///
-    /// With 0 it is SWIM as published: everybody probes everybody in random order, and suspicions last longer in larger
-    /// pools.
+    /// With 0, probing follows the SWIM paper: each member probes all others in random order, and suspicions last
+    /// longer in larger pools.
     package var observerCount = 3
-    /// The interval of additional round-robin probes, which cover failed observers; 100 ms to 10 min.
+    /// The interval of extra round-robin probes, which cover members whose observers have failed; 100 ms to 10 min.
     package var roundRobinPeriod: Duration
     /// The maximum local health score, Lifeguard's S; 0 (disabled) to 16.
     package var localHealthLimit = 8
@@ -70,11 +70,11 @@ package struct MembershipConfiguration: Sendable, Equatable {
     package var joinAttemptLimit = 20
     /// The pause after the first failed attempt, doubled after each; 50 ms to 60 s.
     package var joinBackoff: Duration = .milliseconds(250)
-    /// The longest pause between two attempts; at least the first, at most 10 min.
+    /// The longest pause between two join attempts; at least `joinBackoff`, and at most 10 min.
     package var joinBackoffLimit: Duration = .seconds(5)
     /// How long a leaving member waits for its announcement to spread; 100 ms to 60 s.
     package var leaveTimeout: Duration
-    /// How long the dead are remembered; 1 min to 30 days.
+    /// How long the tombstones of dead and departed members are kept; 1 min to 30 days.
     package var deadRetention: Duration = .seconds(24 * 3_600)
 
     // MARK: Bounds

@@ -7,7 +7,7 @@ package enum MembershipEffect: Sendable, Equatable {
     /// Probe over a stream, for nodes whose datagrams are dropped on the way. Call `streamProbeSucceeded` if the node
     /// answers in time.
     case probeStream(UInt32, node: NodeID, endpoint: MemberEndpoint)
-    /// Send the request over a stream and bring the answer to `exchangeSucceeded`, or call `exchangeFailed`.
+    /// Send the request over a stream, then pass the reply to `exchangeSucceeded` or call `exchangeFailed`.
     case exchange(UInt32, request: [UInt8], endpoint: MemberEndpoint)
     /// Publish an event.
     case report(MembershipEvent)
@@ -51,9 +51,9 @@ package enum MembershipEvent: Sendable, Equatable {
     case joinFailed(attempts: Int)
     /// The announcement of this node's leave has spread or timed out.
     case leaveFinished
-    /// This node was accused and answers with a higher incarnation.
+    /// Another member claimed that this node had failed or left, and this node refuted it with this incarnation.
     case refutedAccusation(MemberIncarnation)
-    /// This process was stalled for this long, which does not count against other members.
+    /// This process was stalled for this long; the time is excluded from probe and suspicion timeouts.
     case stalled(Duration)
 }
 
@@ -73,7 +73,7 @@ package struct MembershipStatistics: Sendable, Equatable {
     package var verdicts: UInt64 = 0
     /// Suspicions of this node that it refuted.
     package var refutations: UInt64 = 0
-    /// Comparisons of views that found a difference.
+    /// Anti-entropy comparisons of member tables that found a difference.
     package var differences: UInt64 = 0
     /// Exchanges over streams that were begun.
     package var exchanges: UInt64 = 0

@@ -2,7 +2,7 @@ package import ClusterModel
 
 /// The name of a gossip pool: either a site's pool, or the common pool that connects the sites.
 ///
-/// All pools use the same port. Each datagram identifies its pool, and its encryption authenticates that.
+/// All pools use the same port. Each datagram carries its pool's tag, which the encryption authenticates.
 package struct PoolName: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// A DNS label; empty for the common pool.
     package let rawValue: String
@@ -15,7 +15,7 @@ package struct PoolName: Hashable, Comparable, Sendable, CustomStringConvertible
 
     /// The pool of a site.
     ///
-    /// - Precondition: the site's name is a DNS label, as that of every site is.
+    /// - Precondition: the site's name is a DNS label, which is true of every valid site name.
     package init(_ site: SiteID) {
         precondition(isLabel(site.rawValue), "'\(site)' is not a DNS label")
         rawValue = site.rawValue
@@ -26,7 +26,7 @@ package struct PoolName: Hashable, Comparable, Sendable, CustomStringConvertible
     /// The pool of all gateways, and of the nodes whose site has no gateway.
     package static let common = PoolName()
 
-    /// Four bytes that stand for the name in datagrams; 0 for the common pool, never 0 for another.
+    /// A 32-bit hash that identifies the pool in datagrams; it is 0 only for the common pool.
     package var tag: UInt32 {
         guard !rawValue.isEmpty else { return 0 }
         return max(1, UInt32(truncatingIfNeeded: hash))

@@ -3,8 +3,8 @@ package import ClusterModel
 /// Assigns the cluster's nodes to gossip pools.
 ///
 /// With several sites, each site with a gateway has its own pool, so that its failure detection does not depend on WAN
-/// links. The common pool has those gateways and all remaining nodes. A node in two pools bridges them. The same list
-/// of nodes gives the same plan on every node.
+/// links. The common pool contains those gateways and the nodes of all sites without their own pool. A node in two
+/// pools relays membership changes between them (bridging). The same list of nodes gives the same plan on every node.
 package struct PoolPlan: Sendable, Equatable {
     /// A node of the cluster; its site and role are those of its certificate.
     package struct Node: Sendable, Hashable {

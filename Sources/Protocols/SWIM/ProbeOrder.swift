@@ -7,7 +7,7 @@ package struct ProbeOrder: Sendable {
     private var slots: [UInt32]
     private var position = 0
 
-    /// Starts with these slots of a table in random order.
+    /// Creates a random order of the given members, each identified by its storage index (slot) in `MemberTable`.
     package init(slots: [UInt32], using generator: inout SeededGenerator) {
         self.slots = slots
         self.slots.shuffle(using: &generator)

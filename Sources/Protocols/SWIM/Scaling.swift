@@ -2,16 +2,17 @@
 package enum Scaling {
     /// How often a member sends an update: λ ln(n + 1) + margin, rounded up (SWIM, section 4.1).
     ///
-    /// When each of n members sends it L times to members drawn at random, n e^-L of them never hear it. The paper's λ
-    /// log n keeps that small for large n only; the margin keeps it at e^-margin for every n, with fewer sends for
-    /// large n.
+    /// If each of n members sends an update to L random members, about n e^-L members never receive it. The paper's L =
+    /// λ log n keeps that number small only for large n. Adding the margin bounds it by e^-margin for every n, and
+    /// needs fewer sends for large n.
     package static func transmitLimit(memberCount: Int, multiplier: Double, margin: Double) -> Int {
         Int((multiplier * naturalLogarithm(Double(memberCount + 1)) + margin).rounded(.up))
     }
 
     /// The suspicion timeout after `confirmations` other members have confirmed it (Lifeguard, section IV-B).
     ///
-    /// max(Min, Max - (Max - Min) log(C + 1) / log(K + 1)): few accusers leave much time, K or more leave the minimum.
+    /// The formula is max(Min, Max - (Max - Min) log(C + 1) / log(K + 1)), where C is `confirmations` and K is
+    /// `wanted`. The timeout falls from the maximum with no confirmations to the minimum with K or more.
     package static func suspicionTimeout(
         minimum: Duration,
         maximum: Duration,

@@ -7,7 +7,7 @@ struct Suspicion: Sendable {
     let stamp: UInt32
     /// The members that could not reach the suspect.
     ///
-    /// At most Lifeguard's K + 1 are kept, because more would not shorten the timeout.
+    /// At most K + 1 are kept, where K is the number of confirmations that reduces the timeout to its minimum.
     private(set) var accusers: [MemberKey] = []
     /// Whether this node's own probe of the suspect failed.
     var isOurs = false

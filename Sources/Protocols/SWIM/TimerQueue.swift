@@ -17,7 +17,7 @@ package struct TimerQueue<Element: Sendable>: Sendable {
     package var first: Int64? { heap.first?.at }
     /// The next timer.
     var next: Element? { heap.first?.element }
-    /// Timers that are set.
+    /// The number of pending timers.
     package var count: Int { heap.count }
 
     /// An empty queue.

@@ -1,7 +1,8 @@
 import ClusterModel
 
-// Relaying. A tunnel's receiver sends a claim along its chosen path, and each gateway forwards that tunnel's packets to
-// the gateway from which the claim came. An older claim never replaces a newer one, so packets cannot loop.
+// Relays WireGuard tunnels through intermediate gateways. The receiving end of a tunnel sends a forwarding request (a
+// claim) along its chosen path. Each gateway on the path stores the claim as a grant, and forwards the tunnel's packets
+// to the gateway from which the claim came. An older claim never replaces a newer one, so packets cannot loop.
 
 extension Gateway {
     struct Grant {
@@ -12,7 +13,10 @@ extension Gateway {
     }
 
     private static let grantLimit = 65_536
-    /// Exceeds the lifetime of any datagram, so an older claim cannot arrive after a newer one has expired.
+    /// How long a grant lasts unless it is renewed.
+    ///
+    /// This exceeds the lifetime of any datagram, so a delayed older claim cannot arrive after the grant for a newer
+    /// claim has expired.
     private static let grantLifetime = Duration.seconds(20)
 
     mutating func send(_ message: PathMessage, to other: NodeID) {
@@ -59,13 +63,14 @@ extension Gateway {
             path.allSatisfy({ $0 == node || peerIndices[$0] != nil }),
             old != nil || grants.count < Self.grantLimit, claim.indices.allSatisfy({ indexOwners[$0] ?? id == id })
         else { return }
-        // This prevents loops: the next hop always has a newer claim, or received the same one earlier.
+        // Ignore older claims. This prevents forwarding loops, because the next hop then always has a newer claim than
+        // this gateway, or received the same claim earlier.
         guard claim.version >= old?.claim.version ?? 0 else { return }
         grants[id] = Grant(claim: claim, next: sender, until: now + Self.grantLifetime)
         if old?.claim.version != claim.version { steer(claim.indices, of: id, .onward(hop), for: old?.claim.indices) }
         guard id.far.node == node else { return send(.claim(claim), to: path[position + 1]) }
         if old?.claim.path != path { routeUpdateAt = .zero }
-        // An unanswered claim is repeated until this end knows the tunnel's key.
+        // If this end does not know the tunnel's key yet, do not answer, so that the sender repeats the claim.
         guard let isNew = tunnels[id.reversed]?.accepts(claim.handshake, leads: node < id.near.node, now: now) else {
             return
         }

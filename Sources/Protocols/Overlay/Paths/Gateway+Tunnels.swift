@@ -1,6 +1,7 @@
 package import ClusterModel
 
-// Maintains the tunnels that end at this gateway, and chooses one for each site.
+// Maintains the WireGuard tunnels that end at this gateway, and chooses a tunnel for each site. A claim asks the
+// gateways on a path to forward a tunnel's packets. An echo is a ping through the tunnel; large echoes test its MTU.
 
 extension Gateway {
     /// The tunnel that currently carries the packets for a site.
@@ -10,11 +11,11 @@ extension Gateway {
         /// The path from this gateway to the site; empty without a tunnel.
         var path: [NodeID] = []
         var since: Duration
-        /// Starts at -1, because the first path does not count as a change.
+        /// The number of path changes, which starts at -1 because the first path does not count as a change.
         var changeCount = -1
     }
 
-    /// Opens a tunnel once WireGuard has both of its keys.
+    /// Opens a tunnel; call it after WireGuard has been configured with the keys of both ends.
     package mutating func open(_ id: TunnelID, now: Duration) {
         guard tunnels[id] == nil, let position = peerIndices[id.far.node] else { return }
         tunnels[id] = Tunnel()
@@ -39,7 +40,7 @@ extension Gateway {
         sendDueMessages(id, of: position, now: now)
     }
 
-    /// Notes the answer to an echo.
+    /// Records the reply to an echo, which proves that the tunnel carries packets.
     package mutating func receiveEchoReply(_ id: TunnelID, isLarge: Bool, now: Duration) {
         guard var tunnel = tunnels[id] else { return }
         if tunnel.readySince == nil {
@@ -117,7 +118,7 @@ extension Gateway {
             if !tunnel.sessions.isEmpty { tunnel.unanswered.small += 1 }
             let count = tunnel.unanswered.small
             tunnel.echoAt = now + time / 2 + .milliseconds(count > Tunnel.unansweredEchoLimit ? 250 : 50)
-            // A relay may have restarted and lost the claim.
+            // Resend the claim after four unanswered echoes, because a relay may have restarted and lost it.
             if count == 4 { tunnel.claimAt = now }
             if count == Tunnel.unansweredEchoLimit {
                 tunnel.readySince = nil
@@ -172,8 +173,8 @@ extension Gateway {
         if now > peer.avoided.until { peer.avoided.links = [] }
         if dropsPackets(peer) {
             let links = zip(peer.path, peer.path.dropFirst()).map { [$0, $1] }
-            // Avoid these links for exponentially longer periods. A brief fault such as a firewall reload ends soon,
-            // but each retry of a lasting fault costs a second.
+            // Avoid these links with exponential backoff. The first period is short because a fault such as a firewall
+            // reload ends soon. It grows because each retry of a path that is still broken drops packets for a second.
             if peer.avoided.links.isEmpty {
                 let isRecurring = now - peer.avoided.until < .seconds(60)
                 peer.avoidanceTime = min(max(.seconds(15), isRecurring ? peer.avoidanceTime * 4 : .zero), .seconds(900))

@@ -8,18 +8,18 @@ extension Gateway {
         /// The gateways on the path; empty if the site is unreachable.
         package let path: [NodeID]
         package let roundTrip: Duration
-        /// When the path last changed; nil if there never was one.
+        /// When the path last changed; nil if the site has never had a path.
         package let since: Duration?
         /// The number of path changes since the agent started.
         package let changeCount: Int
-        /// The reason for the path, or the remedy if there is none.
+        /// Explains why this path was chosen or, if the site is unreachable, how to fix that.
         package let why: String
     }
 
     /// How long a fault must last before it is reported.
     package static let grace = Duration.seconds(3)
 
-    /// This end of the link to each other gateway.
+    /// The state of the link to each other gateway, as measured at this gateway.
     package var links: [(node: NodeID, site: SiteID, link: ProbedLink)] { peers.map { ($0.node, $0.site, $0.link) } }
 
     /// The path in use, and the reason for it.

@@ -2,8 +2,8 @@ package import ClusterModel
 
 /// A gateway's routing of packets between sites, without any I/O.
 ///
-/// It probes its links and advertises them, computes shortest paths from the adverts of all gateways, and sets each
-/// WireGuard tunnel up along its path.
+/// The gateway probes its links and publishes them in a link-state advertisement (advert). It computes shortest paths
+/// from the adverts of all gateways, and sets up each WireGuard tunnel along its path.
 package struct Gateway: Sendable {
     /// The forwarding rule for WireGuard packets with a given receiver index.
     package enum Steering: Sendable, Equatable {
@@ -17,9 +17,9 @@ package struct Gateway: Sendable {
     package enum Effect: Sendable, Equatable {
         case steer(UInt32, Steering?)
         case send(PathMessage, to: NodeID, over: Hop)
-        /// Hand a handshake to this end's WireGuard.
+        /// Pass a handshake message from the far end to the local WireGuard interface.
         case deliver([UInt8], TunnelID)
-        /// Send a packet through the tunnel that the far end's kernel answers.
+        /// Send a ping through the tunnel, which the far end's kernel answers.
         case echo(TunnelID, isLarge: Bool)
         case advertise(GatewayAdvert)
         /// Send each site's packets into this tunnel.
@@ -65,7 +65,7 @@ package struct Gateway: Sendable {
     var effects: [Effect] = []
     var routeUpdateAt = Duration.zero
 
-    /// The indices of the peers that are heard or have tunnels; only these are checked at each tick.
+    /// The indices of the peers that have sent probes or have tunnels; only these peers are checked at each tick.
     var activePeers: [Int] = []
     private var tickedAt: Duration?
     private var probeAt = Duration.zero
@@ -110,7 +110,7 @@ package struct Gateway: Sendable {
         updateMap(advert, of: other)
     }
 
-    /// Removes a gateway, with its tunnels and all that is relayed for it.
+    /// Removes another gateway, the tunnels to it, and the forwarding rules that involve it.
     package mutating func forget(_ other: NodeID) {
         guard let position = peerIndices[other] else { return }
         for id in peers[position].tunnels { close(id) }
@@ -163,7 +163,7 @@ package struct Gateway: Sendable {
             peers[position].link.tick(now: now, stallTime: stallTime)
             let link = peers[position].link
             if wasUp, link.state != .up { isAdvertDue = true }
-            // Keeps probing a silent link for a while, so that the other end learns that it is not heard.
+            // Keep probing a silent link for 3 s, so that the other end learns that its own probes do not arrive.
             guard isDue, let hop = link.hop, link.state != .silent || now - link.since < .seconds(3) else { continue }
             probe(position, over: [hop], now: now)
         }
@@ -193,7 +193,7 @@ package struct Gateway: Sendable {
 
     /// Probes every known address of the peers that have no link.
     ///
-    /// The peers do the same, which punches through most NATs.
+    /// The peers probe this gateway at the same time, which opens most NATs (UDP hole punching).
     private mutating func search(now: Duration) {
         searchAt = now + .milliseconds(200)
         activePeers = []

@@ -8,7 +8,7 @@ struct PathMap: Sendable {
     static let hopCost = 3000
     /// The penalty for a link that is used only if there is no other path.
     static let lastResortCost = 600_000_000
-    /// Loss up to this level adds no cost, because chance alone would make one of two equal links look better.
+    /// Packet loss up to this level adds no cost, because random variation would make equal links look different.
     static let toleratedPerMille = 50
 
     private var links: [NodeID: [NodeID: GatewayAdvert.Link]] = [:]
@@ -16,7 +16,7 @@ struct PathMap: Sendable {
     private var costs: [NodeID: [NodeID: Int]] = [:]
     private var draining: Set<NodeID> = []
 
-    /// Applies a gateway's advert; nil removes the gateway.
+    /// Applies a gateway's link-state advertisement; nil removes the gateway.
     mutating func applyAdvert(_ advert: GatewayAdvert?, of node: NodeID) {
         for (other, _) in costs.removeValue(forKey: node) ?? [:] { costs[other]?[node] = nil }
         links[node] = nil
@@ -81,7 +81,7 @@ struct PathMap: Sendable {
     }
 }
 
-/// Keeps a choice until another has been clearly better for a while.
+/// Prevents route flapping by keeping the current route until an alternative has been clearly better for a while.
 struct Hysteresis: Sendable {
     private var betterSince: Duration?
 

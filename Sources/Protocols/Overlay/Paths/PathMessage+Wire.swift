@@ -4,7 +4,7 @@ import WireFormat
 // The wire format, as specified in proto/paths.md.
 
 extension PathMessage {
-    /// The message before it is encrypted.
+    /// The encoded message, before encryption.
     package var bytes: [UInt8] {
         var bytes: [UInt8] = []
         switch self {
@@ -56,7 +56,7 @@ extension PathMessage {
 }
 
 extension GatewayAdvert {
-    /// The advert before it is signed.
+    /// The encoded link-state advertisement, without its signature.
     package var bytes: [UInt8] {
         var bytes = probeKey + [isDraining ? 1 : 0]
         bytes.appendInteger(port)

@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// A WireGuard session between two keys of two gateways, as one of them sees it.
+/// Identifies a WireGuard tunnel by the gateway and key at each end, from the viewpoint of the `near` gateway.
 package struct TunnelID: Sendable, Hashable {
     /// A gateway with one of its keys.
     package struct End: Sendable, Hashable {
@@ -87,10 +87,10 @@ package enum PathMessage: Sendable, Equatable {
 
     case probe(Probe)
     case claim(Claim)
-    /// The claim has arrived at the far end.
+    /// Confirms that a claim has reached the far end of its path.
     case granted(Claim)
     /// Follows the route of the tunnel's packets, recording the gateways visited in `path`.
     case trace(TunnelID, number: UInt64, path: [NodeID])
-    /// The trace has come as far as the end of `path`.
+    /// The reply to a trace, sent by the last gateway in `path`.
     case traced(number: UInt64, path: [NodeID])
 }

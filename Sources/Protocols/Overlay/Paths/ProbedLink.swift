@@ -5,24 +5,24 @@ package struct ProbedLink: Sendable {
     /// The directions in which probes arrive.
     package enum State: String, Sendable {
         case silent
-        /// This end hears the other, but is not heard.
+        /// This end receives the other end's probes, but its own probes do not arrive.
         case oneWay = "one way"
         case up
     }
 
     /// The number of silent probe periods after which the link is down.
     ///
-    /// Six probes in a row are rarely lost by chance. With a 20 ms period, the new path is ready before TCP's first
-    /// retransmission.
+    /// This tolerates random loss, which rarely drops six probes in a row. With a 20 ms probe period, it still lets
+    /// traffic switch to another path before TCP's first retransmission.
     private static let timeoutInPeriods = 7
-    /// The probes over which loss is averaged.
+    /// The number of probes over which loss is averaged.
     private static let lossWindowProbes = 512.0
     private static let roundTripWindow = Duration.seconds(5)
 
     package private(set) var state = State.silent
     /// When the link last went up or down.
     package private(set) var since: Duration
-    /// The addresses over which the other end was last heard.
+    /// The local and remote address over which the other end's probes last arrived.
     package private(set) var hop: Hop?
     /// The share of the other end's probes that does not arrive.
     package private(set) var loss = 0.0
@@ -50,7 +50,10 @@ package struct ProbedLink: Sendable {
         return .probe(.init(number: number, periodMilliseconds: periodMilliseconds, sent: sent, echo: echo))
     }
 
-    /// Handles a probe; if several addresses work, the end that `leads` keeps one and the other end follows.
+    /// Handles a received probe.
+    ///
+    /// If several address pairs work, the end for which `leads` is true keeps its current pair, and the other end uses
+    /// whichever pair the probes arrive on.
     mutating func receive(_ probe: PathMessage.Probe, over arrivalHop: Hop, leads: Bool, now: Duration) {
         let period = Duration.milliseconds(Int(probe.periodMilliseconds))
         if hop == arrivalHop || !leads || state == .silent || now - hopHeardAt > period * 3 {
@@ -84,7 +87,7 @@ package struct ProbedLink: Sendable {
     mutating func tick(now: Duration, stallTime: Duration) {
         guard state != .silent else { return }
         deadline += stallTime
-        // A peer that hears nothing sends only one probe per second.
+        // Wait 3 s longer on a one-way link, because a peer that receives no probes sends only one probe per second.
         if now >= deadline, state == .up || now >= deadline + .seconds(3) { enter(.silent, now: now) }
     }
 

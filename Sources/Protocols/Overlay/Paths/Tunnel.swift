@@ -1,6 +1,9 @@
 import ClusterModel
 
-/// One end of a tunnel: its handshakes, its claim, and whether packets come through.
+/// The local state of a WireGuard tunnel between two gateways.
+///
+/// It tracks handshakes, the claim (a request that the gateways on the path forward the tunnel's packets), and the
+/// echoes (pings) that test the tunnel.
 struct Tunnel: Sendable {
     /// The most receiver indices per tunnel: WireGuard keeps three sessions and may be negotiating a fourth.
     static let indexLimit = 4
@@ -20,11 +23,11 @@ struct Tunnel: Sendable {
     /// The handshake that the far end has not confirmed yet.
     var handshake: (bytes: [UInt8], at: Duration)?
 
-    /// The indices in the last claim.
+    /// The WireGuard receiver indices listed in the last claim.
     var claimed: [UInt32] = []
     var version: UInt64 = 0
     var claimAt = Duration.zero
-    /// How often the claim was sent since it was last granted.
+    /// The number of times that the claim was sent since the far end last confirmed it.
     var claimCount = 0
 
     var echoAt = Duration.zero
@@ -56,7 +59,8 @@ struct Tunnel: Sendable {
         guard Self.isHandshake(bytes), exchange(&delivered, with: bytes) != bytes else { return false }
         guard let initiation else { return true }
         if bytes[0] == Self.responseType, Self.index(bytes[8..<12]) == initiation.index { begin(initiation.index) }
-        // Simultaneous initiations cancel each other and cost five seconds, so the leading end ignores the other's.
+        // If both ends initiate a handshake at once, both fail and WireGuard retries only after five seconds. The end
+        // for which `leads` is true therefore ignores an initiation while its own is pending.
         return bytes[0] != Self.initiationType || !leads || now - initiation.at > Self.handshakeLifetime
     }
 

@@ -28,7 +28,7 @@ package struct UDPEndpoint: Sendable, Hashable, CustomStringConvertible {
 ///
 /// The source matters because a NAT accepts a reply only from the address that was contacted.
 package struct Hop: Sendable, Hashable {
-    /// With 0.0.0.0 the kernel chooses the source.
+    /// The local source address; 0.0.0.0 lets the kernel choose it.
     package var source: IPv4Address
     package var endpoint: UDPEndpoint
 
