@@ -5,7 +5,7 @@ import SwiftProtobuf
 package import TLS
 import Transport
 
-/// The secret of an API token, a session or a one-time link; `proto/users.proto` has the layout.
+/// The secret of an API token, a session or a one-time link, encoded as specified in `proto/users.proto`.
 package struct AccessToken: Sendable {
     private static let prefix = "godwit_"
 

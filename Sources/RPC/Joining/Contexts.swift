@@ -6,12 +6,12 @@ import Transport
 
 /// A user's saved clusters (contexts), each with an identity and agent addresses.
 package struct Contexts: Sendable {
-    /// The context whose files are in ``folder`` itself, where users put them by hand.
+    /// The name of the context whose files are directly in ``folder``, where users place them manually.
     package static let defaultName = "default"
 
     /// `$XDG_CONFIG_HOME/godwit`, or `~/.config/godwit`.
     package let folder: String
-    /// `$GODWIT_CONTEXT`.
+    /// The value of `$GODWIT_CONTEXT`, which overrides the selected context.
     package let override: String?
 
     /// Fails if neither `XDG_CONFIG_HOME` nor `HOME` is set.

@@ -17,7 +17,7 @@ package struct Enrolment: Sendable {
 
     private let credential: IdentityBundle
     private let requestedIdentity: PeerIdentity
-    /// The fingerprint of the CA that a token names; nil when the credential holds the CA.
+    /// The CA fingerprint from the invitation token; nil with a bootstrap certificate, whose bundle includes the CA.
     private let caFingerprint: String?
     private let deadline: Timestamp
     /// The file that keeps the new key until the certificate is stored, because a retry must use the same key.
@@ -27,7 +27,7 @@ package struct Enrolment: Sendable {
     private static let tokenTimeout = Duration.seconds(30)
     /// How long to retry while every agent refuses the handshake.
     ///
-    /// Agents learn of a new invitation within a second.
+    /// An agent refuses a new invitation until it has learned of it, which takes up to a second.
     private static let refusalTimeout = Duration.seconds(5)
 
     /// Creates an enrolment for an autoscaled machine, which retries until its bootstrap certificate expires.

@@ -31,7 +31,7 @@ package struct InvitationToken: Sendable {
     private static let prefix = "godwit1-"
     private static let limitBytes = 16 << 10
 
-    /// The token of an invitation that the cluster has stored for this key.
+    /// Encodes the token for an invitation that the cluster has registered under the hash of `key`.
     package static func text(of reply: WireInviteReply, key: TokenKey) throws -> String {
         let digits = Array(reply.caFingerprint)
         let wire = WireInvitationToken.with { wire in
@@ -121,9 +121,9 @@ enum TokenText {
         return Array(bytes.suffix(4)) == checksum(content) ? content : nil
     }
 
-    /// FNV-1a.
+    /// Computes a 32-bit FNV-1a checksum.
     ///
-    /// It catches a copying mistake before that costs a use of the invitation.
+    /// The checksum catches a copying mistake before a join attempt consumes one of the invitation's uses.
     private static func checksum(_ bytes: [UInt8]) -> [UInt8] {
         let sum = bytes.reduce(UInt32(0x811C_9DC5)) { ($0 ^ UInt32($1)) &* 0x0100_0193 }
         return [24, 16, 8, 0].map { UInt8(truncatingIfNeeded: sum >> UInt32($0)) }

@@ -1,7 +1,9 @@
 package import ControlMessages
 
 extension WireJobListRequest {
-    /// Delivers the pages in order, a short one first, and prefetches the next.
+    /// Passes each page to `receive` in order, while prefetching the next page.
+    ///
+    /// The first page is smaller, so that output starts sooner.
     ///
     /// An agent without pagination returns a single page.
     package func forEachPage(

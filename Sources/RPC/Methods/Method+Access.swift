@@ -32,12 +32,12 @@ extension Method<WireAccessVotersRequest, WireAccessReply> {
 }
 
 extension Method<WireAccessAddressRequest, WireAccessReply> {
-    /// Opens an address for forwarding, or closes it again.
+    /// Allows port forwarding to an address, or revokes that permission.
     package static let accessAddress = Self(.accessAddress, place: .leader, right: .user(.admin), since: 8)
 }
 
 extension Method<WireAccessScriptsRequest, WireAccessReply> {
-    /// Sets where jobs without an image run.
+    /// Sets the environment of jobs that name no container image, such as batch scripts.
     package static let accessScripts = Self(.accessScripts, place: .leader, right: .user(.admin), since: 9)
 }
 

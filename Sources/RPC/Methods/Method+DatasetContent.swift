@@ -21,7 +21,7 @@ extension Method<WireDatasetUploadRequest, WireDatasetUploadReply> {
 }
 
 extension Method<WireDatasetScanRequest, WireDatasetScanReply> {
-    /// Has a node read a bucket or a shared folder for a new version.
+    /// Asks a node to scan a bucket or a shared folder, to prepare a new version of a data set.
     package static let datasetScan = Self(
         .datasetScan,
         place: .leader,
@@ -39,7 +39,7 @@ extension Method<WireDatasetCommitRequest, WireDatasetTransferReply> {
 }
 
 extension Method<WireDatasetReadRequest, WireDatasetPiece> {
-    /// The manifest or the files of a version.
+    /// Downloads the manifest or the files of a data set version.
     package static let datasetDownload = Self(
         .datasetDownload,
         place: .namedNode(elseHere: false),

@@ -59,7 +59,7 @@ extension Method<WireDatasetReleaseRequest, WireDatasetReply> {
 }
 
 extension Method<WireDatasetWithdrawRequest, WireDatasetReply> {
-    /// Withdraws versions, and marks what is derived from them as invalid.
+    /// Withdraws data set versions, and marks all data derived from them as invalid.
     package static let datasetWithdraw = Self(
         .datasetWithdraw,
         place: .leader,

@@ -82,7 +82,7 @@ extension Method<WireKeptOutputRequest, WireKeptOutputReply> {
 }
 
 extension Method<WireKeptOutputRequest, WireKeptOutputPiece> {
-    /// The files of kept output.
+    /// Downloads the files of kept output.
     package static let keptFetch = Self(
         .keptFetch,
         place: .leader,
@@ -95,7 +95,7 @@ extension Method<WireKeptOutputRequest, WireKeptOutputPiece> {
 }
 
 extension Method<WireKeptOutputOrder, WireKeptOutputReply> {
-    /// Has a node list, deliver or delete the output that it keeps.
+    /// Tells a node to list its kept output, deliver it to its destination, or delete it.
     package static let keptOrder = Self(
         .keptOrder,
         place: .here,
@@ -108,7 +108,7 @@ extension Method<WireKeptOutputOrder, WireKeptOutputReply> {
 }
 
 extension Method<WireKeptOutputOrder, WireKeptOutputPiece> {
-    /// Has a node send output that it keeps.
+    /// Streams the files of kept output from the node that holds them.
     package static let keptRead = Self(
         .keptRead,
         place: .here,
@@ -122,7 +122,7 @@ extension Method<WireKeptOutputOrder, WireKeptOutputPiece> {
 }
 
 extension Method<WireFunctionResultRequest, WireFunctionResultListReply> {
-    /// The files that a direct call of a function has produced.
+    /// Lists the result files of a function call that a user made directly, rather than through a trigger.
     package static let functionResultList = Self(
         .functionResultList,
         place: .leader,

@@ -16,7 +16,7 @@ extension Method<WireInviteRequest, WireInviteReply> {
 }
 
 extension Method<WireInvitationListRequest, WireInvitationListReply> {
-    /// The invitations, until a day after they expire.
+    /// Lists the invitations, including those that expired within the last day.
     package static let invitationList = Self(
         .invitationList,
         place: .leaderElseHere,

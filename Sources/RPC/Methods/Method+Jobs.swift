@@ -60,7 +60,7 @@ extension Method<WireJobWatchRequest, WireJobWatchReply> {
 }
 
 extension Method<WireJobExplainRequest, WireJobExplainReply> {
-    /// A job's history: its decisions and samples.
+    /// A job's history: the decisions made about it, and samples of its resource usage.
     package static let jobExplain = Self(
         .jobExplain,
         place: .jobsNode(elseHere: true),
@@ -133,7 +133,7 @@ extension Method<WireJobMigrateRequest, WireJobMigrateReply> {
 extension Method<WireJobCancelRequest, WireJobCancelReply> {
     /// Cancels a job and replies when it has ended, which may take its whole grace period.
     ///
-    /// If the job's own grace period is longer than 30 s, the reply after that time is `stopping`.
+    /// If the job's own grace period is longer than 30 s, the reply comes after 30 s and has the state `stopping`.
     package static let jobCancel = Self(
         .jobCancel,
         place: .leader,
@@ -144,7 +144,7 @@ extension Method<WireJobCancelRequest, WireJobCancelReply> {
 }
 
 extension WireJobSubmitRequest {
-    /// The submission with an idempotency key (`Submission.idempotencyKey`).
+    /// The request with a random idempotency key added, unless it already has a key.
     fileprivate var withIdempotencyKey: Self {
         guard idempotencyKey.isEmpty else { return self }
         var submission = self

@@ -2,7 +2,7 @@ package import ControlMessages
 import TLS
 
 extension Method<WireJobSearchRequest, WireJobSearchReply> {
-    /// One page of jobs, filtered and sorted, with children folded into their parents.
+    /// One page of jobs, filtered and sorted, in which a parent such as an array stands for its child jobs.
     package static let jobSearch = Self(
         .jobSearch,
         place: .leaderElseHere,

@@ -15,7 +15,7 @@ extension WireMethod {
     package var isOpenToOwnedNodes: Bool {
         switch self {
         case .viewFollow, .viewPropose, .viewArchive, .tunnel, .peerPing, .renew, .forward: true
-        // Allowed only with no commands, to renew the node's lease.
+        // Allowed only for an empty proposal, which changes no state and serves to renew the node's lease.
         case .propose: true
         case .jobEnvironment, .jobSecrets, .checkpointKey, .fileFind, .fileFetch, .imageOffer: true
         case .copyFetch, .migrationFetch, .migrationPages, .migrationFrames: true

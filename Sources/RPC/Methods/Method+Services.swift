@@ -15,7 +15,7 @@ extension Method<WireServiceApplyRequest, WireServiceApplyReply> {
 
     /// A dry run of `serviceApply`.
     ///
-    /// It compares secret values, so the read role is not enough.
+    /// It requires the submit role, because comparing the file with the current service reveals if secret values match.
     package static let servicePlan = Self(
         .servicePlan,
         place: .leader,

@@ -14,7 +14,7 @@ extension Method<WireTokenCreateRequest, WireTokenReply> {
 }
 
 extension Method<WireTokenListRequest, WireTokenListReply> {
-    /// The caller's tokens, links, sessions and logins; an administrator sees those of others.
+    /// Lists the caller's tokens, one-time links, sessions and logins; an administrator can list any user's.
     package static let tokenList = Self(
         .tokenList,
         place: .leaderElseHere,
@@ -25,7 +25,7 @@ extension Method<WireTokenListRequest, WireTokenListReply> {
 }
 
 extension Method<WireTokenRevokeRequest, WireTokenReply> {
-    /// Revokes a token, link, session or login, and those that were created with it.
+    /// Revokes a token, link, session or login, along with any credentials that were created with it.
     package static let tokenRevoke = Self(.tokenRevoke, place: .leader, right: .user(.read), on: .own, since: 10)
 }
 
@@ -47,7 +47,7 @@ extension Method<WireLoginOptionsRequest, WireLoginOptionsReply> {
 }
 
 extension Method<WireLoginRequest, WireTokenReply> {
-    /// Registers the caller's key for the person whom an ID token names.
+    /// Logs a user in by registering the caller's key for the user that an OpenID Connect ID token identifies.
     package static let login = Self(
         .login,
         place: .leader,

@@ -2,7 +2,7 @@ package import ControlMessages
 import TLS
 
 extension Method<WireVolumeListRequest, WireVolumeListReply> {
-    /// The caller's volumes and all storage; an administrator sees the volumes of others.
+    /// Lists the caller's volumes and all storage locations; an administrator can list any user's volumes.
     package static let volumeList = Self(
         .volumeList,
         place: .leaderElseHere,
@@ -39,7 +39,7 @@ extension Method<WireVolumeRequest, WireVolumeReply> {
 }
 
 extension Method<WireVolumeRequest, WireVolumeReply> {
-    /// Lifts a volume's restriction to sites.
+    /// Lifts the site restriction that a volume inherited from a restricted data set.
     package static let volumeRelease = Self(.volumeRelease, place: .leader, right: .user(.admin), since: 10)
 }
 

@@ -2,7 +2,7 @@ package import ControlMessages
 import TLS
 
 extension Method<WireSiteListRequest, WireSiteListReply> {
-    /// All sites, and whether the agent that answers reaches them.
+    /// Lists all sites, and whether each is reachable from the agent that answers.
     package static let siteList = Self(.siteList, place: .here, right: .user(.read), idempotentForm: { $0 })
 }
 
@@ -12,7 +12,7 @@ extension Method<WireSiteShowRequest, WireSiteShowReply> {
 }
 
 extension Method<WireSiteTraceRequest, WireSiteTraceReply> {
-    /// Traces the route between two nodes, from the first.
+    /// Traces the route between two nodes; the request is served by the source node.
     package static let siteTrace = Self(
         .siteTrace,
         place: .namedNode(elseHere: false),

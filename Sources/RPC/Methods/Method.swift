@@ -73,7 +73,7 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
                 guard let idempotentForm, let message: Request = try? request.decode() else { return nil }
                 let idempotentMessage = idempotentForm(message)
                 if idempotentMessage.isEqualTo(message: message) { return request }
-                // Any change would break the signature.
+                // A signed request cannot be made idempotent here, because changing it would break its signature.
                 guard SignedRequest(request) == nil else { return nil }
                 return RPCRequest(
                     method: number,
@@ -109,6 +109,6 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
 }
 
 extension Duration {
-    /// The time limit of calls that move a job's memory.
+    /// The timeout of calls that transfer a job's memory, such as checkpoint, restore and migration.
     static let memoryTransferTimeout = Duration.seconds(900)
 }

@@ -42,7 +42,7 @@ package enum MethodPlace: Sendable, Equatable {
 
 /// The permission required to call a method.
 package enum MethodRight: Sendable, Equatable {
-    /// Users with at least this role; a node has `read`.
+    /// Users with at least this role; a node counts as having the `read` role.
     case user(UserRight)
     /// Agents only, with the certificate of a node.
     case node
@@ -57,9 +57,9 @@ package enum MethodScope: Sendable, Equatable {
     /// A node that the calling user owns, or any node for `admin`.
     case ownNode
     case anyJob
-    /// A job of the caller, or any for `admin`.
+    /// A job that the caller owns, or any job for `admin`.
     case ownJob
-    /// Secrets and files of the caller; an administrator lists and removes the secrets of others.
+    /// The caller's own resources, such as secrets and files; an administrator can list and remove any user's secrets.
     case own
     /// A job's output.
     ///

@@ -4,7 +4,7 @@ package import Transport
 
 /// A method and its handler.
 package struct Route: Sendable {
-    /// Throws if a request is from another cluster lineage.
+    /// Throws if the caller's lineage, which distinguishes a recovered cluster from the original, is not this agent's.
     package typealias LineageCheck = (UInt64) throws -> Void
 
     package let method: MethodFacts
@@ -19,7 +19,7 @@ package struct Route: Sendable {
 }
 
 extension Route {
-    /// Answers with one reply.
+    /// Creates a route for a unary method.
     package init<Request, Reply>(
         _ method: Method<Request, Reply>,
         _ answer: @escaping @Sendable (Request, RPCCall) async throws -> Reply
@@ -29,7 +29,7 @@ extension Route {
         self.answer = { call, check in call.reply(try await answer(method.read(call.request, check), call)) }
     }
 
-    /// Answers with any number of replies; returning ends the stream.
+    /// Creates a route for a server-streaming method; the stream ends when `answer` returns.
     package init<Request, Reply>(
         streaming method: Method<Request, Reply>,
         _ answer: @escaping @Sendable (Request, Replies<Reply>) async throws -> Void

@@ -3,12 +3,12 @@ package import ControlMessages
 import Transport
 
 extension WireDecision {
-    /// The reason, also for a decision from a 0.4.0 agent.
+    /// The decision's structured reason, which is parsed from its text if it comes from an agent of version 0.4.0.
     package var cause: Reason { Reason(reason) ?? LegacyMessages.reason(ofDecision: kind, sentence) }
 }
 
 extension WireJobSummary {
-    /// Whether the message says no more than that the job runs.
+    /// Whether the job's status message only says that the job is running.
     package var hasPlainMessage: Bool {
         (Reason(stateReason) ?? LegacyMessages.reason(ofState: message))?.code == .running
     }

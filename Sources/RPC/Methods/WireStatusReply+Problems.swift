@@ -3,7 +3,8 @@ package import ControlMessages
 import SwiftProtobuf
 import Transport
 
-// Agents and clients evaluate a status with the same code, so they agree, also on replies of 0.4.0 agents.
+// Derives the cluster's problems from a status reply. Agents and clients share this code, so they reach the same
+// result, and a client can also evaluate the reply of an agent of version 0.4.0.
 extension WireStatusReply {
     /// Every problem: first those that follow from `health`, then those that agents report.
     ///
@@ -39,7 +40,8 @@ extension WireStatusReply {
         // Leave nodes with expired certificates out of the other problems, since restarting their agents would not
         // help.
         let expiredNodes = health.expiringCertificates.filter { $0.notAfterUnixSeconds <= now }.map(\.node)
-        // A node with a full disk drops out of Raft, but it has answered, and its own problem names the cause.
+        // A node with a full disk drops out of Raft. Do not report it as unreachable, because it has already reported
+        // the real cause as a `storageFailed` problem.
         let unwritableNodes = reported.filter { $0.reason.code == .storageFailed }.flatMap(\.nodes).map(\.rawValue)
         let excludedNodes = Set(health.revokedNodes + expiredNodes + unwritableNodes)
         let silentVoters = health.silentVoters.filter { !excludedNodes.contains($0) }
@@ -65,7 +67,8 @@ extension WireStatusReply {
         if hasQuorum { add(.votersUnreachable, silentVoters, spare) }
         add(.nodesRevoked, health.revokedNodes)
         add(.nodesLost, health.lostNodes.filter { !excludedNodes.contains($0) })
-        // Without a quorum the silent voters are named already, and no job restarts elsewhere.
+        // Without a quorum, skip the silent voters, which the `noQuorum` problem already lists. Also omit the partition
+        // timeout, because no job can be restarted on another node.
         let suspects = health.suspectNodes.filter {
             !excludedNodes.contains($0) && (hasQuorum || !health.silentVoters.contains($0))
         }

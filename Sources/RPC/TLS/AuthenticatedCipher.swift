@@ -38,7 +38,7 @@ package final class AuthenticatedCipher {
         unsafe EVP_CIPHER_CTX_free(decryptionContext)
     }
 
-    /// Encrypts `bytes[start...]` in place and appends the tag, which covers `additional` too.
+    /// Encrypts `bytes[start...]` in place and appends the tag, which also authenticates `additional`.
     /// - Throws: `TLSError` with code `library`; the bytes must not be sent then.
     package func seal(
         _ bytes: inout [UInt8],

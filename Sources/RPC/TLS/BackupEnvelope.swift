@@ -4,7 +4,7 @@ import COpenSSL
 ///
 /// `proto/backup.proto` describes the layout.
 package enum BackupEnvelope {
-    /// The largest file that is restored.
+    /// The maximum size of a backup file that can be restored.
     package static let byteLimit = 1 << 30
 
     private static let header = Array("godwit backup 1\n".utf8)

@@ -84,7 +84,7 @@ package final class Certificate: @unchecked Sendable {
         }
     }
 
-    /// The fingerprint without colons: 64 digits, as the replicated state has it.
+    /// The fingerprint as 64 hexadecimal digits without colons, the form used in the replicated state.
     package var fingerprintDigits: String { fingerprint.filter { $0 != ":" } }
 
     /// Whether it is a self-issued root CA.

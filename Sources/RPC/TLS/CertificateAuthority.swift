@@ -54,11 +54,12 @@ package struct CertificateAuthority: Sendable {
         return CertificateAuthority(cluster: cluster, certificate: certificate, issuers: [], key: key)
     }
 
-    /// Issues an intermediate CA with which an agent renews the certificates of nodes, of one site or of all.
+    /// Issues an intermediate CA that an agent can use to renew node certificates, for one site or for all sites.
     ///
     /// The intermediate CA expires no later than this CA.
     ///
-    /// - Throws: `TLSError` if this CA is an intermediate itself, or its path length constraint allows none.
+    /// - Throws: `TLSError` if this CA is itself an intermediate CA, or its path length constraint forbids
+    ///   intermediates.
     package func delegate(
         site: SiteID? = nil,
         now: Timestamp,

@@ -69,7 +69,7 @@ final class CertificateRequest {
         }
     }
 
-    /// The one URI name that is asked for.
+    /// The requested URI subject alternative name.
     ///
     /// - Throws: `TLSError` with code `identityInvalid` when there is not exactly one.
     var uri: String {
@@ -106,7 +106,9 @@ package struct PendingCertificate: Sendable {
     private let requestedIdentity: PeerIdentity
     private let key: PrivateKey
 
-    /// Generates a key and a request for the bundle's identity, or for `other`, which inherits the bundle's CAs.
+    /// Generates a key and a request for the identity `other`, or by default for the bundle's own identity.
+    ///
+    /// The new identity inherits the bundle's trusted CAs.
     ///
     /// If `keyFile` is given, an existing key in that file is reused, and a new key is saved there.
     package init(of bundle: IdentityBundle, for other: PeerIdentity? = nil, keyFile: String? = nil) throws {
@@ -115,7 +117,7 @@ package struct PendingCertificate: Sendable {
         let storedKey = keyFile.flatMap { try? PEMContents(SecretFile.read($0, isSecret: true, missingHint: "")).key }
         key = try storedKey ?? PrivateKey.random()
         if let keyFile, storedKey == nil {
-            // A key that a crash left half written was never used in a request.
+            // Delete any key file that a crash left half written. That key cannot have been used in a request.
             _ = unsafe unlink(keyFile)
             try SecretFile.create(keyFile, mode: 0o600, Array(key.pem.utf8), replaceHint: "remove it")
         }
@@ -149,8 +151,8 @@ package struct PendingCertificate: Sendable {
         }
         guard certificate.matches(key) else { throw refuse("its certificate is for another key") }
         let identity = try certificate.identity
-        // An autoscaled machine requests a worker identity, but gets an owned one if its machine class belongs to a
-        // user.
+        // An autoscaled machine always requests a worker identity. If its machine class belongs to a user, it is issued
+        // the identity of a user-owned node instead.
         let isOwnedInstead =
             identity.owner != nil && identity.uri == requestedIdentity.uri && requestedIdentity != oldBundle.identity
         guard identity == requestedIdentity || isOwnedInstead else {
@@ -189,7 +191,7 @@ package struct PendingCertificate: Sendable {
 }
 
 extension Certificate {
-    /// The CA among these at which its chain ends, ignoring validity periods; nil if there is none.
+    /// Returns the CA in `authorities` that this certificate chains to, ignoring validity periods; nil if none.
     func authority(among authorities: [Certificate], through chain: [Certificate]) -> Certificate? {
         LibSSL.enter()
         let intermediates = unsafe chain.map { unsafe Optional($0.pointer) }

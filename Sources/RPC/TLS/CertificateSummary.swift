@@ -9,7 +9,7 @@ package struct CertificateSummary: Sendable, Hashable {
     package let issued: Timestamp
     /// Last moment at which it is valid.
     package let notAfter: Timestamp
-    /// The CA at the end of the chain that a handshake has verified: SHA-256 of its certificate, 64 digits.
+    /// The SHA-256 fingerprint (64 hexadecimal digits) of the root CA of the chain that a handshake has verified.
     ///
     /// Empty when the certificate was read from a file.
     package let authority: String

@@ -1,14 +1,15 @@
 import COpenSSL
 package import ClusterModel
 
-/// The certificate chain and key with which a proxy answers for a host name.
+/// The certificate chain and key that a proxy uses to serve TLS for a host name.
 package struct HostCertificate: Sendable {
     /// The chain and then the key, re-encoded by libcrypto so that the text contains only those PEM blocks.
     package let pem: String
     /// When the first certificate expires.
     package let notAfter: Timestamp
 
-    /// Reads a chain and its key in any order, but with the host's own certificate before the others.
+    /// Parses a PEM chain and its key; the key may be anywhere, but the host's certificate must come first in the
+    /// chain.
     ///
     /// - Throws: `TLSError`, which never quotes the text.
     package init(pem text: [UInt8]) throws {
@@ -33,7 +34,7 @@ extension CertificateAuthority {
     ///
     /// It has no URI name, so agents and clients never accept it as a node's or user's identity.
     package func issue(host: String, now: Timestamp) throws -> HostCertificate {
-        // The name goes into the text of an extension, where a comma would begin another name.
+        // Validate the name, because a comma in it would add another name to the subjectAltName extension.
         guard host.split(separator: ".", omittingEmptySubsequences: false).allSatisfy({ isLabel(String($0)) }) else {
             throw TLSError(.argument, "\(quoted(host)) is not a host name")
         }

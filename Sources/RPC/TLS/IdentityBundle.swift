@@ -68,7 +68,7 @@ package struct IdentityBundle: Sendable {
         )
     }
 
-    /// The CA of this bundle at which its certificate's chain ends, if any.
+    /// The root CA in `authorities` that this bundle's certificate chains to, if any.
     package var ownAuthority: Certificate? { certificate.authority(among: authorities, through: chain) }
 
     /// Returns a copy that also trusts these CAs.

@@ -14,7 +14,7 @@ enum LibSSL {
     static let isReady =
         OPENSSL_init_crypto(options, nil) == 1 && OPENSSL_init_ssl(options, nil) == 1 && godwit_window_setup() == 1
 
-    /// Prepares the library and empties this thread's error queue, so that the next error is our own.
+    /// Initialises the library and clears this thread's error queue, so that stale errors are not reported later.
     static func enter() {
         precondition(isReady, "libssl cannot be initialised: the process has no memory, or the library is damaged")
         clearErrors()

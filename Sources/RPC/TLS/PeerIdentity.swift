@@ -66,7 +66,7 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
     /// The holder of an invitation, who may only ask for the certificate that it grants.
     case invitee(cluster: ClusterID, invitation: InvitationID)
 
-    /// The role name of an owned node in certificates and invitations.
+    /// The organizational unit (role name) of a user-owned node in certificates and invitations.
     package static let ownedUnit = "owned"
 
     /// The cluster that the certificate belongs to.
@@ -158,7 +158,8 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
     ///
     /// Access to an owned node is restricted, because its owner can read everything that it receives.
     ///
-    /// Nodes always pass this check, because they verify the expected peer of each connection separately.
+    /// A calling node always passes this check, because nodes separately verify that each connection reaches the peer
+    /// that they meant to call.
     package func mayCall(_ agent: PeerIdentity) -> Bool {
         guard let owner = agent.owner else { return true }
         return switch self {
@@ -171,7 +172,8 @@ package enum PeerIdentity: Sendable, Hashable, CustomStringConvertible {
 
     /// The node that a URI identifies; nil if it is not a node's URI.
     package static func node(inURI uri: String) -> NodeID? {
-        // Fast path: this runs for every revocation at each change, and most revocations are of users.
+        // A node's URI has exactly six slashes. Check that before parsing, because this runs for every revocation
+        // whenever the list changes, and most revocations are of users.
         guard uri.utf8.count(where: { $0 == UInt8(ascii: "/") }) == 6 else { return nil }
         // Any node role will do, because the URI does not contain the role.
         return (try? PeerIdentity(uri: uri, organizationalUnit: NodeRole.worker.rawValue))?.node

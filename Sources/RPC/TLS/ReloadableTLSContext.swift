@@ -35,7 +35,7 @@ package final class ReloadableTLSContext: Sendable {
         trusting authorities: [Certificate] = [],
         revocations: RevocationList = RevocationList()
     ) throws {
-        // Taken before the file is read, so that a change in between is not missed.
+        // Record the file's metadata before reading it, so that a change in between triggers a reload.
         let stamp = FileStamp(path)
         let bundle = try IdentityBundle.load(path)
         self.path = path
@@ -94,7 +94,7 @@ package final class ReloadableTLSContext: Sendable {
     /// CAs that are trusted besides those in the file.
     package var additionalAuthorities: [Certificate] { state.withLock(\.authorities) }
 
-    /// Fingerprints (digits) of all CAs that are trusted now.
+    /// The fingerprints, without colons, of all currently trusted CAs.
     package var trusted: Set<String> {
         state.withLock { Set(($0.bundle.authorities + $0.authorities).map(\.fingerprintDigits)) }
     }
@@ -126,7 +126,7 @@ package final class ReloadableTLSContext: Sendable {
         }
     }
 
-    /// Updates the server context last, so that every peer that it admits can also be called.
+    /// Updates the client context before the server context, so that the agent can call every peer that it accepts.
     private func use(_ bundle: IdentityBundle, _ authorities: [Certificate]) throws {
         try client.use(bundle, trusting: authorities)
         try server.use(bundle, trusting: authorities)

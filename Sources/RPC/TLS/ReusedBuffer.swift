@@ -1,6 +1,6 @@
 package import NIO
 
-/// Reuses the buffer of a connection's last message, because allocating a small one costs more than filling it.
+/// Reuses the buffer of a connection's last message, because allocating a small buffer costs more than filling it.
 ///
 /// If the last message is still referenced, copy-on-write gives the next one new memory.
 package struct ReusedBuffer {

@@ -25,13 +25,13 @@ package enum Revocation: Sendable, Hashable {
 
     /// Whether the revocation could apply to a node.
     ///
-    /// A serial number always could, because it does not reveal its owner.
+    /// This is always true for a serial number, which does not reveal whose certificate it is.
     package var mayConcernNode: Bool {
         guard case .identity(let uri, _) = self else { return true }
         return PeerIdentity.node(inURI: uri) != nil
     }
 
-    /// FNV-1a, the same in every process.
+    /// An FNV-1a hash, which unlike Swift's `Hasher` gives the same value in every process.
     fileprivate var digest: UInt64 {
         let text =
             switch self {
@@ -66,8 +66,8 @@ package struct RegisteredUsers: Sendable, Equatable {
 
 /// The revocations that handshakes consult; shared by all TLS contexts of an agent.
 ///
-/// The agent updates it from the replicated state. Owners of open connections use `revokes(_:)` to find those that they
-/// must close.
+/// The agent updates the list from the replicated state. Code that holds open connections uses `revokes(_:)` to find
+/// the connections that it must close.
 package final class RevocationList: Sendable {
     struct Contents: Equatable {
         var serials: Set<String> = []
@@ -131,15 +131,15 @@ package final class RevocationList: Sendable {
     /// Replaces the registered keys, the disabled users and the setting for anonymous logins.
     package func bind(users: RegisteredUsers) { contents.withLock { $0.users = users } }
 
-    /// Whether a self-signed certificate has a key that the cluster knows and claims only its holder's name.
+    /// Whether a self-signed certificate has a key that the cluster knows, and names the identity that holds that key.
     func admits(selfSigned certificate: Certificate) -> Bool {
         guard certificate.isSelfIssued, let claimed = try? certificate.identity else { return false }
         let hash = certificate.keyHash
         return contents.withLock { contents in
             let isRegistered = contents.users.keys[hash]?.uri == claimed.uri
             guard case .invitee(_, let id) = claimed else { return isRegistered }
-            // Refuse a link whose ID collides with an invitation's. IDs are short enough to brute-force, and any user
-            // can register a link's key.
+            // Refuse a one-time login link whose ID equals an invitation's ID. IDs are short enough to brute-force, and
+            // any user can register a link's key, so the user could otherwise pose as the invitee.
             if isRegistered { return !contents.invitations.contains { InvitationID(keyHash: $0) == id } }
             if id == .login { return contents.users.admitsVisitors }
             return contents.invitations.contains(hash) && id == InvitationID(keyHash: hash)
@@ -187,8 +187,8 @@ package final class RevocationList: Sendable {
         let isBound = contents.withLock { !$0.sites.isEmpty || !$0.removed.isEmpty }
         let authority = isBound ? anchor.fingerprintDigits : ""
         if unsafe X509_cmp(issuer.pointer, anchor.pointer) == 0 { return allows(identity, of: authority) }
-        // The path length constraint does not count self-issued certificates (RFC 5280, section 4.2.1.9), so only a
-        // delegation that the root itself has signed is valid.
+        // Require that the root itself has signed the intermediate CA. The path length constraint does not ensure that,
+        // because it does not count self-issued certificates (RFC 5280, section 4.2.1.9).
         guard let delegation = issuer.delegation,
             unsafe X509_verify(issuer.pointer, X509_get0_pubkey(anchor.pointer)) == 1
         else { return false }

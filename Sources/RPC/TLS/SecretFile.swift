@@ -60,7 +60,7 @@ enum SecretFile {
         let temporaryPath = "\(path).\(getpid()).new"
         try create(temporaryPath, mode: mode, bytes, replaceHint: "it is left from an interrupted renewal: remove it")
         do {
-            // Root may renew other users' files; any other user already owns the file.
+            // Preserve the owner when root replaces another user's file. Other users replace only their own files.
             let user = geteuid()
             let group = getegid()
             if status.st_uid != user || status.st_gid != group {
@@ -109,8 +109,8 @@ enum SecretFile {
                 "\(path) is \(status.st_size) bytes long, too large for keys and certificates; name another file"
             )
         }
-        // One byte more than the file, to detect its end; zeroing a buffer of the maximum size would cost the CLI a
-        // millisecond.
+        // Allocate one byte more than the file's size, to detect a file that has grown. A buffer of `limitBytes` would
+        // be simpler, but zeroing it would add a millisecond to the CLI's startup.
         var bytes = [UInt8](repeating: 0, count: Int(status.st_size) + 1)
         var filled = 0
         while true {

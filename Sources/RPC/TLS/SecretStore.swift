@@ -38,7 +38,7 @@ package enum SecretStore {
         try SecretFile.create(path, mode: 0o600, [], replaceHint: "remove it, or choose another name")
     }
 
-    /// Reads the file; one that others could read is refused.
+    /// Reads the file, and refuses it if other users can access it.
     /// - Throws: `TLSError` with code `file`; if the file is missing, its message ends with `missingHint`.
     package static func read(_ path: String, missingHint: String) throws -> [UInt8] {
         try SecretFile.read(path, isSecret: true, missingHint: missingHint)

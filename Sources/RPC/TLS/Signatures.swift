@@ -69,7 +69,7 @@ extension TLSContext: Signer {
         return signer
     }
 
-    /// Verifies a client's chain with the same store, limits and callback as a handshake, so the two cannot differ.
+    /// Verifies a client's chain with a handshake's trust store, limits and callback, so both accept the same chains.
     private func requireTrusted(_ chain: [Certificate]) throws {
         let connection = try unsafe makeConnection()
         let (check, others) = unsafe (X509_STORE_CTX_new(), OPENSSL_sk_new_null())
@@ -98,7 +98,7 @@ extension TLSContext: Signer {
     }
 }
 
-/// Caches the chains of recent signers, because parsing and verifying one costs more than checking the signature.
+/// Caches recent signers' certificate chains, because parsing and verifying a chain costs more than a signature check.
 final class KnownSigners: Sendable {
     private struct Trusted {
         var chain: [Certificate]

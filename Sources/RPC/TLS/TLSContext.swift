@@ -76,7 +76,7 @@ final class LibSSLContext: @unchecked Sendable {
     let bundle: IdentityBundle
     /// The certificate and its intermediate CAs in PEM, as attached to signatures.
     let certificates: [UInt8]
-    /// Kept here, so that cached results are dropped when the trusted CAs change.
+    /// The cache of verified signers, kept here so that it is discarded with this context when the trusted CAs change.
     let signers = KnownSigners()
 
     init(
@@ -95,8 +95,8 @@ final class LibSSLContext: @unchecked Sendable {
         guard unsafe godwit_ctx_configure(pointer, role == .server ? 1 : 0) == 1 else {
             throw TLSError.library("configuring TLS 1.3")
         }
-        // An invitee has only the CA's fingerprint, so it cannot verify the server here. It sends no secret, and
-        // verifies the reply instead.
+        // A client that joins with an invitation knows only the CA's fingerprint, so it cannot verify the server in the
+        // handshake. It sends no secret, and verifies the certificate in the reply instead.
         if role == .client, case .invitee = bundle.identity, (bundle.authorities + authorities).isEmpty {
             unsafe SSL_CTX_set_verify(pointer, SSL_VERIFY_NONE, nil)
         }
@@ -125,7 +125,7 @@ final class LibSSLContext: @unchecked Sendable {
     deinit { unsafe SSL_CTX_free(pointer) }
 }
 
-/// Asks a `RevocationList` about a certificate that libssl verifies.
+/// The libssl callback that checks a certificate of the peer's chain against a `RevocationList`.
 private func isRevoked(
     _ list: UnsafeMutableRawPointer?,
     _ certificate: OpaquePointer?,
@@ -145,7 +145,7 @@ private func isRevoked(
     return revocations.allows(certificate, issuer: issuer, anchor: anchor) ? 0 : 2
 }
 
-/// Asks a `RevocationList` about a client's self-signed certificate.
+/// The libssl callback that returns 1 if a client's self-signed certificate is accepted by a `RevocationList`.
 private func isInvited(_ list: UnsafeMutableRawPointer?, _ certificate: OpaquePointer?) -> Int32 {
     guard let list = unsafe list, let certificate = unsafe Certificate(borrowing: certificate) else { return 0 }
     return unsafe Unmanaged<RevocationList>.fromOpaque(list).takeUnretainedValue().admits(selfSigned: certificate)

@@ -39,7 +39,7 @@ package struct TLSError: Error, Sendable, Equatable, CustomStringConvertible {
     package var code: Code
     /// One sentence for people: what failed, why, and what to do next.
     package var message: String
-    /// The specific reason of a call that fails with this error.
+    /// The structured reason to report if an RPC call fails with this error.
     package var reason: Reason?
 
     package init(_ code: Code, _ message: String, reason: Reason? = nil) {

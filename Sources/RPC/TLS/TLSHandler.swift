@@ -22,9 +22,9 @@ package struct TLSHandshakeCompletion: Sendable {
 /// doubles throughput with 64 requests in flight. To avoid copies, libssl accesses the channel's buffers directly
 /// through a custom BIO, the window (see `c.h`).
 ///
-/// The handler answers `close_notify` with its own, and reports a connection that ends without one as
-/// `TLSError.truncated`. After refusing a peer's certificate, it sends an alert and keeps reading until the peer closes
-/// or `lingerTime` passes. Closing at once would cause a TCP reset that could overtake the alert.
+/// The handler answers the peer's `close_notify` alert by sending its own. If the connection ends without that alert,
+/// it reports `TLSError.truncated`. After refusing a peer's certificate, it sends an alert and keeps reading until the
+/// peer closes or `lingerTime` passes. Closing at once would cause a TCP reset that could overtake the alert.
 @safe
 package final class TLSHandler: ChannelDuplexHandler {
     package typealias InboundIn = ByteBuffer
@@ -92,7 +92,7 @@ package final class TLSHandler: ChannelDuplexHandler {
             unsafe SSL_free(ssl)
             throw TLSError.library("making a TLS connection")
         }
-        // One BIO for both directions; libssl takes over one reference for each when they are the same.
+        // Use one BIO for reading and writing; libssl takes ownership of it.
         unsafe SSL_set_bio(ssl, bio, bio)
         if context?.role == .client { unsafe SSL_set_connect_state(ssl) } else { unsafe SSL_set_accept_state(ssl) }
         self.context = context

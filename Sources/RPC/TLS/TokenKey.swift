@@ -32,7 +32,7 @@ package struct TokenKey: Sendable {
         return try TokenKey(secret: secret)
     }
 
-    /// The identity with which the holder asks for a certificate.
+    /// The identity bundle with which the holder of an invitation connects to request a certificate.
     ///
     /// The bundle has no CA, so the agent is not verified. The caller must check the reply against the CA fingerprint
     /// in the token.

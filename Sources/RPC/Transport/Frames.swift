@@ -51,7 +51,7 @@ extension ByteBuffer {
         }
     }
 
-    /// Appends a frame with credit.
+    /// Appends a frame that grants flow-control credit.
     mutating func writeCredit(stream: UInt32, bytes: UInt32) {
         writeMultipleIntegers(UInt32(4), FrameKind.credit.rawValue, UInt8(0), stream, bytes)
     }
@@ -89,7 +89,7 @@ extension OutputRawSpan {
 }
 
 extension RPCFailure {
-    /// The failure, truncated to fit any frame: at most a hundred problems of a document are reported.
+    /// The failure with its message truncated and at most 100 validation problems, so that it fits in a frame.
     var bounded: RPCFailure {
         var bounded = self
         if bounded.message.utf8.count > 8192 { bounded.message = String(bounded.message.prefix(2000)) + "..." }

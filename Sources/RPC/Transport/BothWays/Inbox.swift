@@ -17,7 +17,7 @@ struct Inbox: Sendable {
         var credit = 0
         /// Credit that has not been granted yet.
         ///
-        /// It starts as the whole window, so a handler that never reads is sent nothing.
+        /// It starts as the whole window and is granted only by reads, so a handler that never reads receives no data.
         var ungrantedCredit: Int
     }
 

@@ -11,7 +11,7 @@ package struct TunnelledSocket: Sendable {
 
     /// Wraps a channel, from a bootstrap's channel initializer.
     package static func wrap(_ channel: any Channel) -> EventLoopFuture<TunnelledSocket> {
-        resetAtClose(true, channel).flatMapThrowing {
+        setResetOnClose(true, channel).flatMapThrowing {
             try channel.syncOptions?.setOption(.allowRemoteHalfClosure, value: true)
             try channel.syncOptions?.setOption(.tcpOption(.tcp_nodelay), value: 1)
             return TunnelledSocket(socket: try NIOAsyncChannel(wrappingChannelSynchronously: channel))
@@ -34,7 +34,8 @@ package struct TunnelledSocket: Sendable {
                     try await send(nil)
                 }
                 group.addTask(name: "port.receive") {
-                    // Only closing the socket ends a write to a peer that does not read.
+                    // Close the socket on cancellation, since nothing else ends a write blocked by a peer that stopped
+                    // reading.
                     try await withTaskCancellationHandler {
                         try await receive()
                     } onCancel: {
@@ -55,11 +56,11 @@ package struct TunnelledSocket: Sendable {
     ///
     /// Errors are ignored, because reading continues and reports a broken connection.
     package func finish() async {
-        try? await Self.resetAtClose(false, socket.channel).get()
+        try? await Self.setResetOnClose(false, socket.channel).get()
         try? await socket.channel.close(mode: .output).get()
     }
 
-    private static func resetAtClose(_ resets: Bool, _ channel: any Channel) -> EventLoopFuture<Void> {
+    private static func setResetOnClose(_ resets: Bool, _ channel: any Channel) -> EventLoopFuture<Void> {
         (channel as? any SocketOptionProvider)?.setSoLinger(linger(l_onoff: resets ? 1 : 0, l_linger: 0))
             ?? channel.eventLoop.makeSucceededVoidFuture()
     }

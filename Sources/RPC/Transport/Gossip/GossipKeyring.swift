@@ -1,7 +1,7 @@
 import TLS
 package import WireFormat
 
-/// The encryption keys of a cluster's gossip: one for sending, and all for receiving.
+/// The encryption keys of a cluster's gossip; one key encrypts outgoing datagrams, and any key can decrypt.
 ///
 /// Rotation has three steps, each of which must reach every agent before the next begins: `addRandomKey`, `use`, and
 /// `remove` for the old key. So every agent can always decrypt what another sends. Descriptions and mirrors never show
@@ -11,7 +11,7 @@ package struct GossipKeyring: Sendable, Equatable {
     package static let keyLimit = 8
     /// Bytes of a key.
     package static let keyByteCount = AuthenticatedCipher.keyByteCount
-    /// The most bytes of `encoded`.
+    /// The maximum size of the result of `encoded()`.
     package static let encodedByteLimit = 4 + keyLimit * (2 + keyByteCount)
 
     /// The number of the first key of a keyring.
@@ -68,7 +68,7 @@ package struct GossipKeyring: Sendable, Equatable {
     @discardableResult
     package mutating func addNext(_ key: [UInt8]) throws(GossipKeyringError) -> UInt16 {
         let highest = keyNumbers.last ?? 0
-        // After the highest number, the lowest free one is reused; its old key is 65,535 rotations old.
+        // After 65,535, wrap around to the lowest free number, whose previous key was retired long ago.
         let number = highest < .max ? highest + 1 : (1...UInt16.max).first { keys[$0] == nil } ?? 1
         try add(key, number: number)
         return number
@@ -153,7 +153,7 @@ package struct GossipKeyring: Sendable, Equatable {
         }
     }
 
-    /// Writes the keyring to a file of mode 0600, in place of the one that is there.
+    /// Writes the keyring to a file with mode 0600, replacing any existing file.
     /// - Throws: `TLSError`, whose message includes the remedy.
     package func save(_ path: String) throws { try SecretStore.replace(path, with: encoded()) }
 }

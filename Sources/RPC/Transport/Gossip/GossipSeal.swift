@@ -44,8 +44,8 @@ package final class GossipSeal {
 
         /// A new session whose first counter is the wall time in microseconds.
         ///
-        /// No node sustains a million datagrams a second, so sessions do not overlap. If the clock is set back, their
-        /// salts still differ.
+        /// No node sustains a million datagrams a second, so the counters of successive sessions do not overlap. If the
+        /// clock is set back, the sessions' random salts still keep their nonces distinct.
         ///
         /// - Throws: `TLSError` if the random generator fails.
         package static func random(now: Timestamp) throws(TLSError) -> Session {
@@ -131,7 +131,7 @@ package final class GossipSeal {
 
     // MARK: Encrypting
 
-    /// Encrypts a datagram whose first nine bytes are its version and this node's key.
+    /// Encrypts a datagram whose first nine bytes are its version and this node's member key (its 8-byte ID).
     /// - Throws: `GossipSealError`; nothing may be sent then.
     package func seal(_ datagram: [UInt8]) throws(GossipSealError) -> [UInt8] {
         guard datagram.count >= Self.clearByteCount,
@@ -268,7 +268,7 @@ package final class GossipSeal {
     /// The nonce, which is the salt and counter from the header.
     private func nonce(_ sealed: [UInt8]) -> [UInt8] { Array(sealed[(keyOffset + 2)..<headerByteCount]) }
 
-    /// The additional authenticated data: the scope with its length, and the whole header.
+    /// The additional authenticated data: the length-prefixed cluster and pool name, and the whole header.
     private func additional(_ sealed: [UInt8]) -> [UInt8] {
         var bytes: [UInt8] = [UInt8(scope.count)]
         bytes.reserveCapacity(1 + scope.count + headerByteCount)
