@@ -9,13 +9,15 @@ import Logging
 extension NodeController {
     /// How many containers are adopted concurrently.
     ///
-    /// Each needs a log write or a call of the runtime, and the agent serves no requests until all are done.
+    /// Each adoption needs a Raft log write or a call to the container runtime, and the agent serves no requests until
+    /// all containers are adopted.
     private static let adoptionConcurrency = 16
 
     /// Adopts the containers that the state assigns to this node, kills the others, and reports missing ones.
     package func open() async throws {
         let found = try await quarantineCrashingJobs(among: host.adopt())
-        // Check for the disk before listing it, because it may be mounted in between.
+        // Check that the checkpoint store is mounted before listing it. In the opposite order, a disk mounted between
+        // the two calls would appear to have lost its checkpoints.
         let storeProblem = await images.mountProblem()
         let stored = try await images.catalog()
         await adoptBlocks(among: found)
@@ -58,7 +60,8 @@ extension NodeController {
             let key = container.key
             let record = state.job(container.key.job)
             if let number = container.heldMigration, container.state == .running {
-                // Only the log can tell which node owns this job, because the local state may predate the hand-over.
+                // The container was migrating away. Only the Raft log can tell which node owns the job now, because the
+                // local state may predate the hand-over.
                 runner(for: key.job).watch(
                     key,
                     allocation: .zero,
@@ -91,20 +94,22 @@ extension NodeController {
         guard record.incarnation == incarnation, record.state.mayHaveContainer, record.node == node else {
             return false
         }
-        // An interrupted incoming migration that has not run is repeated, because the source still has everything.
+        // If the container of an interrupted incoming migration never ran, it is discarded and the migration is
+        // repeated. The source still has the job's complete state.
         return container.mayHaveRun || record.migrationTask(on: node) != .receive(incarnation)
     }
 
     func removeStray(_ container: FoundContainer, _ record: JobRecord?) async {
         let key = container.key
-        // A reused container lists all the tasks that it ran, most of which were reported long ago.
+        // A container that is reused for array tasks is listed once for each task that it ran. Most of those tasks were
+        // reported long ago, so ended containers are logged only at debug level.
         logger.log(
             level: container.state == .running ? .warning : .debug,
             "container.stray",
             metadata: ["container": "\(key)", "state": "\(record?.state.rawValue ?? "unknown job")"]
         )
-        // After the state was restored from a backup, a newer container may have data to save. It gets a grace period
-        // only on a single node, where no successor can be writing the same files.
+        // After the state was restored from a backup, a container started since that backup may have data to save. It
+        // gets a grace period only on a standalone node, where no replacement can be writing the same files.
         let state = await newestState
         let isNewer = state.recovery != nil && record.map { $0.incarnation < key.incarnation } ?? true
         let grace = isNewer && state.isStandalone ? ContainerSetup.defaultGracePeriod : .zero

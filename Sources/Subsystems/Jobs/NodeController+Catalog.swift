@@ -9,7 +9,7 @@ import Replication
 
 // Keeps this node's checkpoint files consistent with the catalog, the list of checkpoints in the replicated state.
 extension NodeController {
-    /// Deletes the files of retired checkpoints.
+    /// Deletes the files of retired checkpoints, which are those that the catalog has marked for deletion.
     ///
     /// A failed deletion is retried periodically and after each state change.
     func collectRetired(_ state: ClusterState) async {

@@ -6,7 +6,7 @@ import Replication
 // Claiming this node's memory, disk and GPUs for jobs. A claim is made before the job's start is proposed, so
 // concurrent starts never get the same resources.
 extension NodeController {
-    /// Proposes commands, and begins in the same write the jobs that they assign to this node.
+    /// Proposes commands, and starts in the same Raft log write any jobs that the commands assign to this node.
     ///
     /// A job that does not fit yet is only assigned, and begins when resources are free.
     ///
@@ -17,7 +17,8 @@ extension NodeController {
         var batch = [Command]()
         var positions = [Int]()
         var startedJobs = [JobID]()
-        // Commands that lease array tasks to this node go last, or they would take tasks that this write assigns.
+        // Commands that lease a batch of array tasks to this node go last. Otherwise a lease could take tasks that
+        // later commands of this write assign.
         var leases: [Command] = []
         for command in commands {
             positions.append(batch.count)
@@ -118,7 +119,8 @@ extension NodeController {
             let message = "Waits: the budget of class \(settings.name) is spent. Raise it with `godwit scale set`."
             return (Reason(.budgetSpent, node: node, names: ["class": settings.name]), message)
         }
-        // The state assigns the address when the job begins. This check only supplies the message.
+        // The replicated state machine assigns the job's IP address when the job begins. This check only supplies the
+        // wait message.
         return state.addressObstacle(to: record, on: settings.network ?? state.network.offer(of: node)).map {
             (Reason(.noAddress, node: node), "Waits for an address: \($0).")
         }

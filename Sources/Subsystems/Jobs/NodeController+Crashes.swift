@@ -4,9 +4,9 @@ import LinuxSystem
 import Logging
 import QoS
 
-// Keeps a job that crashes this agent from doing so again, here or on the next node.
+// Quarantines a job that crashes this agent, so that it cannot crash this or another node's agent again.
 extension NodeController {
-    /// How long after a crash the CPU policy is also run for each job separately.
+    /// How long after a crash the CPU policy is also run for each job separately, to find the job that caused it.
     static let crashSearchTime = Duration.seconds(600)
 
     /// Kills and holds the jobs on which earlier agents crashed repeatedly; returns the other containers.
@@ -31,7 +31,7 @@ extension NodeController {
         return others
     }
 
-    /// After a crash, runs the CPU policy for each job separately, so that another crash in it identifies the job.
+    /// After a crash, runs the CPU policy for each job separately, so that the next crash can be attributed to one job.
     func runPolicyPerJob(on views: [JobView], at moment: Timestamp) {
         guard let end = crashSearchEnd, steady() < end else { return }
         for view in views {

@@ -28,8 +28,8 @@ struct UsageSnapshot {
 extension NodeController {
     /// The usage of this node's ready service instances since the last call, or nil if no instance runs here.
     ///
-    /// CPU time used during startup is not request load, so it is left out. For a retired instance, only open
-    /// connections are counted.
+    /// CPU time used during startup is not request load, so it is left out. For an instance that is being drained
+    /// before it stops, only open connections are counted.
     package func takeInstanceUsage() async -> [JobID: InstanceUsage]? {
         let state = await newestState
         var usageByJob: [JobID: InstanceUsage]?

@@ -10,7 +10,8 @@ extension NodeController {
             for runner in runners.values { runner.freezeForLease(state) }
             return
         }
-        // Read the lease first. The state is then at least as new, and shows whether the node was declared lost.
+        // Read the lease before the state. The state is then at least as new as the lease, so it shows whether the node
+        // was declared lost.
         guard hasContainers, fence.mayRun else { return }
         for key in host.frozenForLease() {
             let state = await newestState

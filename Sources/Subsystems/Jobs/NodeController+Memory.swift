@@ -43,7 +43,7 @@ extension JobRunner {
             }
             guard let record = await newestState.job(job), container?.key == status.key else { return }
             container?.isWritingMemoryShare = false
-            // A limit that was set meanwhile may have been overwritten.
+            // The write above may have overwritten a memory limit that was set meanwhile, so apply that limit again.
             if container?.memoryLimit.take() != nil { applyLimits(record) }
         }
     }

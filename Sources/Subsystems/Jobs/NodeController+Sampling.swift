@@ -229,7 +229,7 @@ extension NodeController {
         writer.add(decide(state), at: now())
     }
 
-    /// Allocates the CPUs without flushing the writer, which saves one of a short job's five log writes.
+    /// Allocates the CPUs without writing the changes to the Raft log at once, which saves a write per job start.
     func allocateCPUsForStart() async { writer.add(decide(await newestState), at: now()) }
 
     // MARK: History
@@ -350,7 +350,8 @@ extension NodeController {
         let duration = began.duration(to: .now)
         let status = runners[job]?.container
         let refused = status?.refusedMemory.flatMap { $0.limit == memory ? $0.problem : nil }
-        // The cgroup is resized already; this only lets the caller read the decisions afterwards.
+        // The cgroup is resized already. Waiting for the log write only ensures that the caller can read the decisions
+        // afterwards.
         writer.add(changes, at: now())
         if !changes.isEmpty { await writer.flushAndWait() }
         await status?.pendingReport?.value

@@ -37,7 +37,7 @@ extension NodeController {
                     || awaitsCopies(job, state)
                     || state.job(job).map { !$0.role.hasOwnLifecycle && $0.request != nil } == true
             }
-            // Without a lease there is no leader to record a checkpoint.
+            // Give up once the node's lease has expired, because no leader is reachable to record a checkpoint.
             if waiting.isEmpty && !isBusy || fence.hasExpired { break }
             try? await Task.sleep(for: .milliseconds(50))
         }
@@ -55,7 +55,7 @@ extension NodeController {
         guard let record = state.job(job), let entry = record.newestGoodCheckpoint, entry.holders == [node],
             entry.seal != nil
         else { return false }
-        // The leader chooses the nodes a moment after the checkpoint is recorded.
+        // The leader chooses the nodes that get copies a moment after the checkpoint is recorded.
         let mayBeChosen = state.nodes.count > 1 && now() - record.stateSince < .seconds(2)
         return mayBeChosen || entry.wantedCopies.contains { state.node($0)?.state == .active }
     }
@@ -85,7 +85,7 @@ extension NodeController {
         for runner in runners(doing: .checkpoint).sorted(by: { $0.job < $1.job }) { await runner.abandonCheckpoint() }
     }
 
-    /// Waits for running post-copies, whose containers would otherwise die with the agent.
+    /// Waits until all post-copy restores have loaded their memory, as their containers would die with the agent.
     func finishPostCopies() async {
         let inProgress = runners.values.compactMap { $0.postCopy }
         guard !inProgress.isEmpty else { return }

@@ -35,9 +35,9 @@ package import Waiting
     let link: any MigrationLink
     /// Serves the jobs that migrate away from this node.
     let endpoint: MigrationEndpoint
-    /// Subscribed at creation, so that no change between `open` and `run` is missed.
+    /// The subscription to state changes, made in `init` so that no change between `open` and `run` is missed.
     private let subscription: ChangeHub.Subscription
-    /// Wakes the task that deletes retired checkpoints, which is separate because large files take long.
+    /// Wakes the task that deletes retired checkpoints, which runs separately because deleting large files is slow.
     private let deletionRequests = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
     let metrics: AgentMetrics
     let logger: Logger
@@ -87,7 +87,7 @@ package import Waiting
     var isShuttingDown = false
     /// Whether containers may be started and restored now.
     var mayBegin: Bool { fence.mayRun && !isShuttingDown }
-    /// The log index of the last state that ``newestState`` returned.
+    /// The Raft log index of the last state that ``newestState`` returned.
     private var newestIndex: UInt64 = 0
 
     /// The hooks that are called at each stage of a container's life, in order.
@@ -98,7 +98,7 @@ package import Waiting
         return standard
     }
 
-    /// The replicated state, never older than one that was returned before.
+    /// The replicated state, which is never older than a state that this property returned earlier.
     ///
     /// Reads of the replica can complete out of order, and a pass on an older state would undo a newer pass.
     var newestState: ClusterState {
@@ -217,7 +217,7 @@ package import Waiting
 
     /// Enforces the lease and the time limits.
     ///
-    /// This is separate from sampling, so that nothing that waits for a leader can delay it.
+    /// This loop is separate from the sampling loop, so that a wait for a leader there cannot delay enforcement.
     private func fenceUntilCancelled() async {
         while !Task.isCancelled {
             await enforceLease()

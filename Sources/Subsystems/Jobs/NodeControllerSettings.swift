@@ -64,7 +64,7 @@ package struct NodeControllerSettings: Sendable {
     var stopRetry: Duration = .seconds(2)
     /// How long a stopping agent waits for the checkpoints that it has aborted.
     var checkpointTimeout: Duration = .seconds(15)
-    /// How long a stopping agent waits for post-copies, whose containers would die with it.
+    /// How long a stopping agent waits for post-copy restores to finish, since their containers die with the agent.
     var postCopyTimeout: Duration = .seconds(20)
 
     package init(capacity: VCPUCount, memory: ByteCount, devices: [Int] = []) {

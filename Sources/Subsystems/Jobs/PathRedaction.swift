@@ -1,8 +1,8 @@
 import ClusterState
 import JobModel
 
-// Removes paths from a node's reports, because a file name can identify a patient and reports are replicated to every
-// site.
+// Removes paths from a node's reports. A file name can be sensitive (it may identify a patient, for example), and
+// reports are replicated to every site.
 
 /// Truncates a message at its first path.
 ///

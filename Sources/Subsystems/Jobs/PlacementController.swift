@@ -7,9 +7,10 @@ import Synchronization
 
 /// Assigns queued jobs to nodes.
 struct PlacementController: LeaderController {
-    /// Holds the scheduler by reference, because the controller is copied for each pass.
+    /// Holds the scheduler by reference, because this struct is copied for each reconcile pass.
     ///
-    /// A scheduler rereads the jobs for which it has proposed something, so a failed proposal does not mislead it.
+    /// The scheduler rereads each job for which it has proposed a command, so its view stays correct if the proposal
+    /// fails.
     private final class SchedulerBox: Sendable {
         let scheduler = Mutex(Scheduler())
     }

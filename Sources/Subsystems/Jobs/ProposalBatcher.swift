@@ -6,7 +6,7 @@ import Replication
 @NodeActor final class ProposalBatcher {
     private typealias Report = (commands: [Command], continuation: CheckedContinuation<[Outcome], any Error>)
 
-    /// The longest wait for the proposal in flight, which may have gone to a leader that died.
+    /// How long a report waits for the proposal in flight, which may have been sent to a leader that has died.
     private static let delay = Duration.milliseconds(50)
     private static let reportLimit = 32
 
@@ -51,7 +51,7 @@ import Replication
         timer.take()?.cancel()
         guard !pendingReports.isEmpty else { return }
         let reports = exchange(&pendingReports, with: [])
-        // Detached, so that nothing is attributed to a user whose request happened to start it.
+        // The task is detached, so that the batch is not attributed to the user whose request triggered the flush.
         Task.detached(name: "node.reports") { await self.proposeBatch(reports) }
     }
 

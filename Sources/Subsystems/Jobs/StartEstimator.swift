@@ -25,7 +25,9 @@ package actor StartEstimator: Service {
     private var forecasting: Task<Void, Never>?
     /// The estimates that were given at submission, for jobs that the forecast does not include yet.
     private var submissionEstimates: [JobID: Estimate] = [:]
-    /// Limits simulations for submissions to 5 % of the time: each advances this instant by 20 times its duration.
+    /// Limits the simulations run for submissions to 5 % of wall-clock time.
+    ///
+    /// Each simulation advances this instant by 20 times its own duration.
     private var budgetUsedUntil = ContinuousClock.now
 
     init(replica: Replica, hub: ChangeHub, now: @escaping @Sendable () -> Timestamp) {

@@ -4,8 +4,8 @@ import Synchronization
 
 /// Checks that the file system of the state folder has space for another container.
 ///
-/// A node with a full disk takes no new jobs. They would fail at once, which would make the node look free and attract
-/// more.
+/// A node with a full disk takes no new jobs. Those jobs would fail at once, so the node would look idle and the
+/// scheduler would send it even more jobs.
 package final class StateDisk: Sendable {
     private let folder: String
     private let available: @Sendable (String) -> ByteCount?

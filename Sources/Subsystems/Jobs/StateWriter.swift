@@ -32,7 +32,7 @@ import Replication
     private var isFlushWanted = false
     /// Reports that wait for the write in progress, and then take their job's entries from the backlog.
     private var reports: [(job: JobID, continuation: CheckedContinuation<[Command], Never>)] = []
-    /// Why the last write failed on this node's disk; nil after one that succeeded.
+    /// Why the last write failed on this node's disk; nil if the last write succeeded.
     private(set) var problem: String?
 
     nonisolated init(
@@ -83,7 +83,7 @@ import Replication
         logger.warning("state.backlog.full", metadata: ["droppedDecisions": "\(excess)"])
     }
 
-    /// Starts writing the backlog and the samples, after the write under way.
+    /// Starts writing the backlog and the samples, either now or as soon as the write in progress has ended.
     func flush() {
         isFlushWanted = write != nil
         guard write == nil, !backlog.isEmpty || !samples.isEmpty else { return }
@@ -146,7 +146,8 @@ import Replication
 
     /// Proposes commands until they are durable; returns no outcomes if it is cancelled before that.
     ///
-    /// The backlog's entries of `job` go first in the same write, since the state ignores them once the job has ended.
+    /// The backlog entries of `job` are put before `commands` in the same write, because the commands may end the job,
+    /// and the state machine ignores entries for a job that has ended.
     @discardableResult
     func report(_ commands: [Command], of job: JobID? = nil) async -> [Outcome] {
         var earlier: [Command] = []
@@ -167,7 +168,7 @@ import Replication
     }
 
     private func failed(_ error: any Error, _ metadata: Logger.Metadata = [:]) {
-        // A missing quorum is reported elsewhere.
+        // Replication errors such as a lost quorum are not disk problems, and are reported elsewhere.
         problem = error is ReplicationError ? nil : "State cannot be written: \(error)"
         logger.error("state.write.failed", metadata: metadata.merging(["error": "\(error)"]) { $1 })
     }

@@ -49,7 +49,7 @@ struct ClusterMetrics {
         }
         set("cluster_has_leader", status.leader.isEmpty ? 0 : 1, [], "1 if the agent knows a leader.")
         set("cluster_term", status.term, [], "The Raft term; it grows with each election.")
-        // A single agent reports no health figures.
+        // A standalone agent reports no voter counts, and counts as one healthy voter.
         let (voters, answering) = status.hasHealth ? (status.health.voterCount, status.health.votersAnswering) : (1, 1)
         set("cluster_voters", voters, [], "Nodes that vote.")
         set("cluster_voters_answering", answering, [], "Voters that answer.")
@@ -97,7 +97,7 @@ struct ClusterMetrics {
             set("gpu_memory_used_bytes", gpu.memoryUsedBytes, labels, "Memory in use on a GPU.")
             set("gpu_memory_allocated_bytes", gpu.allocatedBytes, labels, "Memory of a GPU that jobs hold.")
             set("gpu_healthy", gpu.fault.isEmpty ? 1 : 0, labels, "1 if a GPU takes jobs.")
-            // Drivers do not report all of these.
+            // Not every driver reports utilization, temperature and power, so missing values are omitted.
             if gpu.utilization >= 0 { set("gpu_utilization_ratio", gpu.utilization, labels, "Load of a GPU, 0 to 1.") }
             if gpu.temperatureCelsius > 0 {
                 set("gpu_temperature_celsius", gpu.temperatureCelsius, labels, "Temperature of a GPU.")

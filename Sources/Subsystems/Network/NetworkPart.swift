@@ -6,11 +6,13 @@ package import Replication
 import Synchronization
 package import Tunnels
 
-/// Reconciles one part of a machine's network with the plan.
+/// Reconciles one part of a machine's network, such as its firewall, with the desired state in a `NetworkPlan`.
 package protocol NetworkPart: Sendable {
     /// Applies the plan after every change of the state and once a second; errors appear in `godwit status`.
     func follow(_ plan: NetworkPlan, _ state: ClusterState) async throws
-    /// Removes what this part has created, even in an earlier run; not called when the agent merely stops.
+    /// Removes everything that this part has created, also before an agent restart.
+    ///
+    /// It is not called when the agent merely stops.
     func remove() async
 }
 

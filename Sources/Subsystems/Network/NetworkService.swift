@@ -13,7 +13,7 @@ import Tunnels
 /// other parts. No interface is created before its firewall is in place. Reports are proposed in the background, so
 /// passes continue without a leader.
 package actor NetworkService: Service {
-    /// How often the kernel is compared with an unchanged plan, to restore what other programs have removed.
+    /// How often the kernel's configuration is compared with an unchanged plan, to undo changes by other programs.
     private static let resyncPeriod = Duration.seconds(5)
 
     let context: NetworkContext
@@ -158,8 +158,8 @@ package actor NetworkService: Service {
             try context.forwarding.enable()
             applied = (plan, .now)
         }
-        // Do this before setting routes, because the kernel refuses a next hop that this node, as a former gateway,
-        // still holds as its own address.
+        // Update the failover before setting routes. A former gateway may still hold the site's floating address, and
+        // the kernel refuses a route whose next hop is a local address.
         if let failover, failover.address == plan.own.address {
             failover.follow(plan, floatingInterfaces: site.floatingInterfaces)
         } else {
@@ -190,7 +190,7 @@ package actor NetworkService: Service {
         reporting = Task(name: "network.report") {
             let outcome = try? await context.replica.propose(.network(.reportNetwork(report)))
             unreported = outcome == nil ? report.problems.first : outcome?.refusal?.message
-            // A flapping problem must not fill the Raft log.
+            // Pause between reports, so that a flapping problem does not fill the Raft log.
             if outcome?.acceptance == nil || known != nil { try? await Task.sleep(for: .seconds(1)) }
             reporting = nil
             hub.publish([])

@@ -61,7 +61,8 @@ package actor NotificationService: Service {
                             await self.send(notification, of: job, after: attempts)
                         }
                     }
-                    // If notifications are disabled, there are only refusals to record.
+                    // Poll rarely if notifications are disabled, because the only work is then to record them as
+                    // refused.
                     try? await Ticker.wait(.seconds(notifier.isInUse ? 0.5 : 10))
                 }
             }

@@ -1,6 +1,6 @@
 import JobModel
 
-/// Makes a job's message, which quotes what its user wrote, safe for mail and chat programs.
+/// Makes a job's status message, which may contain user-supplied text, safe for mail and chat programs.
 enum NotificationText {
     /// A line of a mail has at most 998 bytes (RFC 5322).
     private static let byteLimit = 990

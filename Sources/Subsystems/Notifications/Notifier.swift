@@ -6,7 +6,7 @@ package import HTTPClient
 
 /// Makes one attempt to deliver a webhook or a mail.
 package struct Notifier: Sendable {
-    /// The result of an attempt; its message never has a URL's path, which may contain a token.
+    /// The result of a delivery attempt; its message omits the URL's path, which may contain a token.
     package enum Outcome: Sendable, Equatable {
         case sent
         /// Another try may succeed.
@@ -39,8 +39,9 @@ package struct Notifier: Sendable {
     /// Whether administrators allow any notification.
     var isInUse: Bool { rules != NotifyRules() }
 
-    /// Makes one delivery attempt of at most 20 s, using `decrypted` instead of the record's `notify` settings if
-    /// given.
+    /// Makes one delivery attempt, which takes at most 20 s.
+    ///
+    /// If `decrypted` is given, it replaces the `notify` settings in the job's record.
     package func deliver(
         _ notification: JobNotification,
         of job: JobRecord,

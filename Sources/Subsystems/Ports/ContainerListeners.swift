@@ -7,7 +7,7 @@ package import NIO
 package import Replication
 import ServiceLifecycle
 
-/// Lets the agent listen inside the network namespaces of jobs that have a token.
+/// Serves the agent's API on a loopback port inside the network namespace of each job that has an API token.
 ///
 /// This is needed because an isolated container cannot connect to its node. The socket belongs to the agent, so
 /// checkpoints do not include it. Requests on it still need the token.

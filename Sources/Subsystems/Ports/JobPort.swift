@@ -16,7 +16,7 @@ enum JobPort {
         let name: String
     }
 
-    /// Gives a connected socket, which the caller closes; throws `RPCFailure` or `SystemError`.
+    /// Returns a connected socket, which the caller must close; throws `RPCFailure` or `SystemError`.
     static func connect(to port: UInt16, of processes: [Int32]) async throws -> Int32 {
         // A free port and another program's port get the same error, so users cannot scan the node.
         let refusal = RPCFailure(

@@ -42,7 +42,7 @@ struct PassTable: Sendable {
         guard number < Self.numberLimit, let index = passes[user]?.firstIndex(where: { $0.id == id && now < $0.end }),
             let target = passes[user]?[index].target
         else { throw RPCFailure(.notFound, "\(user) has no such pass here, or it is used up; open the port again") }
-        // The audit log has recorded only one run of the program.
+        // Each connection would run the command again, but the audit log has recorded only one run.
         if case .command = target, number > 0 { throw RPCFailure(.invalid, "an exec pass allows only one connection") }
         guard passes[user]?[index].used.insert(number).inserted == true else {
             throw RPCFailure(

@@ -16,8 +16,8 @@ import Waiting
 
 /// Answers `godwit forward` and `godwit job exec`.
 ///
-/// The leader authorizes and audits a request. The target's node then issues a pass (see ``PassTable``), which the
-/// client presents with each connection.
+/// The leader authorizes and audits a request. The target's node then issues a short-lived access ticket, called a pass
+/// (see ``PassTable``), which the client presents with each connection.
 final class PortService: Sendable {
     private let node: NodeID
     private let replica: Replica
@@ -228,7 +228,7 @@ final class PortService: Sendable {
                     channelInitializer: TunnelledSocket.wrap
                 )
         }
-        // If the caller is gone, forwarding fails too, and closes the socket.
+        // The error is ignored: if the caller has disconnected, the relay below fails too, and closes the socket.
         try? await replies.send(WirePortConnectReply())
         try await socket.relay { bytes in
             var reply = WirePortConnectReply()

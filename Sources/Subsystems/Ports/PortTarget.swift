@@ -56,7 +56,7 @@ enum PortTarget: Sendable, Equatable {
                     "the work space is asleep or migrating; `godwit workspace open` waits until it runs"
                 )
             }
-            // This includes a job that has just ended here, whose last output may still be in transit.
+            // A job that has just ended on this node is allowed too, because its last output may still be in transit.
             if state.job(id)?.node == node { return nil }
             return RPCFailure(.notFound, "the job is not on node \(node) any more; connect again")
         case .address(let address, let port):

@@ -45,6 +45,6 @@ extension Subsystem {
 }
 
 extension Method<WirePortPassRequest, WirePortOpenReply> {
-    /// Asks a node to issue a pass that the leader has authorised.
+    /// Asks a node to issue a pass (a short-lived access ticket) for a connection that the leader has authorised.
     static let portPass = Self(.portPass, place: .here, right: .node, on: .content, timeout: { _ in .seconds(15) })
 }

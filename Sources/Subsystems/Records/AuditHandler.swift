@@ -41,7 +41,7 @@ struct AuditHandler: Sendable {
 
     func setRetention(_ request: WireRecordRetentionRequest, _ call: RPCCall) async throws -> WireRecordRetentionReply {
         let seconds = request.retentionSeconds
-        // The state refuses what is out of range; this only keeps the conversion from trapping.
+        // The state machine validates the range. This check only keeps the conversion to `Int64` from trapping.
         let retention = Duration.seconds((0...1e10).contains(seconds) ? Int64(seconds) : 0)
         let user = UserID(rawValue: call.peer.commonName)
         let outcome = try await replica.propose(.access(.setRecordRetention(retention, by: user, time: now())))

@@ -3,7 +3,8 @@ import ClusterState
 
 /// Rate-limits an agent's audit entries for refused requests and data reads, so that nobody can flood the log.
 ///
-/// Each user has a separate limit for each kind, so neither another user nor a burst of refusals can hide a read.
+/// Each user has one limit for refusals and another for reads. Neither another user's requests nor a burst of refusals
+/// can therefore keep a read out of the log.
 struct AuditRateLimiter {
     /// The window for the rate limits, within which a repeated request is recorded only once.
     static let period = Duration.seconds(600)

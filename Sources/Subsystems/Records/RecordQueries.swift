@@ -7,7 +7,7 @@ extension Timestamp {
     /// The start or end of a requested period; nil for 0, which means unset.
     init?(bound seconds: Double, _ name: String) throws {
         guard seconds != 0 else { return nil }
-        // Nanoseconds overflow in 2262.
+        // A timestamp counts nanoseconds in 64 bits, and so overflows in the year 2262.
         guard seconds < 9e9 else { throw RPCFailure(.invalid, "\(name) must be a time before the year 2255") }
         self.init(seconds: max(0, seconds))
     }

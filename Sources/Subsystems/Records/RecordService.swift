@@ -15,7 +15,7 @@ import Transport
 
 /// Exchanges missing audit, usage and provenance records with other agents, and deletes expired ones.
 ///
-/// Only voters are asked: a worker could forge entries.
+/// Records are fetched only from Raft voters, because a worker node could forge them.
 actor RecordService: Service {
     private let replica: Replica
     private let link: any PeerLink
@@ -146,7 +146,7 @@ actor RecordService: Service {
             let reply = try await link.call(.recordFetch, request, on: voter)
             return reply.page.isEmpty ? nil : try RecordPage(packed: Array(reply.page))
         } catch let failure as RPCFailure where failure.code == .unimplemented {
-            // A voter of 0.4.0 keeps no records.
+            // A voter that runs release 0.4.0 keeps no records.
             return nil
         }
     }

@@ -33,7 +33,8 @@ package final class RequestAuditor: CallAuditing, Service {
         var unresolved: String?
         if let (data, reference) = Self.data(readBy: request) {
             let viewer = request.peer.viewer
-            // Do not resolve the job of kept output: the output outlives its job, and the name may match several jobs.
+            // For a fetch of output kept on a node, do not look up the job: the output outlives the job's record, and
+            // the name may match several jobs.
             if request.method != .keptFetch, let job = try? await replica.resolve(reference, for: viewer) {
                 if job.submitter != viewer.user, job.caller != viewer.user {
                     let name = job.specification.name
@@ -54,7 +55,7 @@ package final class RequestAuditor: CallAuditing, Service {
         }
     }
 
-    /// The job and the kind of its data that a request reads.
+    /// The kind of data that a request reads and the job that it belongs to; nil if the request is not audited here.
     ///
     /// Data set downloads, `job exec` and port forwarding write their own audit entries.
     private static func data(readBy request: RPCRequest) -> (data: String, job: String)? {

@@ -65,7 +65,7 @@ struct UsageHandler: Sendable {
     }
 
     private static func rows(of report: UsageReport, by dimensions: Set<UsageReport.Dimension>) -> [WireUsageRow] {
-        // The length of `YYYY-MM`, of no date, or of `YYYY-MM-DD`.
+        // Dates are cut to `YYYY-MM` for months, to `YYYY-MM-DD` for days and weeks, and otherwise to nothing.
         let dateLength = dimensions.contains(.month) ? 7 : dimensions.isDisjoint(with: [.day, .week]) ? 0 : 10
         var rows: [[String]: WireUsageRow] = [:]
         for (key, amounts) in report.rows {

@@ -30,10 +30,13 @@ struct Inventory {
         }
     }
 
-    /// Combines the report from a list with the known one, which may come from a provider call or an output fetch.
+    /// Combines a report derived from the provider's list with the previous report about the machine.
+    ///
+    /// The previous report may come from a provider call or from fetching the machine's job output.
     static func merge(_ report: MachineReport?, into known: MachineReport?, of record: MachineRecord) -> MachineReport?
     {
-        // Keep `emptied`: the output is fetched only once, and without that report the machine would never be stopped.
+        // Keep `emptied`, which says that the job output was fetched. The fetch happens only once, and without that
+        // report the machine would never be stopped.
         if case .emptied = known { return known }
         return record.power == .on || record.power == .draining ? report : report ?? known
     }
@@ -41,7 +44,7 @@ struct Inventory {
     /// Whether the machine is missing from the provider's list.
     func lacks(_ record: MachineRecord) -> Bool { entry(of: record) == nil }
 
-    /// Whether a machine runs although it was stopped long ago; somebody may have started it on purpose.
+    /// Whether a machine is running although it was stopped long ago; somebody may have started it by hand.
     func runsUnexpectedly(_ record: MachineRecord, now: Timestamp) -> Bool {
         !record.power.isPaid && entry(of: record)?.condition == .running && now - record.since > Self.listingGracePeriod
     }

@@ -13,7 +13,7 @@ import Waiting
 
 /// Copies the logs and kept output of jobs from a machine to a voter, before the machine is stopped.
 struct OutputFetch: Sendable {
-    /// The time limit of one attempt, since the machine costs money meanwhile.
+    /// The time limit of one attempt, needed because the machine keeps costing money until the copy ends.
     static let timeLimit = Duration.seconds(3600)
 
     private let dependencies: ScalingDependencies
@@ -22,7 +22,8 @@ struct OutputFetch: Sendable {
 
     /// Collects a machine's job output, and returns the node that now has it.
     ///
-    /// That is this leader, unless the machine's site has data residency restrictions and a voter of its own.
+    /// The output goes to this leader. If the machine's site has data residency restrictions and a voter of its own, it
+    /// goes to that voter instead.
     func collectOutput(_ record: MachineRecord) async throws -> NodeID {
         let state = await dependencies.replica.state
         if let machine = state.node(record.name), machine.owner == nil, machine.site != dependencies.facts.site,

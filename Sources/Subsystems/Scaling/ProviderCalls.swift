@@ -39,7 +39,8 @@ struct ProviderCalls: Sendable {
         let agent = agents[attempt % agents.count]
         let reply: WireProviderReply
         do {
-            // For a pilot (an agent run as a batch job), the boot limit covers the queue wait and not this call.
+            // For a pilot (an agent run as a batch job), the boot limit bounds the wait in the batch queue, so it is
+            // not used as this call's timeout.
             let boots = (action == .start || action == .wake) && settings.timeLimit == nil
             let limit = boots ? settings.effectiveBootLimit : settings.shutdownLimit
             reply =
@@ -109,15 +110,15 @@ struct ProviderCalls: Sendable {
                         $0.provider == settings.provider && $0.via == settings.via
                     } == true
                 }
-                func marks(_ powers: PowerState...) -> [MachineIdentity] {
+                func identities(_ powers: PowerState...) -> [MachineIdentity] {
                     own.filter { powers.contains($0.power) }.map {
                         MachineIdentity(clusterID: machineIdentity.clusterID, name: $0.name.rawValue, token: $0.token)
                     }
                 }
                 reply.machines = try await provider.list(
                     of: machineIdentity.clusterID,
-                    starting: marks(.booting),
-                    existing: marks(.on, .draining, .stopping, .suspended)
+                    starting: identities(.booting),
+                    existing: identities(.on, .draining, .stopping, .suspended)
                 ).map(\.wire)
             case .list: break
             }

@@ -145,7 +145,8 @@ actor ProviderOperationService: Service {
                     shared.with(term) { $0.reports[step] = report ?? $0.reports[step] }
                     break
                 } catch {
-                    // Give the logs up rather than pay for the machine indefinitely.
+                    // After repeated failures to fetch the logs, abandon them rather than pay for the machine
+                    // indefinitely.
                     if record.power == .draining, attempt >= 3, .now > shutdownDeadline, await !holdsResults(record) {
                         shared.with(term) { $0.reports[step] = .emptied(keeper: nil) }
                         break
@@ -178,7 +179,9 @@ actor ProviderOperationService: Service {
         return await dependencies.replica.state.machines[step.name].map(MachineStep.init) == step
     }
 
-    /// Makes one attempt; nil if the result will come from the provider's list or from the machine itself.
+    /// Makes one attempt to start, drain or stop a machine.
+    ///
+    /// Returns nil if the result will come from the provider's list or from the machine itself.
     private func carryOut(
         _ record: MachineRecord,
         _ old: ClassSettings,

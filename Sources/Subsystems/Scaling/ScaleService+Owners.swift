@@ -7,12 +7,13 @@ import Transport
 
 // Permissions and limits for machine classes that start user-owned nodes.
 extension ScaleService {
-    /// Keeps one user from using up the cluster's limit of classes.
+    /// The most machine classes per user, so that one user cannot exhaust the cluster-wide limit.
     private static let classLimitPerOwner = 4
 
     /// Throws unless the caller may change a class or machine.
     ///
-    /// Administrators may change any. A user who may own nodes may change those prefixed with that user's name.
+    /// Administrators may change any class or machine. A user who is allowed to own nodes may change only the classes
+    /// and machines whose names begin with that user's name.
     func authorize(_ call: RPCCall, for name: String, in state: ClusterState) throws {
         guard call.peer.right != .admin else { return }
         let user = UserID(rawValue: call.peer.commonName)

@@ -50,7 +50,8 @@ struct ScaleService: Sendable {
         if old == nil, let owner = NodeID(rawValue: name).owner, state.access.ownerRule(for: owner) != nil {
             new.owner = owner
         }
-        // Non-administrators price only in core hours, so that they cannot inflate the money totals in usage reports.
+        // Non-administrators may set prices only in core hours, so that they cannot inflate the money totals in usage
+        // reports.
         if call.peer.right != .admin, new.price > 0 { new.currency = ClassSettings.coreHours }
         try requireOwnerLimits(for: new, in: state)
         if request.settings.via.isEmpty, new.provider != old?.provider, isLabel(new.provider) {
@@ -118,7 +119,7 @@ struct ScaleService: Sendable {
     }
 
     private func change(_ command: MachineCommand, _ call: RPCCall) async throws -> WireScaleReply {
-        // Validate on a copy first, because the log cannot encode a value such as NaN.
+        // Validate the command on a copy of the state first, because the Raft log cannot encode a value such as NaN.
         var trial = await dependencies.replica.state
         if let refusal = trial.apply(.machine(command)).refusal { throw refusal }
         if let refusal = try await dependencies.replica.propose(.machine(command)).refusal { throw refusal }
@@ -149,7 +150,8 @@ struct ScaleService: Sendable {
             let name = settings.name
             let history = state.machines.histories[settings.name]
             if settings.maximum > 0, let obstacle = state.obstacle(to: settings) { lines.append(obstacle) }
-            // Stop reporting a failure 15 minutes after its backoff ended, because no machine has been needed since.
+            // Stop reporting a failure 15 minutes after its backoff ended. With no new attempt in that time, the class
+            // is not needed.
             if let history, let complaint = history.complaint, now.seconds < history.pausedUntil + 900 {
                 lines.append("Class \(name) tries again with exponential backoff. \(complaint)")
             }

@@ -36,7 +36,9 @@ final class ScalingState: Sendable {
 struct ScalingController: LeaderController {
     let name = "scale"
     let shared: ScalingState
-    /// Limits the passes to a tenth of the time, because all other controllers wait for them.
+    /// The earliest time of the next pass.
+    ///
+    /// Passes may take only a tenth of the time, because all other controllers wait while one runs.
     private var nextPass: ContinuousClock.Instant?
 
     init(shared: ScalingState) { self.shared = shared }

@@ -24,7 +24,7 @@ package struct ScalingDependencies: Sendable {
     package var addresses: @Sendable () -> [String] = { [] }
     /// This node's job logs and output, or nil if jobs do not write to disk.
     package var output: OutputFolders?
-    /// Gives a check that throws once a job's owner stores too much on this node; nil if there is no limit.
+    /// Returns a check that throws once a job's owner stores too much on this node; nil if there is no limit.
     package var spaceCheck: @Sendable (JobID) async -> (@Sendable () async throws -> Void)? = { _ in nil }
     /// Counts the archived logs of a container against a user's limit.
     package var chargeLogs: @Sendable (ContainerKey, UserID) async throws -> Void = { _, _ in }

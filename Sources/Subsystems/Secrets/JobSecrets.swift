@@ -10,7 +10,7 @@ struct JobSecrets {
     /// The Base64 seed from which a gang's secret is derived for each attempt; nil for other jobs.
     var gangSeed: String?
 
-    /// The stored form.
+    /// All values as one list, in the order in which they are stored.
     var values: [String] { environment + privateParts + (gangSeed.map { [$0] } ?? []) }
 
     /// Whether a job's secrets include a gang seed.
@@ -18,7 +18,7 @@ struct JobSecrets {
 }
 
 extension JobSecrets {
-    /// Splits the stored form; the caller checks that the counts match the job.
+    /// Splits the stored list of values; the caller checks that the counts match the job.
     init(values: [String], of job: JobSpecification) {
         let seed = Self.hasGangSeed(job) ? values.last : nil
         let rest = values.dropLast(seed == nil ? 0 : 1)

@@ -16,7 +16,7 @@ package struct OwnKeys: Sendable {
     package let publicKey: String
     private let keys: [String: SealingKey]
 
-    /// Reads or generates the node's key, and reads those of lost voters from `sealing-NODE.key`.
+    /// Reads or generates the node's key, and reads any keys of lost voters from the files `sealing-NODE.key`.
     package init(folder: String) throws {
         let path = "\(folder)/\(Self.fileName)"
         if !FileSystem.exists(path) { try SecretStore.replace(path, with: SecureRandom.bytes(SealingKey.byteCount)) }

@@ -7,16 +7,16 @@ package import Replication
 import TLS
 import Transport
 
-/// Keeps the checkpoint keys encrypted for the voters, and environments and secrets under the newest key.
+/// Keeps the checkpoint keys encrypted for the current voters, and job secrets encrypted with the newest key.
 ///
 /// A share is a copy of a key that is encrypted for one node. Each pass adds the shares that voters lack. When a node
-/// has lost its vote, its shares are removed, a new key is generated, and later passes encrypt the data again with that
-/// key.
+/// is no longer a voter, its shares are removed and a new key is generated. Later passes re-encrypt job environments
+/// and secrets with that key.
 struct SealingController: LeaderController {
     let name = "secrets"
     let period = Duration.seconds(1)
     private let plan: SealingPlan
-    /// Consecutive passes in which a node had a share but no vote.
+    /// The number of consecutive passes in which a node that is not a voter had a share.
     private var surplusPasses = 0
     /// The number of passes for which a non-voter keeps its shares, because a new voter gets them before its promotion.
     private static let surplusPassLimit = 3
@@ -35,7 +35,8 @@ struct SealingController: LeaderController {
         if withdraws { surplusPasses = 0 }
         let next = try plan.nextKey(state, for: recipients, isForced: withdraws, at: view.now, secret: view.secret)
         var commands: [SealingCommand] = []
-        // Plaintext is encrypted one pass after the first key exists, when submissions in flight have arrived.
+        // Existing plaintext is encrypted only in the pass after the first key is created, so that the submissions that
+        // were in flight are included.
         if state.sealsSecrets { commands = try plan.shares(state, for: recipients, withdraws: withdraws) }
         if next == nil { commands += try plan.environments(state) }
         let newKeySteps = next.map { [LeaderStep.propose(.sealing($0), notice: "checkpoint.key.made")] } ?? []
@@ -117,7 +118,7 @@ struct SealingPlan: Sendable {
 }
 
 extension OwnKeys {
-    /// The commands that must be committed before these members become voters; empty once they are.
+    /// The commands that must be committed before these members become voters; empty if they are already committed.
     ///
     /// A new voter can then decrypt the secrets even if the leader fails right after the promotion.
     package func commands(beforeVoteOf members: [UInt64], in state: ClusterState) throws -> [Command] {

@@ -15,7 +15,7 @@ actor SealingService: Service {
     private let keeper: SecretKeeper
     private let store: any StateStoring
     private let logger: Logger
-    /// The state's erasure counter at the last pass, and the highest value that has been carried out.
+    /// The state's counter of requested log erasures as of the last pass, and the highest value carried out here.
     private var erasure = (wanted: 0, done: 0)
     private var failure: (text: String, retry: ContinuousClock.Instant)?
     private var nextTransfer = ContinuousClock.now
@@ -66,7 +66,9 @@ actor SealingService: Service {
         }
     }
 
-    /// Transfers leadership if this leader has lost its key file; the next leader makes shares for its new key.
+    /// Transfers leadership if this leader has lost its key file.
+    ///
+    /// The next leader then encrypts the cluster's keys for this node's new key.
     private func handOver() async {
         let replica = keeper.replica
         guard await replica.leadingTerm != nil, nextTransfer <= .now else { return }

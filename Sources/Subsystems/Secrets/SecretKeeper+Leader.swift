@@ -20,7 +20,8 @@ extension SecretKeeper {
                 "node \(caller) is not member \(request.member), and may publish only its own sealing key; join first"
             )
         }
-        // An invalid public key would block the shares of all voters.
+        // Validate the public key. Cluster keys are encrypted for all voters in one step, which an invalid key would
+        // make fail.
         let key = [UInt8](base64: request.publicKey)
         guard key.base64 == request.publicKey, (try? SealingKey.seal([], for: key, purpose: "")) != nil else {
             throw RPCFailure(.invalid, "this is not an X25519 public key")
@@ -31,7 +32,7 @@ extension SecretKeeper {
 
     func answer(_ request: WireJobEnvironmentRequest, of caller: NodeID) async throws -> WireJobEnvironmentReply {
         let state = try await linearizableState()
-        // The destination of a migration fetches the job's files itself.
+        // The destination of a migration also gets the secrets, because it fetches the job's files itself.
         guard let record = state.job(JobID(rawValue: request.job)),
             record.runs(on: caller) || record.lease?.node == caller
                 || record.hasSealedParts && record.needsSecretsAndFiles(on: caller)
@@ -87,7 +88,7 @@ extension SecretKeeper {
         }
     }
 
-    /// The state after confirming leadership; a stale one could give secrets to a node that has lost the job.
+    /// Confirms leadership and returns the state; stale state could give secrets to a node that no longer runs the job.
     func linearizableState() async throws -> ClusterState {
         guard await replica.isUpToDate() else {
             throw RPCFailure(.unavailable, "node \(node) is not the leader; try again", wasNotBegun: true)

@@ -42,7 +42,7 @@ package struct SecretKeeper: Sendable {
         self.directory = directory
     }
 
-    /// Encrypts a submission's environment values and private parts for the Raft log.
+    /// Encrypts a submission's environment values and other confidential fields (`privateParts`) for the Raft log.
     package func sealed(_ submission: Submission) async throws -> Submission {
         var secrets = JobSecrets(
             environment: submission.specification.environment.map(\.value),
@@ -70,7 +70,7 @@ package struct SecretKeeper: Sendable {
         return sealed
     }
 
-    /// A job's specification with the values of its environment and its private parts.
+    /// A job's specification with its environment values and other confidential fields decrypted.
     package func specification(
         of record: JobRecord,
         within timeout: Duration = defaultTimeout
@@ -93,7 +93,7 @@ package struct SecretKeeper: Sendable {
         return specification
     }
 
-    /// The secret of a member's gang and attempt, derived from the gang's seed.
+    /// The secret that the members of a gang share during one attempt, derived from the gang's random seed.
     package func gangSecret(of record: JobRecord) async throws -> [UInt8] {
         guard let gang = record.parent, let member = record.member, let sealed = record.sealedEnvironment,
             case let stored = try await values(of: record, under: sealed.key, within: Self.defaultTimeout),
@@ -113,7 +113,7 @@ package struct SecretKeeper: Sendable {
         }
     }
 
-    /// The key with its secret for one job; nil when none is needed, or the cluster has no such key.
+    /// Returns a checkpoint key with its secret for one job; nil if `use` needs no key or the cluster has no such key.
     package func checkpointKey(of job: JobID, for use: KeyUse) async throws -> CheckpointKey? {
         let state = await replica.state
         let known =
@@ -139,7 +139,7 @@ package struct SecretKeeper: Sendable {
         return key
     }
 
-    /// Tells the leader this node's public key, unless the state has it.
+    /// Sends this node's public key to the leader, unless the replicated state already contains it.
     func publish() async throws {
         let state = await replica.state
         let member = replica.member.rawValue

@@ -8,7 +8,7 @@ package import Storage
 import Transport
 
 extension Subsystem {
-    /// Encrypts secrets, environments and checkpoint keys for the voters, and gives them to a job's node.
+    /// Stores secrets, environments and checkpoint keys so that only voters can decrypt them, and serves them to nodes.
     package static func secrets(
         _ keeper: SecretKeeper,
         store: any StateStoring,
@@ -41,7 +41,7 @@ extension Subsystem {
 // These calls are never forwarded, so the caller is always the peer of the connection.
 
 extension Method<WireSealingKeyRequest, WireSealingKeyReply> {
-    /// Tells the leader the caller's public sealing key.
+    /// Sends the leader the caller's public key, for which the cluster's keys are encrypted.
     static let sealingKey = Self(
         .sealingKey,
         place: .here,

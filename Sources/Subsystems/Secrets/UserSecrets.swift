@@ -13,7 +13,7 @@ import Transport
 extension SecretKeeper {
     /// Returns the values of a job's secrets, and throws if one of `names` is missing.
     ///
-    /// The job's other secrets may have been deleted.
+    /// Secrets of the job that are not in `names` may have been deleted, which is not an error.
     package func secrets(_ names: [String], of record: JobRecord) async throws -> [String: [UInt8]] {
         let values = try await retrying(for: Self.defaultTimeout) { limit in
             if let values = open(secretsOf: record, in: await replica.state), names.allSatisfy({ values[$0] != nil }) {
@@ -139,16 +139,16 @@ extension ClusterState {
     /// A service, function or schedule that will need a stored secret again.
     fileprivate func recurringJob(ofSecret name: String, of owner: UserID) -> JobRecord? {
         guard secrets.secret(name, of: owner) != nil else { return nil }
-        func needsIt(_ job: JobRecord) -> Bool {
+        func needsSecret(_ job: JobRecord) -> Bool {
             job.submitter == owner && job.specification.neededSecrets.contains(name)
         }
         for service in services where !service.isRemoving {
-            // A failed update returns to the stable version.
+            // A failed update rolls back to the stable version, so that version's secrets are needed too.
             let stable = service.status.stable.flatMap { template(of: service, version: $0) }
-            if needsIt(service.record) || stable.map(needsIt) == true { return service.record }
+            if needsSecret(service.record) || stable.map(needsSecret) == true { return service.record }
         }
         return jobs(in: .live).first { job in
-            job.request == nil && job.role.startsJobsRepeatedly && needsIt(job)
+            job.request == nil && job.role.startsJobsRepeatedly && needsSecret(job)
         }
     }
 }

@@ -3,14 +3,14 @@ import JobModel
 /// Decides when a node reports service load: often when busy, rarely when idle, and never without instances.
 struct ReportSchedule {
     static let busyPeriod = Duration.milliseconds(250)
-    /// How often idle instances are measured, and how often that is reported.
+    /// How often idle instances are measured, and how often those measurements are sent to the leader.
     static let idlePeriods = (measure: Duration.seconds(1), report: Duration.seconds(5))
 
-    /// Whether the last report showed load, so that another is needed to reset the leader's gauges.
+    /// Whether the last report showed load, in which case one more report is needed to reset the leader's gauges.
     private var wasBusy = false
     /// Whether the last report with proxy data showed load.
     ///
-    /// A report without proxy data leaves this unchanged, because it only means that the proxy did not answer.
+    /// A report without proxy data leaves this flag unchanged, because the proxy may just have failed to answer.
     private var awaitsProxy = false
     private var sinceDelivery = Duration.zero
 

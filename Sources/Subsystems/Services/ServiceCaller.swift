@@ -13,7 +13,7 @@ package final class ServiceCaller: Sendable {
         package let description: String
     }
 
-    /// The maximum number of instances to try, if each stops during the request.
+    /// The most instances to try for one call; the next is tried only if an instance stops during the request.
     private static let attemptLimit = 3
 
     private let replica: Replica
@@ -142,7 +142,7 @@ package final class ServiceCaller: Sendable {
 
     /// Returns the counters since the last call, and the current gauges.
     ///
-    /// When traffic has stopped, the result is empty once and nil afterwards.
+    /// After traffic has stopped, the result is empty once, which resets the leader's gauges, and is nil from then on.
     func takeTraffic() -> [JobID: ProxyTraffic]? {
         traffic.withLock { traffic in
             let taken = traffic
@@ -163,7 +163,7 @@ extension ProxyTraffic {
         return gauges == Self() ? nil : gauges
     }
 
-    /// The proxy's traffic together with that of calls.
+    /// The sum of this proxy traffic and the traffic of function calls.
     func adding(_ calls: Self) -> Self {
         var sum = self
         sum.waiting += calls.waiting

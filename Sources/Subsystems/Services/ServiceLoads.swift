@@ -20,7 +20,7 @@ package final class ServiceLoads: Sendable {
         self.now = now
     }
 
-    /// Records a node's report; throws unless this member leads.
+    /// Records a node's report; throws unless this node is the leader.
     package func receive(_ report: ServiceReport, from node: NodeID) async throws {
         guard let term = await replica.leadingTerm else {
             throw RPCFailure(.unavailable, "only the leader accepts service reports", wasNotBegun: true)
@@ -28,18 +28,18 @@ package final class ServiceLoads: Sendable {
         if with(term, { $0.receive(report, from: node, now: now()) }) == true { leadership.requestPass() }
     }
 
-    /// Restarts the idle time of a service, if this member leads.
+    /// Resets the idle timer of a service, if this node is the leader.
     package func noteActivity(of service: JobID) async {
         guard let term = await replica.leadingTerm else { return }
         with(term) { $0.noteActivity(of: service, now: now()) }
     }
 
-    /// The current load of all services; nil unless this member leads.
+    /// The current load of all services; nil unless this node is the leader.
     package var current: ServiceLoad? {
         get async { await replica.leadingTerm.flatMap { with($0) { $0 } } }
     }
 
-    /// Gives access to the load of a Raft term, which starts empty; returns nil for a past term.
+    /// Gives access to the load data collected in a Raft term, which starts empty; returns nil for a past term.
     func with<Result: Sendable>(_ term: Term, _ body: (inout ServiceLoad) -> Result) -> Result? {
         termLoad.withLock { termLoad in
             if let known = termLoad?.term, known > term { return nil }

@@ -12,7 +12,7 @@ import Storage
 import SwiftProtobuf
 import Transport
 
-/// This node's proxy, as ``ServiceReporter`` reads it.
+/// The traffic statistics of this node's ingress proxy, which ``ServiceReporter`` reads.
 package protocol ProxyTrafficSource: Sendable {
     /// The counters since the last call and the current gauges, by service; nil on a node without ingress.
     func takeTraffic() async -> [JobID: ProxyTraffic]?
@@ -39,7 +39,7 @@ package struct ServiceReporter: Service {
     private let usage: @Sendable () async -> [JobID: InstanceUsage]?
     private let logger: Logger
 
-    /// `usage` gives what the instances have used since it was last called; nil while the node has none.
+    /// `usage` returns the instances' resource usage since its last call, or nil while the node has no instances.
     package init(
         node: NodeID,
         loads: ServiceLoads,
@@ -102,7 +102,7 @@ package struct ServiceReporter: Service {
             report.period = moment - last
             last = moment
             if schedule.isDue(report) { schedule.note(report, isDelivered: await send(report)) }
-            let hasInstances = if used != nil { true } else if report.proxy != nil { await hasServers } else { false }
+            let hasInstances = if used != nil { true } else if report.proxy != nil { await hasBackends } else { false }
             if let pause = schedule.pause(after: report, hasInstances: hasInstances) {
                 timer = Task(name: "services.timer") {
                     try await Task.sleep(until: moment + pause)
@@ -115,8 +115,9 @@ package struct ServiceReporter: Service {
 
     /// Whether the proxy has an instance to send requests to.
     ///
-    /// If so, the proxy must be polled, because it signals a long request only when that request ends.
-    private var hasServers: Bool {
+    /// If it has, the proxy must be polled for requests in flight, because it signals a long request only when that
+    /// request ends.
+    private var hasBackends: Bool {
         get async {
             await loads.replica.state.services.contains {
                 !$0.settings.routes.isEmpty && $0.instances.contains(where: \.isServing)

@@ -12,7 +12,7 @@ extension Subsystem {
             controllers: [ServiceController(loads: loads)],
             services: [reporter]
         ) {
-            // Other agents pass the leader's problems on.
+            // Only the leader lists service problems. Other agents include the leader's list in their own.
             guard await loads.replica.leadingTerm != nil else { return [] }
             return await loads.replica.state.services.compactMap { $0.problem(now: loads.now()) }
         }

@@ -1,9 +1,10 @@
 import Glibc
 import NIO
 
-/// The first bytes of a connection that carries a relay ``Link`` or ``Segment`` instead of RPCs.
+/// The first bytes of a connection that is for the relay between sites instead of for RPCs.
 ///
-/// See `proto/links.md`.
+/// Such a connection is either a ``Link`` (a control connection) or a ``Segment`` (one hop of a relayed stream). The
+/// greeting is `magic` followed by a ticket that says which. See `proto/links.md`.
 enum Greeting {
     /// The prefix that distinguishes a greeting from a TLS handshake, which begins with 0x16.
     static let magic = Array("GWL1".utf8)

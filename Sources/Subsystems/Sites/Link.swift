@@ -7,7 +7,10 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-/// A persistent control connection between two agents, which carries heartbeats, adverts and requests for streams.
+/// A persistent control connection between two agents.
+///
+/// It carries heartbeats, link-state advertisements (adverts) and requests to open relayed streams. Each hop of such a
+/// stream, called a segment, uses a separate TCP connection.
 final class Link {
     /// How the dialling end reached its peer; the link's segments are dialled in the same manner.
     struct DialInfo {
@@ -32,7 +35,7 @@ final class Link {
     var lastHeartbeat: (beat: WireLinkBeat, at: Duration)?
     /// The number of seconds by which the peer's wall clock is ahead.
     var clockOffset = 0.0
-    /// The tickets of this link's segments.
+    /// The random identifiers (tickets) of the segments that were opened through this link.
     var tickets: Set<[UInt8]> = []
     /// Adverts whose signer was not trusted on arrival, by node.
     ///
@@ -111,7 +114,7 @@ final class LinkReader: ChannelInboundHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         handshake.fail(error)
-        // TLS closes by itself when the other end has had time to read the alert.
+        // After a TLS error, the TLS handler closes the channel itself, once the peer has had time to read the alert.
         if let error = error as? TLSError, error.code != .truncated { return refused(error) }
         context.close(promise: nil)
     }

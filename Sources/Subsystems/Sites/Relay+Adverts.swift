@@ -43,7 +43,8 @@ extension Relay {
             return
         }
         guard node != own.node else {
-            // This node sent the advert before a restart, with a clock that was ahead. Supersede it.
+            // This node sent the advert before a restart, when its clock was ahead. Sequence numbers come from the
+            // clock, so continue above the old number to supersede that advert.
             sequence = max(sequence, min(advert.sequence, .max / 2))
             return scheduleRouteUpdate(advertising: true)
         }
@@ -92,7 +93,7 @@ extension Relay {
         } catch { logger.error("link.advert.failed", metadata: ["error": "\(error)"]) }
     }
 
-    /// Refreshes this node's advert if necessary, expires those of departed nodes, and retries unverified ones.
+    /// Refreshes this node's advert if needed, expires the adverts of departed nodes, and rechecks unverified adverts.
     func refreshAdverts() {
         for (node, known) in adverts where eventLoop.uptime - known.at > Self.advertPeriod {
             if node == own.node {
@@ -116,7 +117,7 @@ extension Relay {
 
     /// Schedules one route update for a burst of changes.
     ///
-    /// The delay grows with the number of links, because each advert lists all of them and is sent over all of them.
+    /// The delay grows with the number of links, because each advert lists every link and is sent over every link.
     func scheduleRouteUpdate(advertising: Bool) {
         if advertising { isAdvertDue = true }
         guard !isRouteUpdateScheduled, running != nil else { return }
@@ -140,8 +141,8 @@ extension Relay {
         let lost = Set(overlayNodes.map(\.site)).subtracting(reached)
         lostSince = Dictionary(uniqueKeysWithValues: lost.map { ($0, lostSince[$0] ?? now()) })
         for segment in segments.values {
-            // Close streams on a broken route, except open bulk transfers, which would have to restart, and streams
-            // with no other route. Those wait for the link to recover.
+            // Close the streams on a broken route. Two kinds wait for the link to recover instead: open bulk transfers,
+            // which would have to restart, and streams that have no other route.
             guard let route = segment.route, !map.isIntact(route), let last = route.overlayNodes.last else { continue }
             if !segment.isOpen || !segment.isBulk, routes[last.node] != nil {
                 end(segment, "a link on the route does not answer")

@@ -7,7 +7,9 @@ import Overlay
 import Synchronization
 import TLS
 
-/// Data that another node has signed along with its advert; the container network exchanges its keys this way.
+/// Signed data that another node has included in its link-state advertisement (advert).
+///
+/// The container network exchanges its WireGuard public keys this way.
 package struct Attachment: Sendable, Equatable {
     /// The site in the node's certificate.
     package let site: SiteID
@@ -28,7 +30,7 @@ extension Relay {
 
     /// Publishes this node's attachment in its next advert.
     ///
-    /// It replaces the previous one. If `bytes` is empty, other nodes keep the previous one.
+    /// It replaces this node's previous attachment. If `bytes` is empty, other nodes keep the previous attachment.
     package nonisolated func attach(_ bytes: [UInt8]) {
         eventLoop.execute {
             self.assumeIsolated { relay in
@@ -42,7 +44,8 @@ extension Relay {
     func updateAttachment(of node: NodeID, signer: OverlayNode?) {
         var attachment: Attachment?
         if let signer, let advert = adverts[node]?.advert {
-            // Keep the old attachment: a restarted agent has none yet, but its kernel still uses the previous keys.
+            // Keep the old attachment. A restarted agent has not published one yet, but its kernel still uses the old
+            // keys.
             guard !advert.attachment.isEmpty else { return }
             let seen = link(to: node).flatMap {
                 $0.dialInfo?.isProxied == true ? nil : $0.channel.remoteAddress?.ipAddress
@@ -68,7 +71,7 @@ extension Relay {
         else {
             return
         }
-        // The revoked certificate may be this node's previous one, with which its last advert is signed.
+        // This node's last advert may be signed with a certificate that has just been revoked, so sign a new advert.
         if digest != lastVerification.digest { scheduleRouteUpdate(advertising: true) }
         lastVerification = (digest, eventLoop.uptime)
         for node in attachments.keys {

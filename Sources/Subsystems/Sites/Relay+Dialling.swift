@@ -99,7 +99,7 @@ extension Relay {
         let dialInfo = Link.DialInfo(address: target.address, resolved: resolved, isProxied: isProxied)
         guard let link = Link(channel, certificate, dialInfo: dialInfo) else { return }
         let peer = link.peer
-        // Sites may use the same private addresses.
+        // Different sites may use the same private addresses, so a different node may have answered.
         if let expected = target.overlayNode?.node, expected != peer.node {
             throw DialFailure(description: "\(target.address.text()) is node \(peer.node) here, not \(expected)")
         }
@@ -184,7 +184,9 @@ extension Relay {
         }
     }
 
-    /// Gives a connection a deadline to become a link or a segment; returns false if it was closed at once.
+    /// Starts a timeout within which a connection must become a link or a stream segment.
+    ///
+    /// Returns false if the connection was closed at once.
     private func admit(_ channel: any Channel) -> Bool {
         guard running != nil, unidentified.count < Self.limits.unidentified else {
             channel.close(promise: nil)

@@ -46,7 +46,7 @@ extension Relay {
         if link.health.roundTrip != nil { linkChanged(link, "link.closed") }
     }
 
-    /// Returns the link for new segments to a node; if there are two, both ends choose the same one.
+    /// Returns the link over which to open new streams to a node; if there are two links, both ends choose the same.
     func link(to node: NodeID) -> Link? {
         let live = links.values.filter { $0.isLive && $0.peer.node == node && $0.channel.isActive }
         return live.first { ($0.dialInfo != nil) == (own.node < node) } ?? live.first
@@ -120,7 +120,8 @@ extension Relay {
             link.health.discountStall(stall, now: moment)
             sendHeartbeat(on: link)
             if moment - link.health.lastArrival > settings.timeout { link.close() }
-            // There is no alternative route to an uplink, so it is used until it is closed.
+            // An uplink (the link of a user-owned node) has no alternative route, so it is used even while it is
+            // silent.
             guard link.isLive, !isUplink(link) else { continue }
             if !link.health.isLive(at: moment, silenceLimit: settings.silenceLimit) {
                 link.isLive = false

@@ -27,7 +27,8 @@ extension Relay: PeerRoutes {
         guard let route = routes[node], let site = route.overlayNodes.last?.site, site != own.site else {
             return await trackDirect(try await attempt(.direct(within: nil)), isBulk: isBulk)
         }
-        // Try a direct connection only for multi-hop routes. A single link is as short, and detects failures sooner.
+        // Try a direct connection only for multi-hop routes. A one-hop route is just as short as a direct connection,
+        // and its link's heartbeats detect failures sooner.
         if route.overlayNodes.count > 2, settings.proxy == nil, await mayGoDirectly(to: node, at: site, isBulk: isBulk)
         {
             if let client = try? await attempt(.direct(within: route.roundTrip * 1.5 + .milliseconds(50))) {
@@ -48,7 +49,8 @@ extension Relay: PeerRoutes {
             } catch let refusal as RPCFailure where refusal.code == .forbidden && route.overlayNodes.count == 2 {
                 throw refusal
             } catch { failure = error }
-            // A gateway may send heartbeats and yet relay nothing.
+            // Avoid this route's nodes in the next attempt, because a gateway may send heartbeats and yet relay
+            // nothing.
             avoided.formUnion(route.nodes.dropFirst())
         }
         try Task.checkCancellation()
@@ -66,7 +68,7 @@ extension Relay: PeerRoutes {
         if isIndirect { indirect.insert(node) } else { indirect.remove(node) }
     }
 
-    /// Records a direct connection to another site, so that a later bandwidth limit can close it.
+    /// Records a direct connection to another site, so that it can be closed if a bandwidth limit is set later.
     private func trackDirect(_ client: RPCClient, isBulk: Bool) -> RPCClient {
         guard let peer = OverlayNode(client.peer), peer.site != own.site else { return client }
         indirect.remove(peer.node)

@@ -9,7 +9,7 @@ extension Relay {
     /// The largest clock skew, in seconds, that is not reported.
     private static let clockTolerance = 2.0
 
-    /// Why an agent that has not found its cluster has no link.
+    /// The reasons why this agent cannot link to its seed addresses (`cluster.join`) to find its cluster.
     package nonisolated var seedProblems: [String] { shared.withLock { $0.seedProblems } }
 
     func advice(_ failure: DialFailure, to site: SiteID?) -> String {
@@ -70,14 +70,15 @@ extension Relay {
     func unreachableReasons(to sites: [SiteID]) -> [String] {
         guard !sites.isEmpty else { return [] }
         let sitesToExplain = plan.dialsOtherSites(own) ? sites : [own.site]
-        // Two sites that only dial out never had a link, so no firewall rule is missing between them.
+        // Prefer sites to which a link once existed. Two sites that both only dial out never have a direct link, so no
+        // firewall rule is missing between them.
         let isAlone = !linked.contains { $0.site != own.site }
         let previouslyLinked = sitesToExplain.compactMap { unreachableReason(to: $0, evenIfNeverLinked: false) }
         return previouslyLinked.isEmpty && isAlone
             ? sitesToExplain.compactMap { unreachableReason(to: $0, evenIfNeverLinked: true) } : previouslyLinked
     }
 
-    /// Reports the nodes whose clocks differ from those of most others.
+    /// Reports the nodes whose clocks differ from the clocks of most other nodes.
     func clockProblems() -> [String] {
         let offsets = Dictionary(links.values.filter(\.isLive).map { ($0.peer.node, $0.clockOffset) }) { one, _ in one }
         let skewed = offsets.filter { abs($0.value) > Self.clockTolerance }.sorted { $0.key < $1.key }

@@ -59,9 +59,9 @@ extension Relay {
         return try await segment.opened()
     }
 
-    /// Opens a raw connection to the RPC server at the other end of an uplink.
+    /// Opens a raw connection to the RPC server at the other end of an uplink, the link of a user-owned node.
     func stream(toNeighbour node: NodeID) async throws -> any Channel {
-        // Use the link heard from last, because a stale link may remain after that node has restarted.
+        // Use the link that received data most recently, because a stale link may remain after the peer has restarted.
         let link = uplinks.values.filter { $0.isLive && $0.peer.node == node }.max {
             $0.health.lastArrival < $1.health.lastArrival
         }
@@ -117,7 +117,8 @@ extension Relay {
                 reply.ticket = request.ticket
                 reply.refusal = "\(error)"
                 link.send(.opened(reply))
-                // Closing the first segment here could overtake the refusal, so the peer or the timeout closes it.
+                // If the first segment were closed here, the peer could see the close before the refusal and lose the
+                // reason. So the peer or the timeout closes it.
                 newSegments.first?.isOpen = false
                 for segment in newSegments.dropFirst() { end(segment, "\(error)") }
             }
@@ -171,7 +172,7 @@ extension Relay {
                 relay.end(segment, "\(segment.link.peer.node) closed the stream")
             }
         }
-        // A NAT drops idle connections, and the link's heartbeats use another connection.
+        // Enable TCP keepalive, because a NAT drops idle connections and the link's heartbeats use another connection.
         try? channel.syncOptions?.setOption(.socketOption(.so_keepalive), value: 1)
         for option in [TCP_KEEPIDLE, TCP_KEEPINTVL] {
             try? channel.syncOptions?.setOption(.tcpOption(.init(rawValue: option)), value: Self.keepaliveSeconds)

@@ -4,8 +4,8 @@ package import Peers
 import Synchronization
 import TLS
 
-// Uplinks are the links of user-owned nodes. Each such node dials one agent, where its streams end. `Peers` tunnels
-// through those streams to reach the other nodes.
+// An uplink is the link from a user-owned node to the one agent that it dials. Streams over an uplink end at that agent
+// and are not relayed. To reach other nodes, the `Peers` module tunnels through those streams.
 
 extension Relay {
     /// This node's uplink, and the user-owned nodes that are linked to this node.

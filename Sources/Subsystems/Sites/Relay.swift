@@ -20,7 +20,7 @@ package struct RelaySettings: Sendable {
     var dialTimeout = Duration.seconds(2)
     /// Routes avoid a link that has been silent for this long plus its round-trip time.
     var silenceLimit = Duration.milliseconds(450)
-    /// A link that has been silent for this long is closed with its segments.
+    /// A link that has been silent for this long is closed, together with the streams that were opened over it.
     ///
     /// This is also the timeout for a TLS handshake and for opening a stream.
     var timeout = Duration.seconds(5)
@@ -46,13 +46,14 @@ struct Roster: Sendable, Equatable {
     /// This is an array because comparing an unchanged array takes constant time.
     var listings: [Listing] = []
     var sites = SiteTable()
-    /// Whether the agent hears no leader, in which case the other fields may be stale or empty.
+    /// Whether the agent has no contact with a leader, in which case the other fields may be stale or empty.
     var isLeaderless = false
 }
 
 /// Owns an agent's links to other agents, the routes over them, and the streams that it opens, forwards or accepts.
 ///
-/// It runs on the event loop of all its channels, so that handlers and timers enter it without a task.
+/// The actor's executor is the NIO event loop of all its channels, so channel handlers and timers can call it
+/// synchronously.
 package actor Relay {
     nonisolated let eventLoop: any EventLoop
     nonisolated private let executor: any SerialExecutor
@@ -98,7 +99,7 @@ package actor Relay {
     var lostSince: [SiteID: Timestamp] = [:]
 
     var listening: [PeerAddress] = []
-    /// The address at which each site has dialled this node, which is not a local address if a port is forwarded.
+    /// The address at which each site has dialled this node; with port forwarding, this is not a local address.
     var dialledAs: [SiteID: PeerAddress] = [:]
     /// Addresses at other sites that have accepted a link, the most recent last.
     var remembered: [PeerAddress] = []

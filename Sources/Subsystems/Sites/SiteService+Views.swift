@@ -17,7 +17,7 @@ extension SiteService {
 
     private func overlayNodes() async -> [OverlayNode] {
         let members = await replica.state.members.filter { $0.state != .left }.map(OverlayNode.init)
-        // A full disk can keep a single node from registering.
+        // The list is empty if a full disk has kept a standalone node from registering itself.
         return members.isEmpty ? [own] : members
     }
 
@@ -146,7 +146,8 @@ extension SiteService {
     }
 
     func problems() async -> [String] {
-        // These come from the state, so all agents use the same words and `godwit status` prints them once.
+        // Partition problems are derived from the replicated state, so all agents produce the same text and `godwit
+        // status` prints it once.
         let records =
             await replica.status.hasLeaderContact(at: replica.clock()) ? await replica.state.sites.records : []
         let partitionProblems = records.compactMap { record -> String? in
@@ -167,7 +168,7 @@ extension SiteService {
         guard let relay, await relay.plan.needsLinks else { return [] }
         let clocks = await relay.clockProblems()
         let gateways = await relay.linked.filter { $0.isGateway && $0.site == own.site }
-        // A worker leaves the report to its gateways.
+        // A worker that is linked to a gateway of its site leaves it to that gateway to report unreachable sites.
         guard own.isGateway || gateways.isEmpty, await !relay.lostSince.isEmpty else { return clocks }
         let lost = await list().sites.filter { $0.state == Self.cutOff }
         var lines = await relay.unreachableReasons(to: lost.map { SiteID(rawValue: $0.site) })
@@ -197,7 +198,7 @@ extension Relay {
         return link
     }
 
-    /// Lists a site's links to other sites, without those of unreachable nodes, whose adverts are stale.
+    /// Lists a site's links to other sites, omitting the links of unreachable nodes, whose advertisements are stale.
     fileprivate func links(of site: SiteID) -> [WireSiteLink] {
         let overlayNodes = map.overlayNodes.filter { adverts[$0.node] != nil && routes[$0.node] != nil }
         return overlayNodes.flatMap { from in

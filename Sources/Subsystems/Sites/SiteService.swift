@@ -30,8 +30,8 @@ package struct SiteService: Sendable {
 
     /// Passes the cluster's members and sites to the relay until the task is cancelled.
     ///
-    /// It must start before the join and outlast all services, since they need the links. The file at `path` stores
-    /// addresses that have worked, in case the seeds are gone at the next start.
+    /// This must start before the node joins the cluster and must outlast all services, because both need the relay's
+    /// links. The file at `path` stores addresses that have worked, in case the seeds are gone at the next start.
     package func follow(remembering path: String) async {
         guard let relay else { return }
         var saved = ((try? FileSystem.readText(path)) ?? "").split(separator: "\n").compactMap {

@@ -57,7 +57,9 @@ final class SharedPacer {
     var pace = BulkPacer()
 }
 
-/// Delays writes to keep to a shared rate; the splice or RPC flow control bounds its queue.
+/// Delays writes to stay within a shared rate limit.
+///
+/// Its queue is bounded by the backpressure of ``Splice`` or by RPC flow control.
 final class PacedWriter: ChannelOutboundHandler {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer

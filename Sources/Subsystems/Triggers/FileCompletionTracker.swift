@@ -2,7 +2,7 @@ import JobModel
 
 /// Decides which files of a folder are no longer being written.
 ///
-/// It is pure, and remembers only recent files from one listing to the next.
+/// It does no I/O, and remembers only recently changed files from one listing to the next.
 struct FileCompletionTracker: Sendable {
     /// A file as one listing saw it.
     struct File {
@@ -35,7 +35,8 @@ struct FileCompletionTracker: Sendable {
     private let settleTime: Duration
     /// Whether a file counts as finished once its writer closes it.
     ///
-    /// A settle time above the default disables this, because it suggests writers that close and reopen files.
+    /// The settle time is how long a file must stay unchanged. Setting it above the default disables this shortcut,
+    /// because it suggests writers that close and reopen files.
     private let trustsClose: Bool
     private var previousListing: [[UInt8]: Observation] = [:]
     private var currentListing: [[UInt8]: Observation] = [:]
@@ -45,9 +46,9 @@ struct FileCompletionTracker: Sendable {
         trustsClose = trigger.settleTime <= FunctionTrigger(trigger.source).settleTime
     }
 
-    /// How long a file must still wait; nil if it is finished.
+    /// How much longer to wait before checking a file again; nil if the file is finished.
     ///
-    /// `closed` is when a writer was seen to close it, or to move it in.
+    /// `closed` is when a writer was seen to close the file, or to move it into the folder.
     mutating func delay(of file: File, closed: Timestamp?, now: Timestamp, isOpen: () -> Bool) -> Duration? {
         let known = previousListing[file.path]
         let age = now - file.changed
@@ -58,7 +59,7 @@ struct FileCompletionTracker: Sendable {
         defer { currentListing[file.path] = observation }
         if observation.isFinished { return nil }
         if isOpen() { return Self.openPause }
-        // A file is often created empty, and then opened again.
+        // Closing an empty file proves nothing, because a file is often created empty and then opened again.
         let wasClosed = trustsClose && !file.isEmpty && closed.map { $0 >= file.changed } == true
         let isMarked = !file.isShared && file.marked.map { $0 >= file.changed } == true
         let unchangedTime = max(now - observation.since, file.isShared ? age - Self.sharedMargin : age)

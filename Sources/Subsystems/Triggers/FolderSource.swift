@@ -111,7 +111,7 @@ final class FolderSource: Sendable {
         var walk = Walk(files: state.withLock { $0.files })
         func read() throws {
             let folder = try OpenFolder(root)
-            // The allowed paths were checked only for the folder's own file system.
+            // Do not cross mount points, because the user's path restrictions were checked only for this file system.
             if account != nil { walk.device = folder.device }
             try visit(folder, at: "", marked: nil, depth: 0, &walk)
         }
@@ -169,8 +169,8 @@ final class FolderSource: Sendable {
                 file.isEmpty = entry.status.size == .zero
                 file.isShared = isShared
                 file.marked = marked
-                // Only a file with an explicitly set mtime can have the same size and mtime as the file that it
-                // replaced.
+                // If the mtime was set explicitly (it differs from the ctime), a new file can have the same size and
+                // mtime as the file that it replaced. The time of writing or creation then tells the two apart.
                 let created =
                     entry.changed == entry.status.modified
                     ? nil : lastWrite(of: file, &walk) ?? folder.creationTime(of: name)

@@ -29,7 +29,7 @@ struct SourceListing: Sendable {
         if let delay { summary.settlesIn = min(summary.settlesIn ?? delay, delay) }
     }
 
-    /// Whether a name is hidden, or one that programs use until a transfer is complete.
+    /// Whether a file name is hidden, or is a temporary name that programs use until a transfer is complete.
     static func isTemporary(_ name: some StringProtocol) -> Bool {
         let bytes = name.utf8
         return bytes.first == UInt8(ascii: ".") || bytes.starts(with: "~$".utf8)
@@ -40,7 +40,7 @@ struct SourceListing: Sendable {
         .map { Array($0.utf8) }
 }
 
-/// Why a source cannot be listed; it never names a file.
+/// Why a source cannot be listed; the message never contains a file name, which could be sensitive.
 struct ListingError: Error, CustomStringConvertible {
     let description: String
 

@@ -26,7 +26,7 @@ final class LocalSources: Sendable {
     private static let cacheLifetime = Duration.seconds(3600)
     /// The maximum number of watches.
     ///
-    /// Each needs a thread and an inotify instance, and by default all of root's programs share 128 instances.
+    /// Each watch needs a thread and an inotify instance, and by default all of root's programs share 128 instances.
     private static let watchLimit = 64
 
     private let watchCount = Atomic(0)

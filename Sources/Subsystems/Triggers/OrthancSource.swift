@@ -66,7 +66,7 @@ actor OrthancSource {
         _ login: String?,
         _ http: any HTTPClient
     ) async throws {
-        // The ID becomes part of URLs and paths.
+        // Validate the ID, because it becomes part of URLs and paths.
         let isID = (1...64).contains(study.id.utf8.count) && study.id.utf8.allSatisfy("0123456789abcdef-".utf8.contains)
         guard isID, let arrived = Self.time(study.lastUpdate) else {
             return listing.summary.skipped.add(study.id, because: .name)

@@ -25,7 +25,7 @@ package final class TriggerLister: TriggerSource {
     private static let attemptLimit = 3
     /// The number of objects per message, so that a message fits into an RPC frame even with 1 KiB names.
     private static let pageSize = 500
-    /// How often a watch checks that its node is still the one that lists.
+    /// How often a watch checks that its node is still the preferred node for listing the source.
     private static let watchPeriod = Duration.seconds(10)
 
     private let node: NodeID
@@ -84,7 +84,10 @@ package final class TriggerLister: TriggerSource {
         }
     }
 
-    /// The nodes that may list the source; it prefers those that take jobs, then permanent ones, then this node.
+    /// The nodes that may list the source, best first.
+    ///
+    /// Nodes that no user owns are preferred, then nodes that take jobs, then nodes that are not autoscaled, then this
+    /// node.
     private func listers(of function: JobRecord, in state: ClusterState) -> [NodeID] {
         guard !state.isSingleNode else { return [node] }
         let specification = function.specification
@@ -102,7 +105,8 @@ package final class TriggerLister: TriggerSource {
                     labels: record.allLabels
                 ) == nil
         }
-        // If all eligible machines are off, list here: autoscaling starts one only after a listing has found work.
+        // If all eligible machines are off, list on this node, because autoscaling starts a machine only after a
+        // listing has found work.
         if allowed.isEmpty, !needsLoginNode, !state.machines.classes.isEmpty { return [node] }
         func rank(_ record: NodeRecord) -> Int {
             (record.owner == nil ? 0 : 8) + (record.takesJobs ? 0 : 4) + (record.machineRank == nil ? 0 : 2)

@@ -40,7 +40,8 @@ struct LoginHandler: Sendable {
         login.address = call.request.address
         login.time = store.now()
         let known = await store.replica.users.user(issuer: login.issuer, subject: login.subject)
-        // Also record the login of a known user who has lost all groups, because that invalidates the user's tokens.
+        // Also record the login of a known user who has lost all groups, because recording it invalidates that user's
+        // tokens.
         if !login.groups.isEmpty || known?.membership?.groups.isEmpty == false {
             var trial = await store.replica.state
             if let refusal = trial.apply(.user(.logIn(login))).refusal { throw refusal }

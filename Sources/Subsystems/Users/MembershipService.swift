@@ -6,7 +6,9 @@ import ServiceLifecycle
 import SubsystemCore
 import Transport
 
-/// On the leader, ends the memberships that have lapsed and submits the set-up jobs of new users.
+/// On the leader, expires the memberships of users who have not logged in recently, and submits set-up jobs.
+///
+/// A set-up job is defined by an administrator, and runs once for each new user.
 struct MembershipService: Service {
     let store: UserStore
     let setup: SetupJobs

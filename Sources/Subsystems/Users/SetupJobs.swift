@@ -45,7 +45,7 @@ struct SetupJobs: Sendable {
         return JobID(rawValue: try await ask(.jobSubmit, request, as: job.owner).id)
     }
 
-    /// The job file with another name and more environment variables.
+    /// Returns the job file with its `name` replaced and the given environment variables added.
     static func document(_ text: String, name: String, environment: [(String, String)]) throws -> String {
         var root: DocumentNode
         do { root = try YAMLDocument.read(Array(text.utf8)) } catch {

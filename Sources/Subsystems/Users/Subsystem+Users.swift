@@ -59,7 +59,7 @@ struct UserStore: Sendable {
         await trust?.reconcile()
     }
 
-    /// The reply with a key that was just registered.
+    /// Builds the reply that describes a newly registered key.
     func reply(withKey hash: String) async throws -> WireTokenReply {
         guard let key = await replica.users.key(hash: hash, at: now()) else {
             throw RPCFailure(.conflict, "the key has already expired or been revoked; try again")

@@ -26,7 +26,7 @@ struct TokenHandler: Sendable {
             throw RPCFailure(.forbidden, "a token has at most its owner's role, which is \(caller.role)")
         }
         let creator = try await store.callers.grant(of: call, at: now)
-        // A token that a job created would outlive the job.
+        // Jobs may not create tokens, because such a token would outlive the job.
         if creator.isJobToken { throw RPCFailure(.forbidden, "a job cannot create tokens; use your own login") }
         var key = UserKey(
             hash: request.keyHash,
@@ -92,7 +92,7 @@ struct TokenHandler: Sendable {
 
     func open(_ request: WireSessionOpenRequest, _ call: RPCCall) async throws -> WireTokenReply {
         let link = try store.callers.certificate(of: call).own.keyHash
-        // Unauthenticated callers reach this point, and must not be able to fill the Raft log.
+        // Check the link before proposing anything, so that unauthenticated callers cannot fill the Raft log.
         guard await store.replica.users.key(hash: link, at: store.now())?.kind == .link else {
             throw RPCFailure(.forbidden, "this link has been used or has expired; ask for a new one")
         }

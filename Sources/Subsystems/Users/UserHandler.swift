@@ -10,7 +10,7 @@ import Transport
 
 /// Answers `godwit user list`, `show`, `disable`, `enable`, `transfer` and `remove`.
 struct UserHandler: Sendable {
-    /// The most plain jobs that a reply lists.
+    /// The most jobs that a reply lists; the user's other resources are all listed.
     private static let jobLimit = 200
     /// How long a removal waits for the user's containers to stop.
     private static let stopTimeout = Duration.seconds(20)
@@ -51,7 +51,7 @@ struct UserHandler: Sendable {
     func disable(_ request: WireUserDisableRequest, _ call: RPCCall) async throws -> WireUserReply {
         let name = UserID(rawValue: request.name)
         let caller = try call.requireUser().name
-        // A mistyped name must not look like success.
+        // Refuse unknown users, so that disabling a mistyped name does not appear to succeed.
         let before = await store.replica.state
         let isKnown = before.knows(user: name, at: store.now()) || before.hasData(for: name)
         guard isKnown || name == caller || request.force else {

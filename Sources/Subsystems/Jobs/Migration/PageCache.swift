@@ -3,7 +3,7 @@
 /// CRIU reads all processes in turn, with page faults in between, so the rest of a batch may be read much later than
 /// its first page. Unread pages are therefore never dropped: a full cache fetches only what is asked for.
 struct PageCache: Sendable {
-    /// Pages of one batch, by their positions in it.
+    /// A request for some pages of one batch, which are identified by their indexes in the batch.
     struct Fetch: Sendable, Equatable {
         var batch: Int
         var pages: [Int]
@@ -37,7 +37,7 @@ struct PageCache: Sendable {
     /// The number of batches in flight at which read-ahead stops.
     private static let requestLimit = 6
 
-    /// Holds up to `byteLimit` of unread batches, and a quarter as much of consumed ones.
+    /// Creates a cache that holds up to `byteLimit` of unread batches, plus a quarter of that in fully read batches.
     init(pageCounts: [Int], pageBytes: Int, byteLimit: Int = 128 << 20) {
         batches = pageCounts.map { Batch(pageCount: $0) }
         self.pageBytes = pageBytes
@@ -71,7 +71,7 @@ struct PageCache: Sendable {
         return count
     }
 
-    /// The fetch that serves a cache miss; nil if one is already in flight.
+    /// Returns the fetch to start for a cache miss, or nil if the caller should wait for a fetch that is in flight.
     mutating func demand(_ pages: Range<Int>, of batch: Int, isFault: Bool) -> Fetch? {
         guard exactFetch == nil else { return nil }
         if let inFlight = batches[batch].inFlight, inFlight.pages.contains(pages.lowerBound) {

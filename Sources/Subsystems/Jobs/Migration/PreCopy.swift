@@ -7,18 +7,23 @@ import Logging
 
 /// When and how much memory is sent before the freeze, in a migration that cannot use post-copy.
 enum PreCopy {
-    /// Below this, a full copy is short anyway.
+    /// The memory size below which pre-copy is skipped, because copying everything during the freeze is quick.
     private static let minimum = ByteCount.mebibytes(128)
-    /// Bounds the source's memory for fingerprints.
+    /// The most memory to pre-copy, which bounds the memory that the source needs for the pages' fingerprints.
     static let maximum = ByteCount.gibibytes(16)
     static let timeLimit: Duration = .seconds(60)
 
-    /// Whether to use it; the leader's own migrations race a deadline or a machine's end, and must not start later.
+    /// Whether a migration should use pre-copy.
+    ///
+    /// Pre-copy delays the move, so it is used only when a user asked for the migration. The leader's automatic
+    /// migrations must finish before a deadline or before the machine is removed.
     static func isUseful(_ facts: MigrationFacts, isRequestedByUser: Bool) -> Bool {
         isRequestedByUser && !facts.isLazy && facts.memory >= minimum
     }
 
-    /// The most bytes to accept: half of the space that the dump leaves, since other jobs need it too.
+    /// The most pre-copied bytes to accept.
+    ///
+    /// This is half of the space that remains once the dump is stored, because other jobs need that space too.
     static func byteLimit(_ facts: MigrationFacts, space: ByteCount) -> Int {
         Int(max(0, min(maximum.rawValue, (space.rawValue - facts.requiredSpace.rawValue) / 2)))
     }
@@ -35,7 +40,7 @@ extension IncomingMigration {
             let limit = PreCopy.byteLimit(facts, space: try FileSystem.space(at: created.root).available)
             let pages = try PreCopiedPages(in: created.root, byteLimit: limit)
             runner.preCopy = (migration.number, pages)
-            // An older source ignores the limit, and answers the inquiry without pages.
+            // A source that runs an older release ignores `preCopyLimit`, and replies without any pages.
             let request = MigrationRequest(job: job, number: migration.number, isInquiry: true, preCopyLimit: limit)
             try await controller.link.fetchMigration(request, from: migration.source) {
                 try await pages.append($0.pieces)
@@ -47,7 +52,7 @@ extension IncomingMigration {
         if let folders { await host.removeFolders(folders) }
     }
 
-    /// Hands over the pre-copied pages, so that their only holder can free them before the restore.
+    /// Removes the pre-copied pages from the runner and returns them, so the caller can free them before the restore.
     func takePreCopy(of migration: UInt64) -> PreCopiedPages? {
         defer { runner.preCopy = nil }
         return runner.preCopy?.migration == migration ? runner.preCopy?.pages : nil

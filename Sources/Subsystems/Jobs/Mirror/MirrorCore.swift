@@ -36,7 +36,7 @@ struct MirrorCore: Sendable {
     /// The desired state of the batch job.
     enum Intent: Sendable {
         case run
-        /// The node has no lease, so the job may have been cancelled.
+        /// The node has lost its lease from the leader, so it cannot know whether the job was cancelled meanwhile.
         case unknown
         case cancel
     }
@@ -53,7 +53,7 @@ struct MirrorCore: Sendable {
     static let attemptLimit = 5
 
     private(set) var journal: Journal
-    /// The time of the last submission, which an earlier queue listing may not show.
+    /// The time of the last submission; a queue listing taken before this time may not include the batch job.
     private var lastAttempt: Timestamp
     /// When the batch job was first seen as ended although it has no exit file.
     private var endedSince: Timestamp?
@@ -160,7 +160,8 @@ struct MirrorCore: Sendable {
         progress.started = journal.progress?.started
         if job.state == .pending {
             progress.status.reason = String(String.UnicodeScalarView(job.reason.unicodeScalars.prefix(200)))
-            // Ignore small changes: each one is a Raft log write, and an estimate of "now" moves with every query.
+            // Ignore changes of the estimated start under five minutes. Each change costs a Raft log write, and an
+            // estimate of "now" moves with every query.
             let before = journal.progress?.status.estimatedStart
             let isClose = before.flatMap { old in job.start.map { abs(($0 - old).inSeconds) < 300 } } ?? false
             progress.status.estimatedStart = isClose ? before : job.start

@@ -62,7 +62,8 @@ struct MirrorFolder: Sendable {
         try FileSystem.createFolder(work, mode: 0o700)
         for file in plan.files {
             do { try put(file) } catch let error as SystemError {
-                // The file name of a call's input may identify a patient, so the message omits it.
+                // The input file of a function call may have a sensitive name (a patient's, say), so the message omits
+                // it.
                 let name =
                     file.target.hasPrefix(FunctionCall.inputFolder) ? "an input" : String(file.target.dropFirst())
                 throw MirrorScript.Problem(description: "\(name) cannot be put into \(work): \(error.reason)")
@@ -112,7 +113,8 @@ struct MirrorFolder: Sendable {
 
     /// Copies the job's files that match `paths` into the local folder `target`; safe to repeat.
     ///
-    /// If that fails, the working folder is set aside, since it has the only copy.
+    /// If the copy fails, the working folder is renamed to `<path>.unstored`, since it holds the only copy of the
+    /// files.
     func copyOut(_ paths: [String], withholding secrets: [String], to target: String) throws -> OutputPlan {
         let unstoredFolder = "\(path).unstored"
         if FileSystem.exists(unstoredFolder) { try FileSystem.move(unstoredFolder, to: work) }

@@ -35,7 +35,8 @@ struct MirrorLog: Sendable {
             // Start over if the script has truncated the file, as `>/dev/stderr` does.
             if size < cursor.offsets[index] { cursor.offsets[index] = 0 }
             if case let start = size - fileSize * Int64(fileCount), start > cursor.offsets[index] {
-                // Skip output that rotation would remove at once. The gap in the file numbers tells readers of it.
+                // Skip output that rotation would remove at once. Skipping a file number tells readers that lines are
+                // missing.
                 cursor.offsets[index] = start
                 cursor.file += 2
                 cursor.size = 0
@@ -70,7 +71,7 @@ struct MirrorLog: Sendable {
         return (lines, chunk.count - rest.count)
     }
 
-    /// Writes at the cursor, so that lines which are copied again after a crash replace themselves.
+    /// Writes at the cursor's position, so that lines copied again after a crash overwrite their first copy.
     private func append(_ lines: [UInt8], at cursor: inout Cursor) throws {
         if cursor.size >= fileSize {
             cursor.file += 1

@@ -2,8 +2,8 @@ import JobModel
 
 /// Generates the wrapper script that is submitted: the user's directives, followed by code that runs the user's script.
 ///
-/// The wrapper claims a file, so that only one of several submissions runs the script. It also stores the exit status,
-/// which the batch system may forget before an agent asks.
+/// The wrapper creates a `claim` file exclusively, so that the script runs only once if the job was submitted twice. It
+/// also stores the exit status, which the batch system may forget before an agent asks.
 enum MirrorScript {
     /// Why a script cannot be submitted.
     struct Problem: Error, CustomStringConvertible {

@@ -4,7 +4,7 @@ import JobModel
 import LinuxSystem
 import Waiting
 
-/// Carries out the effects of a ``MirrorCore`` until its batch job has ended.
+/// Submits, polls and cancels one job in an external batch system, as the state machine ``MirrorCore`` decides.
 @NodeActor struct MirrorShell {
     let key: ContainerKey
     let mirroring: Mirroring
@@ -110,8 +110,8 @@ import Waiting
     private func copyLog(isLast: Bool) async {
         let log = mirroring.log(of: key)
         let time = now()
-        // A failed copy is repeated in the next period, so only the last is logged. Stored output does not depend on
-        // it.
+        // A failed copy is retried in the next period, so only a failure of the final copy is logged. The job's stored
+        // output does not depend on this copy.
         guard isLast else { return await onThread { try? log.update(at: time, isLast: false) } }
         await bestEffort("copy a mirrored job's log", of: key) {
             try await tryOnThread { try log.update(at: time, isLast: true) }

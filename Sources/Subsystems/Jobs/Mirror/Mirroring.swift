@@ -14,7 +14,7 @@ package final class Mirroring: Sendable {
     package let isEnabled: Bool
     /// One submission or cancellation at a time, so that an array does not flood the batch system.
     let commandLock = AsyncMutex(limit: .max)
-    /// The incarnations that this agent follows.
+    /// The incarnations whose batch jobs this agent is currently polling.
     let followed = Mutex<Set<ContainerKey>>([])
     private let root: String
     private let configuration: AgentConfiguration

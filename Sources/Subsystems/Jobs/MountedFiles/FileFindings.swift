@@ -30,7 +30,7 @@ struct FileFindings {
 
     /// Describes the findings as the end of a sentence.
     ///
-    /// Paths come last, because they are cut off for a job with restricted data.
+    /// Paths come last, because for a job with restricted data the message is truncated at the first path.
     func text(since point: String) -> String {
         let summary =
             conflicts.isEmpty

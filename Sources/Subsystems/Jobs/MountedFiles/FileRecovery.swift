@@ -76,7 +76,7 @@ import LinuxSystem
         let rollbacks = try await compare(
             host.writableMounts(of: plan, images: nil),
             with: .beginning(attempt: attempt, wasInterrupted: owner.wasInterrupted),
-            // Allow a margin, because a start is recorded slightly after the program begins to run.
+            // Go back two seconds, because the start time is recorded slightly after the program begins to run.
             at: (owner.firstStarted ?? owner.submitted) - Duration.seconds(2)
         )
         var findings = Self.findings(of: rollbacks)
@@ -127,7 +127,8 @@ import LinuxSystem
     }
 
     private func rollBack(_ rollbacks: [MountRollback], to point: String, _ findings: inout FileFindings) async throws {
-        // With conflicts, change nothing: a partial rollback could delete the only result of an input that is gone.
+        // With conflicts, change nothing. If the job has deleted an input, a partial rollback could also delete the
+        // result that was computed from that input.
         guard findings.conflicts.isEmpty else { return findings.doubts += rollbacks.flatMap(\.changes) }
         for rollback in rollbacks {
             let currentRecord = await context.newestState.job(record.id)

@@ -8,7 +8,7 @@ struct RequiredPath: Sendable, Hashable {
     enum Absence: Hashable {
         /// The path is created, or its content is fetched from elsewhere.
         case harmless
-        /// This is the node's fault if another node may have the path, and otherwise the job's.
+        /// A missing path is the node's fault if another node may have the path, and otherwise the job's fault.
         case ambiguous
         /// The storage of this name is not mounted.
         case storage(String)
@@ -83,7 +83,7 @@ extension ClusterState {
                 RequiredPath(key: .openFolders(of: job.submitter), path: $0.source, absence: .harmless, name: $0.source)
             }
         }
-        // If a volume is refused, the volumes are skipped here. Starting the job reports that error.
+        // If the job may not use one of its volumes, no volume is checked here. Starting the job reports that error.
         for (mount, folder) in zip(specification.volumes, (try? volumeFolders(of: job, on: node).get()) ?? []) {
             let key = MountKey.volume(mount.name, of: job.submitter)
             let name = "volume '\(mount.name)'"
@@ -112,7 +112,8 @@ extension ClusterState {
 
     /// A path that exists only while the storage is mounted.
     ///
-    /// An empty mount point exists too, but lacks the folder that was created for the first volume.
+    /// The mount point also exists while nothing is mounted, so the folder created for the first volume is used if
+    /// there is one.
     private func mountSentinel(_ storage: VolumeStorage) -> String {
         volumes.all.contains { $0.storage == storage.name && $0.measurement != nil } ? storage.root : storage.path
     }

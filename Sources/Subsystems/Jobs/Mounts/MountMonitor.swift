@@ -16,7 +16,7 @@ package final class MountMonitor: Sendable {
         self.probe = probe
     }
 
-    /// The node labels with which placement keeps the affected jobs away.
+    /// The node labels that tell the scheduler not to place jobs here if they need a faulty path.
     package var labels: [Label] { MountKey.labels(for: faults.withLock { $0.map(\.key) }) }
 
     var hasFaults: Bool { faults.withLock { !$0.isEmpty } }

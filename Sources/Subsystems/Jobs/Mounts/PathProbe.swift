@@ -140,7 +140,7 @@ package final class PathProbe: Sendable {
         }
     }
 
-    /// The paths that are known to hang, except on mounts that have since been detached or covered.
+    /// The paths that are known to hang, except on mounts that have since been unmounted or mounted over.
     private func findHungPaths() -> [String] {
         let overdue = lookups.withLock { $0.values.filter { $0.hungMount != nil } }
         guard !overdue.isEmpty, let mounts = try? Machine.mounts() else { return [] }

@@ -3,7 +3,7 @@ import Glibc
 import JobModel
 import LinuxSystem
 
-/// The steps that the transfers of logs and of kept output between nodes have in common.
+/// The steps shared by the node-to-node transfers of logs and of job output that could not be stored.
 ///
 /// The sender streams each file in chunks. The receiver writes into a staging folder, and renames a folder into place
 /// only when it is complete, so an interrupted transfer leaves nothing that looks complete.
@@ -27,7 +27,7 @@ struct FolderTransfer: Sendable {
         while case let bytes = try file.read(upTo: chunkBytes), !bytes.isEmpty { try await emit(Data(bytes)) }
     }
 
-    /// Runs `receive` with an empty folder, and then deletes whatever it has not moved out.
+    /// Runs `receive` with an empty folder, and then deletes whatever `receive` has left in that folder.
     func withStagingFolder(for sender: NodeID, _ receive: (String) async throws -> Void) async throws {
         // The path is new each time, because an interrupted transfer may still be writing.
         let folder = "\(stagingRoot)/\(sender)-\(UInt64.random(in: .min ... .max))"

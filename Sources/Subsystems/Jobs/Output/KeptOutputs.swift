@@ -70,7 +70,7 @@ package struct KeptOutputs: Sendable {
         kept.node = ""
         let path = try folder(of: kept.id)
         try FileSystem.createFolder(FileSystem.parent(of: path), mode: 0o700)
-        // On a full disk the description may fail, but the output must still be kept.
+        // On a full disk, writing the description may fail, but the output must still be kept.
         bestEffort("describe kept output", of: kept.id) {
             try FileSystem.writeAtomically(kept.jsonString(), to: path + ".json", mode: 0o600)
         }
@@ -169,7 +169,7 @@ package struct KeptOutputs: Sendable {
         let order = WireKeptOutputOrder.with { $0.withResults = true }
         var skippedIDs = Set<String>()
         var reason = String?.none
-        // Each reply lists only the oldest outputs.
+        // Each reply lists only the oldest outputs, so ask again until none is left to move.
         while case let outputs = try await link.call(.keptOrder, order, on: node).outputs.filter({
             !skippedIDs.contains($0.id)
         }),

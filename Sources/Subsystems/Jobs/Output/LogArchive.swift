@@ -22,7 +22,8 @@ struct LogArchive: Sendable {
         try FileSystem.createFolder(jobFolder, mode: 0o700)
         let target = "\(jobFolder)/\(key.incarnation)"
         try FileSystem.removeAll(target)
-        // There is no fsync, because it would stall all jobs of the node, and the lines are not synced either.
+        // The rename is not fsynced, because that would stall all jobs of the node. The log lines are not synced
+        // either.
         try FileSystem.move(logs, to: target, durably: false)
         let kept = incarnations(of: key.job)
         for old in kept.dropLast(incarnationLimit) { try FileSystem.removeAll("\(jobFolder)/\(old)") }

@@ -55,7 +55,7 @@ final class LogQuota: Sendable {
         }
     }
 
-    /// Shrinks a user's logs to 90 % of the limits, so that this does not run for every container.
+    /// Shrinks a user's logs to 90 % of the limits, so that the next container does not trigger another cleanup.
     private func shrink(_ entries: [Entry], toFit added: ByteCount) throws -> [Entry] {
         // The archive deletes the logs of old jobs without telling the quota.
         var kept = entries.filter { FileSystem.exists($0.folder) }
@@ -101,7 +101,7 @@ final class LogQuota: Sendable {
         return Dictionary(grouping: found.sorted { $0.time < $1.time }, by: \.owner).mapValues { $0.map(\.entry) }
     }
 
-    /// Replaces a log with a notice, whose file number tells readers that earlier lines are missing.
+    /// Replaces a log with a notice in file number 2, so that the absence of file 1 tells readers of missing lines.
     private func replaceWithNotice(_ folder: String) throws {
         for name in (try? FileSystem.list(folder)) ?? [] { try FileSystem.removeAll("\(folder)/\(name)") }
         let text =

@@ -3,18 +3,19 @@ import JobModel
 import LinuxSystem
 import ResourceSamples
 
-/// Reads the progress of a job with the key `progress`, for as long as its container runs here.
+/// Polls the progress of a job whose job file has the key `progress`, for as long as its container runs here.
 ///
-/// Each reading has a thread of its own and nothing else waits for it, so a hung mount stops only this job's progress.
+/// Each poll runs on its own thread, and nothing else waits for it. A hung mount therefore stops only this job's
+/// progress reports.
 struct ProgressHook: JobHook {
     let host: (any ProgressHost)?
 
     private static let period = Duration.seconds(1)
-    /// A slow reading is followed by a pause this many times as long, up to `longestPause`.
+    /// The pause after a slow poll lasts this many times as long as the poll did, up to `longestPause`.
     private static let pauseFactor = 50
     private static let longestPause = Duration.seconds(10)
-    /// The run times after which a running and an ended job are told that no progress was found.
-    private static let silenceLimit = (running: Duration.seconds(300), ended: Duration.seconds(10))
+    /// The minimum run time before a warning that no progress was found, for a running job and for an ended job.
+    private static let warningDelay = (running: Duration.seconds(300), ended: Duration.seconds(10))
 
     func update(_ record: JobRecord, in context: HookContext) {
         guard record.specification.reportsProgress, let host, context.container?.isProgressRead == false,
@@ -32,7 +33,7 @@ struct ProgressHook: JobHook {
     ) async -> [Command] {
         guard exit.isSuccess, context.container?.isProgressRead == true,
             context.container?.hasProgressWarning == false, let record = await context.newestState.job(key.job),
-            let warning = silence(of: record, beyond: Self.silenceLimit.ended, in: context)
+            let warning = noProgressWarning(of: record, beyond: Self.warningDelay.ended, in: context)
         else { return [] }
         return [.note(warning, of: key.job, at: context.now())]
     }
@@ -63,13 +64,13 @@ struct ProgressHook: JobHook {
         if let fraction = reader.fraction { context.addProgress(fraction, to: record) }
         let warning =
             reader.problem.map(JobEvent.progressUnreadable)
-            ?? silence(of: record, beyond: Self.silenceLimit.running, in: context)
+            ?? noProgressWarning(of: record, beyond: Self.warningDelay.running, in: context)
         guard let warning, context.container?.hasProgressWarning == false else { return }
         context.container?.hasProgressWarning = true
         await context.note(warning)
     }
 
-    private func silence(of record: JobRecord, beyond limit: Duration, in context: HookContext) -> JobEvent? {
+    private func noProgressWarning(of record: JobRecord, beyond limit: Duration, in context: HookContext) -> JobEvent? {
         let runTime = record.incarnationStarted.map { context.now() - $0 } ?? .zero
         // Usually only one member of a gang prints the progress.
         guard runTime >= limit, record.role.hasOwnLifecycle, record.reportedProgress == nil,

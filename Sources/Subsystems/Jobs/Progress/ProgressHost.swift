@@ -1,8 +1,8 @@
 import Containers
 
-/// Gives access to what a running container writes; both calls may block.
+/// Reads the log and the files of a running container; both methods may block.
 protocol ProgressHost: Sendable {
-    /// The newest lines of the container's log after `position`, which moves past them.
+    /// Returns the newest lines of the container's log after `position`, and advances `position` past them.
     func newestOutput(of key: ContainerKey, after position: inout LogPosition) -> [LogLine]
     /// The last `limit` bytes of a file that the job may read; nil if the container does not run.
     func tail(of path: String, in key: ContainerKey, limit: Int) throws -> [UInt8]?

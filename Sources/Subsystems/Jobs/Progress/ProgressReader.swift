@@ -11,7 +11,7 @@ struct ProgressReader: Sendable {
     private let format: ProgressFormat
     private let paths: [String]
     private var position = LogPosition.beginning
-    /// Empty if the log is not read.
+    /// A scanner for each log stream; empty if the job reports its progress in a file instead.
     private var scanners: [LogLine.Stream: ProgressScanner] = [:]
     /// The streams that had new output at the previous reading.
     private var activeStreams: Set<LogLine.Stream> = []
@@ -28,7 +28,7 @@ struct ProgressReader: Sendable {
         let job = record.specification
         guard let format = job.progressFormat else { return nil }
         self.format = format
-        // Output that is redirected, as that of a batch script is, never reaches the log.
+        // Output that is redirected to a file, as in a batch script, never reaches the log, so read those files too.
         let redirected = [job.container.logFile, job.extraKeys["stdout"]?.text, job.extraKeys["stderr"]?.text]
         let files: [String] = job.progressFile.map { [$0] } ?? redirected.compactMap { $0 }
         paths = Set(files).sorted().map(record.fillingNumbers(in:))
@@ -37,7 +37,7 @@ struct ProgressReader: Sendable {
         }
     }
 
-    /// Reads what is new; this blocks for as long as a file's mount hangs.
+    /// Scans new output and changed files for progress, blocking for as long as a file's mount hangs.
     mutating func read(_ key: ContainerKey, on host: any ProgressHost) {
         if !scanners.isEmpty {
             let lines = host.newestOutput(of: key, after: &position)
@@ -47,7 +47,8 @@ struct ProgressReader: Sendable {
             do {
                 if let bytes = try host.tail(of: path, in: key, limit: Self.fileTailBytes) { scan(bytes, of: path) }
             } catch let error as SystemError {
-                // The kernel asks for another try after a concurrent rename, and while the file has a lease.
+                // EAGAIN is transient: the kernel returns it after a concurrent rename, and while the file has an fcntl
+                // lease.
                 guard !error.isAbsent, error.code != EAGAIN else { continue }
                 problem = error.code == ESPIPE ? "it is not a regular file" : error.reason
             } catch { problem = "\(error)" }
@@ -73,7 +74,7 @@ struct ProgressReader: Sendable {
     private mutating func scan(_ bytes: [UInt8], of path: String) {
         let hash = bytes.hashValue
         guard fileHashes.updateValue(hash, forKey: path) != hash else { return }
-        // The end of a long file begins in the middle of a line.
+        // Only the tail of a long file is read, so drop its first line, which may be incomplete.
         let text = bytes.count < Self.fileTailBytes ? bytes : Array(bytes.drop { !ProgressScanner.endsLine($0) })
         var scanner = ProgressScanner(format)
         let finished = scanner.take(text)

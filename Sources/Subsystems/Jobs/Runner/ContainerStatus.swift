@@ -50,7 +50,7 @@ struct ContainerStatus {
     var pendingReport: Task<Void, Never>?
     /// Whether the container's health checks have started.
     var isChecked = false
-    /// The last result of a work space's `busy` command.
+    /// The last result of the `busy` command, with which an interactive work space reports that it is in use.
     var isBusy: Bool?
     var writtenVolumes: [VolumeID] = []
     /// The exit to report if this agent kills the container.
@@ -60,7 +60,7 @@ struct ContainerStatus {
     var gpus = GPUStatus()
     var exit: ContainerExit?
     var watch: Task<Void, Never>?
-    /// Cancels the storing of the container's output, which the node then keeps.
+    /// Stops writing the container's output to its destination; the output then stays on this node.
     var abandonOutput: (@Sendable () -> Void)?
 
     /// The vCPUs used between the last two samples.

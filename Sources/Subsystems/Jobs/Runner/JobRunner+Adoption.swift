@@ -13,7 +13,8 @@ extension JobRunner {
             container = ContainerStatus(key: key, allocation: record.allocation)
             await recordCompletedCheckpoint(record, stored: stored)
             await failInterruptedCheckpoint(record)
-            // The deadline is judged by the container's real end, not by the time of the adoption.
+            // Use the time at which the container really ended, not the time of the adoption, to judge the job's
+            // deadline.
             let moment = found.endedAt.map { min(max($0, record.incarnationStarted ?? $0), now()) }
             guard record.specification.files.hasOutput else { return await ended(key, exit, at: moment) }
             // Storing output may take hours, and the agent serves no requests until the adoption has returned.

@@ -10,19 +10,21 @@ import Telemetry
 
 // Takes checkpoints, and records the outcome of those that an agent crash interrupted.
 extension JobRunner {
-    /// Takes a checkpoint: the one a user asked for, or the one that is due.
+    /// Takes a checkpoint, either because a user requested it or because an automatic checkpoint is due.
     func checkpoint(_ record: JobRecord, _ key: ContainerKey) {
         guard controller.runners(doing: .checkpoint).count < settings.checkpointLimit else {
             isCheckpointWaiting = true
             return
         }
-        // CRIU cannot dump missing pages. The end of the post-copy reconciles the job again.
+        // During a post-copy restore some pages are still missing, so CRIU cannot dump the job. The job is reconciled
+        // again when the post-copy ends.
         guard postCopy == nil else { return }
         operate(.checkpoint) { [self] in
             await report([
                 .checkpoint(.beginCheckpoint(job: key.job, incarnation: key.incarnation, time: now()))
             ])
-            // For a gang member the state has begun the whole gang's checkpoint, and `checkpointMember` follows.
+            // For a gang member, the command has begun a checkpoint of the whole gang. `checkpointMember` takes this
+            // member's part in a later pass.
             if !record.role.hasOwnLifecycle { return }
             // Check the record and not the outcome, because a repeated write is refused if the first one was applied.
             guard let currentRecord = await newestState.job(key.job), currentRecord.state == .checkpointing,
@@ -34,8 +36,8 @@ extension JobRunner {
 
     /// Fails a checkpoint that the record shows as in progress although this node is not taking it.
     ///
-    /// This happens when the write that began it was applied late. A user's request stays pending and is carried out
-    /// next.
+    /// This happens when the `beginCheckpoint` command was applied late, after the operation had ended. A user's
+    /// checkpoint request stays pending and is carried out next.
     func closeOrphanedCheckpoint(_ open: OpenCheckpoint) {
         operate(.report) { [self] in
             await checkpointFailed(open.generation, "its node did not learn that it had begun", isInterrupted: true)

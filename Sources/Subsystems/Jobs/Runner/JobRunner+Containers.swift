@@ -90,7 +90,7 @@ extension JobRunner {
         guard let status = container, status.key == key, status.exit == nil else { return }
         let exit = status.isStoppedForShutdown && exit == .killed ? .shutdown : exit
         container?.exit = exit
-        // The post-copy reports damage first, so that a damaged checkpoint is not restored again.
+        // Wait for a post-copy restore to report any damage first, so that a damaged checkpoint is not restored again.
         await postCopy?.value
         operation?.containerEnded?()
         let last = host.sample(key)
@@ -103,7 +103,8 @@ extension JobRunner {
         logger.info("container.ended", metadata: ["container": "\(key)", "exit": "\(cause.sentence)"])
         let moment = time ?? now()
         if let (array, began) = taskStart.take() { controller.blockSizes.add(moment - began, of: array, at: moment) }
-        // Add a last sample to the history. After a migration the ledger already includes this container.
+        // Add a last sample to the history. After a migration the incarnation differs, and the job's CPU time ledger
+        // already includes this container.
         if let last, let record = await newestState.job(job), record.incarnation == key.incarnation {
             runtimeStatus?.consumed = record.ledger.endedContainersTime + last.cpuTime
         }
@@ -132,7 +133,7 @@ extension JobRunner {
         do {
             try await host.remove(key)
         } catch {
-            // The next adoption finds it and tries again.
+            // When the agent next starts, it finds the container and tries again.
             logger.warning("container.remove.failed", metadata: ["container": "\(key)", "error": "\(error)"])
         }
         postCopy = nil

@@ -7,9 +7,10 @@ import ResourceSamples
 extension JobRunner {
     /// The exit that is reported for the job, considering GPU faults, quotas and OOM kills.
     ///
-    /// When the whole node runs out of memory, a killed job normally counts as lost and uses no retry. A job without a
-    /// limit that held at least half of the memory counts as out of memory instead. Otherwise it would fill the node
-    /// again and again. So does a job with `maxMemory`, unless it was above its limit and so restarts with more.
+    /// When the whole node runs out of memory, a killed job normally counts as lost and uses no retry. A job that held
+    /// at least half of the node's memory could fill the node again and again, so it counts as out of memory in two
+    /// cases: it has no memory limit, or it has `maxMemory` and was within its current limit. (A job with `maxMemory`
+    /// that was above its limit restarts with more memory instead.)
     func exitCause(_ exit: ContainerExit, _ last: CgroupSample?) async -> ContainerExit {
         if let cause = await gpuCause(of: exit) { return cause }
         if let cause = container?.killCause,
@@ -64,7 +65,8 @@ extension JobRunner {
     /// Reports OOM kills in a container that is still running, because its surviving processes may hang as a result.
     func reportMemoryKills(_ state: ClusterState) {
         guard let status = container, status.exit == nil, status.recent.count > 1 else { return }
-        // Use the previous sample: if a new kill ends the container, the exit is the better report.
+        // Use the previous sample. A kill in the newest sample may be about to end the container, and then the exit
+        // reports it.
         let sample = status.recent[status.recent.count - 2]
         guard sample.memoryKills > 0, let warning = hookContext.memoryWarning(state.job(job), sample) else { return }
         container?.pendingReport = Task(name: "job.note") {

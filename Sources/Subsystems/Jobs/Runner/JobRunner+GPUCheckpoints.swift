@@ -26,7 +26,7 @@ extension JobRunner {
             return (.zero, nil)
         }
         await container?.suspendedGPUs?.resuming?.value
-        // A shutdown saves paused jobs too.
+        // A shutdown also checkpoints paused jobs, which must be unpaused before their GPUs can be suspended.
         if container?.isPaused == true {
             await bestEffort("unpause a container", of: key) {
                 try await host.setPaused(false, of: key)
@@ -134,7 +134,8 @@ extension JobRunner {
         let record = await newestState.job(job)
         guard container?.key == key else { return }
         container?.suspendedGPUs = nil
-        // If the job does not fit into its limit again, the next pass reports that.
+        // Restore the memory limit, which was raised to hold the GPUs' memory. If the job no longer fits, the next pass
+        // reports that.
         container?.memoryLimit = nil
         if let record { try? host.setMemoryLimit(record.memoryLimit, of: key) }
     }
@@ -182,9 +183,9 @@ extension NodeController {
 extension JobRecord {
     /// When the next automatic checkpoint of a job with GPU checkpoints is due.
     ///
-    /// A failed GPU checkpoint can kill the container, so none is taken without `checkpoint.interval`. Each time a
-    /// container ends without a checkpoint, the delay before the next container's first checkpoint doubles, so the job
-    /// can eventually finish without one.
+    /// A failed GPU checkpoint can kill the container, so automatic checkpoints require `checkpoint.interval`. Each
+    /// time a container ends without a checkpoint, the delay before the next container's first checkpoint doubles. The
+    /// job can thus eventually finish before a checkpoint is attempted.
     func nextGPUCheckpointDue(now: Timestamp) -> Timestamp? {
         guard let due = nextCheckpointDue(now: now), let interval = specification.checkpoint.interval,
             let started = incarnationStarted

@@ -3,8 +3,8 @@ import JobModel
 import LinuxSystem
 import Logging
 
-// A member's part in the checkpoints and restores of its gang. Every member locks its network and waits at a barrier in
-// the replicated state before any member is dumped, so that the dumps form a consistent snapshot.
+// A member's part in the checkpoints and restores of its gang. Every member locks its network (blocks all traffic) and
+// waits at a barrier in the replicated state before any member is dumped, so that the dumps form a consistent snapshot.
 extension JobRunner {
     /// How long a member waits for the others with its network locked.
     ///
@@ -73,7 +73,7 @@ extension JobRunner {
         return "it waited \(Self.lockTimeout.text) for \(lateMember) to lock the network"
     }
 
-    /// Keeps the container frozen until all members have stored their parts, or one has failed to.
+    /// Keeps the container frozen until the gang's checkpoint ends, and returns whether every member stored its part.
     private func isStoppedWithGang(_ generation: CheckpointGeneration) async -> Bool {
         _ = await waitForRecord { $0.openCheckpoint?.generation != generation }
         return await newestState.job(job)?.checkpoint(generation)?.state == .complete

@@ -8,7 +8,7 @@ import class Containers.WritePermit
 
 // Enforces the node's lease on one container, which needs a valid lease to run and to store its output.
 extension JobRunner {
-    /// The permit under which a container's output, result or data set is stored.
+    /// A permit to store a container's output, which is valid only while this node has a lease and owns the job.
     func writePermit(for key: ContainerKey) -> WritePermit {
         WritePermit(name: "\(key)") { [self] in
             // Read the lease first, so that the state is at least as new as the lease.
@@ -46,7 +46,7 @@ extension JobRunner {
             let record = state.job(key.job), record.node == node, record.incarnation == key.incarnation,
             record.state.mayHaveContainer
         else { return }
-        // Only the migration knows whether the container was handed over.
+        // Do not thaw during a migration, because only the migration code knows whether the destination has taken over.
         guard record.migration == nil, operation?.kind != .migrate else { return }
         // CRIU cannot finish in a frozen cgroup, and a dump across a thaw would be inconsistent.
         if let operation, operation.kind == .checkpoint {

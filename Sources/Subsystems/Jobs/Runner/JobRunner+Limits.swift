@@ -84,7 +84,8 @@ extension JobRunner {
                 container?.refusedMemory = nil
                 claim?.memory = limit
             } catch {
-                // The combined text differs from an earlier report of the CPU limit alone, so it is reported.
+                // Append to any CPU limit failure. The text then differs from the last report, so this failure is
+                // reported too.
                 problem = problem.map { "\($0); \(error)" } ?? "\(error)"
                 if error is MemoryLimitRefused {
                     refused = limit

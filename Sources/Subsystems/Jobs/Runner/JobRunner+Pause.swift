@@ -6,7 +6,8 @@ import Logging
 extension JobRunner {
     /// Takes the next step of pausing or resuming; false if there is none.
     ///
-    /// A freeze is reported after it happens and a thaw before, so all running time counts against the time limit.
+    /// A freeze is reported after it happens, and a thaw is reported before it happens. All the time that the job runs
+    /// therefore counts against its time limit.
     func reconcilePause(_ record: JobRecord) -> Bool {
         guard let status = container, status.exit == nil, status.key.incarnation == record.incarnation,
             record.state.mayHaveContainer

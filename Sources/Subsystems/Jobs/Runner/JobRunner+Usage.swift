@@ -11,7 +11,7 @@ import Telemetry
 extension JobRunner {
     /// Writes the policy's allocation to the cgroup, and keeps its forecast.
     func apply(_ allocation: JobAllocation, to record: JobRecord, decidedAt began: ContinuousClock.Instant) {
-        // The CPU policy now tracks the job, so the saved width is no longer needed.
+        // The CPU policy now tracks how many vCPUs the job can use, so the copy saved in `width` is no longer needed.
         width = nil
         resize(allocation, decidedAt: began)
         var current = runtimeStatus ?? JobRuntimeStatus()
@@ -54,7 +54,7 @@ extension JobRunner {
             if let first = status.recent.first, status.recent.count >= 2 {
                 current.usage = last.usage(since: first) ?? .zero
             }
-            // The page cache of a job that can grow does not count toward its limit.
+            // For a job whose memory limit can grow (`maxMemory`), the page cache does not count toward the limit.
             current.memory = record.specification.resources.maxMemory == nil ? last.memory : last.residentMemory
             current.memoryPeak = last.memoryPeak ?? last.memory
             current.throttled = last.throttledTime
@@ -87,7 +87,7 @@ extension JobRunner {
         return container?.progress ?? record.reportedProgress
     }
 
-    /// Takes the fraction that the container has reported last.
+    /// Records the completed fraction that the container has most recently reported.
     func addProgress(_ fraction: Double, to record: JobRecord) {
         let known = progress(record)
         guard fraction != known?.fraction, let key = container?.key else { return }

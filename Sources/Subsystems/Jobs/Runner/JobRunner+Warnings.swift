@@ -12,8 +12,8 @@ extension JobRunner {
         let text = redactsPaths ? withoutPaths(text) : text
         let commands: [Command] = [
             .checkpoint(.warnAboutFiles(job: job, text: text, time: now())),
-            // The fallback during a rolling upgrade. This warning ends with the container, but stays in the job's
-            // history.
+            // The fallback for a rolling upgrade, while some nodes do not know the command above. This warning is
+            // cleared when the container ends, but stays in the job's history.
             .flow(.warnOfOutput(job: job, incarnation: incarnation, sentence: text, time: now())),
         ]
         guard let command = commands.first(where: { state.versionRefusal(to: $0) == nil }) else {

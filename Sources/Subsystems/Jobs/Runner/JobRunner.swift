@@ -47,7 +47,7 @@ import Waiting
 
     var container: ContainerStatus?
     var operation: Operation?
-    /// Held from the decision to start the job until it can no longer have a container.
+    /// The job's resources, held from the decision to start the job until it can no longer have a container.
     var claim: Claim?
     /// Set for an array task that is started before its start is recorded in the Raft log.
     var blockRun: BlockRun?
@@ -65,7 +65,7 @@ import Waiting
     var postCopy: Task<Void, Never>?
     /// The transfer statistics of a migration that is about to complete.
     var migrated: (sent: ByteCount, pageWait: Duration)?
-    /// The container whose dump is kept for a rollback, after it was killed to release its file locks.
+    /// The container that a migration killed to release its file locks, and whose dump is kept for a rollback.
     var keptDump: ContainerKey?
     /// The memory that an incoming migration has fetched while it prepared.
     var preCopy: (migration: UInt64, pages: PreCopiedPages)?
@@ -106,7 +106,7 @@ import Waiting
         }
         // The CPU policy forgets jobs that do not run here, but a suspended job may resume.
         if record?.state == .suspended { width = knownWidth }
-        // Update the endpoint first, because the destination asks as soon as it sees the migration.
+        // Update the migration endpoint first, because the destination node calls it as soon as it sees the migration.
         controller.endpoint.update(
             record?.migration.flatMap { $0.source == node ? $0 : nil },
             of: job,
@@ -115,7 +115,7 @@ import Waiting
         if let record { for hook in controller.hooks { hook.update(record, in: hookContext) } }
         if let operation {
             operation.recordChanged?(record)
-            // A stop does not wait for an image or a checkpoint.
+            // Abort the operation, so that stopping the job does not wait for an image pull or a checkpoint.
             if record?.state == .stopping { operation.abort?("the job is being stopped") }
             return
         }
@@ -128,7 +128,8 @@ import Waiting
 
     /// Releases the resources and stops the container of a job that was archived or deleted.
     private func forget(_ state: ClusterState) {
-        // Reading the archive forces a write, and is needed for a task only to learn whether it met its deadline.
+        // Reading the job archive forces a write. For an array task the archived record is needed only to learn whether
+        // the task met its deadline, so a task without a deadline skips the read.
         if runtimeStatus != nil, let task = state.endedTask(job), task.deadline == nil { forgetRuntimeStatus(task) }
         if runtimeStatus != nil {
             Task(name: "job.forget") {

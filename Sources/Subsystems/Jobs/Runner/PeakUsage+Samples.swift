@@ -2,14 +2,15 @@ import JobModel
 import ResourceSamples
 
 extension PeakUsage {
-    /// Raises the peak memory with a container's next sample.
+    /// Updates the peak memory from a container's next sample.
     ///
-    /// The kernel's own peak catches what happens between samples, but includes the file cache. It counts only when it
-    /// has just risen, because the size of the cache at an earlier peak is unknown.
+    /// The kernel's peak counter catches spikes between samples, but includes the page cache, which must be subtracted.
+    /// The counter is used only when it has just risen, because the size of the cache at an earlier peak is unknown.
     mutating func addMemory(of sample: CgroupSample, after previous: CgroupSample?) {
         var highest = sample.residentMemory
         if let peak = sample.memoryPeak {
-            // Without a previous sample, the container is either new or adopted.
+            // Without a previous sample, the peak is recent only if the container is new, not adopted from an earlier
+            // agent.
             let isRecent = previous.map { peak > $0.memoryPeak ?? .zero } ?? (sample.cpuTime < .seconds(1))
             let cache = max(sample.memoryCache ?? .zero, previous?.memoryCache ?? .zero)
             if isRecent { highest = max(highest, .bytes(peak.rawValue - cache.rawValue)) }

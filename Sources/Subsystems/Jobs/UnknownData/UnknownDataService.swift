@@ -17,7 +17,7 @@ package protocol UnknownDataStore: Sendable {
     /// The kind of data, which is also the prefix of each item's ID.
     var kind: WireUnknownItem.Kind { get }
     func unknownItems() async throws -> [WireUnknownItem]
-    /// The JSON record that the leader needs to adopt a listed item.
+    /// The JSON record that the leader needs to adopt a listed item, that is, to add it to the cluster state.
     ///
     /// Throws if the item must not be adopted.
     func adoptionRecord(of item: WireUnknownItem) async throws -> Data
@@ -152,7 +152,7 @@ extension WireUnknownItem {
         id = "\(kind.rawValue)/\(name)"
     }
 
-    /// The item's kind; nil if only a later release knows it.
+    /// The item's kind; nil if the kind was introduced by a later release.
     package var kind: Kind? { Kind(rawValue: String(id.prefix { $0 != "/" })) }
 
     /// The item's ID without the kind prefix.

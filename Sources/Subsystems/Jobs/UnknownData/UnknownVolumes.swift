@@ -9,7 +9,7 @@ import Transport
 
 /// The folders on this node's storages that belong to no volume.
 package actor UnknownVolumes: UnknownDataStore {
-    /// How many nodes scan a shared storage; one is not enough, because its mount may be missing.
+    /// How many nodes scan a shared storage; a single node might not have the storage mounted.
     private static let scannerLimit = 3
 
     package nonisolated let kind = WireUnknownItem.Kind.volume

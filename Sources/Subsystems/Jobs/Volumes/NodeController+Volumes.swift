@@ -6,7 +6,7 @@ import Replication
 
 import struct Containers.ContainerID
 
-/// The node's background work on volumes; each entry is removed by its task.
+/// The volumes for which this node runs a background task; each task removes its own entry when it ends.
 struct VolumeTasks {
     /// The volumes whose quotas are watched, and whether a writer has started since the last check.
     var watched: [VolumeID: Bool] = [:]
@@ -18,7 +18,7 @@ extension NodeController {
     /// Watches a volume until no container here can write it.
     func watchQuota(of id: VolumeID) {
         guard volumeTasks.watched.updateValue(true, forKey: id) == nil else { return }
-        // Reports have their own task, so that the quota also holds without a leader.
+        // Usage reports are sent by a separate task, so that waiting for a leader does not stop quota enforcement.
         let reports = AsyncStream<VolumeCommand>.makeStream(bufferingPolicy: .bufferingNewest(1))
         Task.detached(name: "volume.report") { [replica] in
             for await report in reports.stream {
@@ -61,7 +61,7 @@ extension NodeController {
             let used = QuotaMonitor.weight(of: use) + deleted
             if watch.isExceeded(by: used, of: volume, cost: steady() - began, now: steady()) {
                 await killWriters(of: id, as: .volumeFull(name: id.name, used: used, quota: volume.quota))
-                // Reset the watch, so that the next job can run on the full volume to delete files.
+                // Reset the quota monitor, so that the next job can run on the full volume to delete files.
                 watch = QuotaMonitor()
             }
             let measurement = Volume.Measurement(used: used, node: node, time: now())

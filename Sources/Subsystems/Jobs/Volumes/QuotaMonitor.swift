@@ -4,8 +4,8 @@ import LinuxSystem
 
 /// Decides when to measure a volume, and whether its writers have exceeded the quota.
 ///
-/// Measuring walks the whole volume. Between periodic measurements it is therefore done only when the file system's
-/// free space has dropped by the remaining quota.
+/// Measuring walks the whole volume, which is expensive. An extra measurement between the periodic ones is therefore
+/// made only when the file system's free space has dropped by more than the unused part of the quota.
 struct QuotaMonitor {
     /// The time between two readings of the free space.
     static let period = Duration.milliseconds(200)
@@ -41,7 +41,8 @@ struct QuotaMonitor {
     /// Records a measurement whose duration was `cost`, and returns whether the writers must be killed.
     mutating func isExceeded(by use: ByteCount, of volume: Volume, cost: Duration, now: ContinuousClock.Instant) -> Bool
     {
-        // Deletions by others can hide these jobs' writes, so the volume is also measured periodically.
+        // Files deleted elsewhere on the file system can hide the drop in free space that these jobs cause, so the
+        // volume is also measured periodically.
         nextMeasurement = (now + cost)...(now + max(.seconds(30), cost * 20))
         used = use
         written = .zero

@@ -24,7 +24,8 @@ struct VolumeFolder: Sendable {
         try FileSystem.createFolder(storage.root, mode: 0o700)
         try requirePrivateRoot()
         try FileSystem.createFolder(path, mode: 0o700)
-        // Any user of any image may write. The parent folders keep out the node's users.
+        // Containers may run under any UID, so the folder is world-writable. Its parent folders have mode 0700, which
+        // keeps out the node's other Unix users.
         try FileSystem.setMode(path, 0o777)
         // The folder must be durable before the volume's record says that it exists.
         for created in [storage.root, FileSystem.parent(of: path), path] {

@@ -22,7 +22,7 @@ package actor DNSPart: NetworkPart {
 
     package func follow(_ plan: NetworkPlan, _ state: ClusterState) async throws {
         if .now >= last.until {
-            // Rebuilding visits every name, so a larger cluster does it less often.
+            // Rebuilding the host lists visits every name, so they are reused for 1 ms per name beyond 50, up to 1 s.
             let count = plan.members.count + state.count(of: .active)
             let hosts = try state.hosts(in: plan, domain: domain)
             last = (hosts, .now + min(.seconds(1), .milliseconds(max(0, count - 50))))

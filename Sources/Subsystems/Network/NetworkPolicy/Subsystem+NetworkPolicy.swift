@@ -27,7 +27,7 @@ extension Subsystem {
     }
 }
 
-/// Removes expired VPN clients from the state; their gateways refuse them without waiting for that.
+/// Removes expired VPN clients from the state; gateways already refuse a client from the moment it expires.
 struct VPNClientExpiryController: LeaderController {
     let name = "guests"
 

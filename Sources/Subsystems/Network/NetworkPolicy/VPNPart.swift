@@ -117,7 +117,7 @@ package actor VPNPart: NetworkPart {
     private func report(_ entrance: VPNEndpoint) {
         guard !exchange(&isReporting, with: true) else { return }
         Task(name: "network.entrance") {
-            // A later pass proposes it again for as long as the state lacks it.
+            // Errors are ignored, because later passes propose the endpoint again until it is in the state.
             _ = try? await context.replica.propose(.networkPolicy(.reportVPNEndpoint(entrance)))
             try? await Task.sleep(for: .seconds(1))
             isReporting = false

@@ -61,7 +61,8 @@ package actor Paths: NetworkPart, Service {
         sites = Dictionary(uniqueKeysWithValues: otherSites.map { ($0, sites[$0] ?? ProbeLoop.now) })
         guard !otherSites.isEmpty else {
             context.fitness.set(true)
-            // VPN clients use the same port.
+            // No tunnels are needed, but VPN clients use the same UDP port, so its packet steering rules are still
+            // needed.
             return try await filter.replace(SteeringTable.rules(port: configuration.port))
         }
         guard state.nodes.contains(where: { $0.role == .gateway }) else {
@@ -121,7 +122,7 @@ package actor Paths: NetworkPart, Service {
 
     /// Waits for the agent's shutdown, and then gives other gateways time to switch paths.
     ///
-    /// The kernel keeps forwarding packets for gateways that have no other path.
+    /// After the agent exits, the kernel keeps forwarding packets for gateways that have no other path.
     package func run() async {
         try? await gracefulShutdown()
         reconcilerState.withLock { $0.isStopping = true }

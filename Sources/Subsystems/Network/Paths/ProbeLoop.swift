@@ -72,7 +72,8 @@ final class ProbeLoop: Sendable {
             let start = Self.now
             state.withLock { state in
                 guard !state.isEnded else { return }
-                // Read the clock first, so that no link times out while its probes wait in the socket.
+                // Read the clock before the sockets, so that no link times out while its probes are still waiting to be
+                // read.
                 let now = Self.now
                 read(ready, &state)
                 if now >= nextTick {

@@ -10,8 +10,8 @@ import Tunnels
 
 /// Does a gateway's blocking work on a dedicated thread: interfaces, key rotation and routes.
 ///
-/// A new key gets its own interfaces. The old key stays until echoes pass through all new tunnels or `overlapLimit`
-/// expires, so there are at most two keys and a rotation does not interrupt traffic.
+/// A new key gets its own WireGuard interfaces. The old key stays until pings succeed through all new tunnels or
+/// `overlapLimit` expires, so there are at most two keys and a rotation does not interrupt traffic.
 struct TunnelReconciler {
     /// An old key is dropped after this time, even if a peer has not switched to the new one.
     private static let overlapLimit = Duration.seconds(60)
@@ -64,7 +64,7 @@ struct TunnelReconciler {
         return failure?.text ?? problem
     }
 
-    /// Accepts the adverts of gateways whose site is the same in their certificate and in the state.
+    /// Accepts each gateway's advertised keys and endpoints, if its certificate and the state agree on its site.
     private mutating func learn(_ attachments: [NodeID: Attachment], _ plan: NetworkPlan) {
         var removedPeers = Set(peerAdverts.keys)
         for member in plan.members where member.isGateway {

@@ -128,7 +128,7 @@ struct TunnelSet {
         at site: SiteID,
         _ desired: DesiredState
     ) throws {
-        // A gateway that advertises another one's key must not replace that peer on the interface.
+        // A gateway that advertises another gateway's key must not replace that peer, so it gets a different interface.
         let usedDevices = Set(
             tunnels.filter { $0.value.site == site || $0.key.far.key == id.far.key }.map(\.value.device)
         )
@@ -151,14 +151,14 @@ struct TunnelSet {
         let name =
             WireGuardNames.tunnelPrefix + String(TunnelID.End(node, key).key >> 24 + UInt64(deviceCount), radix: 16)
         let port = try wireGuard.start(name, secret: secrets[key] ?? [], port: 0, mtu: desired.mtu)
-        // Echoes need a route to fe80::/64, which comes with a link-local address. The kernel's WireGuard creates none
-        // unless the mode is 3, IN6_ADDR_GEN_MODE_RANDOM.
+        // Pings through the tunnel need a route to fe80::/64, which comes with a link-local address. A kernel WireGuard
+        // interface gets such an address only in mode 3, IN6_ADDR_GEN_MODE_RANDOM.
         try kernel.set("ipv6/conf/\(name)/addr_gen_mode", to: "3")
         devices.append(Device(name: name, key: key, port: port, index: try kernel.link(name)?.index ?? 0))
         return devices[devices.count - 1]
     }
 
-    /// The link-local address at which the holder of a key answers echoes.
+    /// The link-local address at which the gateway with this public key answers pings.
     private static func address(of key: [UInt8]) -> IPAddress {
         guard let address = IPAddress(bytes: [0xfe, 0x80, 0, 0, 0, 0, 0, 0] + key.prefix(8)) else {
             preconditionFailure("a key of \(key.count) bytes")

@@ -27,12 +27,12 @@ struct FloatingInterface: Equatable {
         let routerAndOverride: UInt8 = 0xA0
         let targetAddressOption: [UInt8] = [2, 1]
         let allNodes: [UInt8] = [0xFF, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]
-        let ends = address + allNodes
+        let endpoints = address + allNodes
         var message: [UInt8] = [neighbourAdvertisement, 0, 0, 0, routerAndOverride, 0, 0, 0] + address
         message += targetAddressOption + hardwareAddress
         // The Internet checksum, over the pseudo-header and the message.
         var sum = message.count + Int(icmpv6)
-        for (index, byte) in (ends + message).enumerated() { sum += Int(byte) << (index % 2 == 0 ? 8 : 0) }
+        for (index, byte) in (endpoints + message).enumerated() { sum += Int(byte) << (index % 2 == 0 ? 8 : 0) }
         while sum > 0xFFFF { sum = (sum & 0xFFFF) + (sum >> 16) }
         message[2] = ~UInt8(sum >> 8)
         message[3] = ~UInt8(sum & 0xFF)
@@ -40,7 +40,7 @@ struct FloatingInterface: Equatable {
         let etherType: [UInt8] = [0x86, 0xDD]
         // Version 6, 32 bytes of payload, and the hop limit that neighbour discovery requires.
         let header: [UInt8] = [0x60, 0, 0, 0, 0, 32, icmpv6, 255]
-        let fields = [multicast, hardwareAddress, etherType, header, ends, message]
+        let fields = [multicast, hardwareAddress, etherType, header, endpoints, message]
         return fields.flatMap(\.self)
     }
 }

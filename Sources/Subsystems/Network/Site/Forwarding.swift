@@ -3,7 +3,8 @@ import Tunnels
 
 /// Enables IP forwarding, and records the changed sysctls in a file so that they can be restored.
 ///
-/// The file is written before anything else is created and deleted last, so it also shows that cleanup is needed.
+/// The file is written before any other network setup and is deleted last, so its existence also shows that cleanup is
+/// needed.
 struct Forwarding {
     private static let forwardingSysctls = ["ipv4/ip_forward", "ipv6/conf/all/forwarding"]
 

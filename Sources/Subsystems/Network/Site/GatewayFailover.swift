@@ -13,7 +13,7 @@ import Tunnels
 final class GatewayFailover: Sendable {
     /// The EtherType that IEEE 802 reserves for local experiments.
     private static let etherType: [UInt8] = [0x88, 0xB5]
-    /// The lifetime of the floating addresses, after which the kernel removes those of a crashed agent.
+    /// The lifetime of the floating addresses, so that the kernel removes them if the agent crashes and stops renewing.
     private static let lifetime = Duration.seconds(3)
 
     /// The layout of a heartbeat frame.
@@ -93,7 +93,9 @@ final class GatewayFailover: Sendable {
         }
     }
 
-    /// Offers the addresses to another gateway at shutdown; if none takes them, they stay here without expiry.
+    /// Offers the floating addresses to another gateway at shutdown.
+    ///
+    /// If no gateway takes them, they stay on this node and do not expire.
     func handOver() async {
         state.withLock { $0.isStopping = true }
         for _ in 0..<25 where state.withLock({ $0.election.own.holds && $0.election.hasLivePeer }) {

@@ -53,7 +53,8 @@ extension NetworkPlan {
 
     /// The static neighbour entries for local containers.
     ///
-    /// A container that is migrating here gets none, so that the kernel queues its packets while resolving its address.
+    /// A container that is migrating here gets no entry, so that the kernel queues its packets while it tries to
+    /// resolve the address.
     var bridgeNeighbours: Set<Neighbour> {
         let here = containers.filter { $0.node == own.node && !$0.isArriving }.map(\.address)
         return Set(here.flatMap { pairs($0, ContainerNetwork(address: IPv4Prefix($0, length: 32)).hardwareAddress) })
@@ -76,8 +77,8 @@ extension NetworkPlan {
 
     /// Returns the machine's networks that overlap with the cluster's, each with a message.
     ///
-    /// A wider route through a router, or a route to another site's LAN, does not count: that is how packets reach the
-    /// gateways.
+    /// Two kinds of route through a router do not count, because that is how packets reach the gateways: a route that
+    /// is wider than the cluster's network, and a route to another site's LAN.
     func collisions(with routes: [KernelRoute]) -> [(prefix: IPPrefix, sentence: String)] {
         let clusterClaims = sites.map { $0.claims[0] } + settings.claims
         let lans = sites.filter { $0.site != own.site }.flatMap { $0.claims.dropFirst() }

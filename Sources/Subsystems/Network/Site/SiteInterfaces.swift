@@ -16,7 +16,7 @@ struct SiteInterfaces {
 
     /// Throws if the plan's addresses or interface names are already in use on this machine.
     func requireNoConflicts(for plan: NetworkPlan) throws {
-        // One of these addresses may be that of the machine's router.
+        // Refuse to take an address in one of the machine's own networks, where it may belong to the machine's router.
         let taken = [plan.settings.gateway, plan.own.address].flatMap { plan.settings.both($0) }
         for (prefix, sentence) in plan.collisions(with: try kernel.machineRoutes()) {
             if taken.contains(where: prefix.overlaps) { throw NetworkProblem(sentence) }
@@ -102,7 +102,8 @@ struct SiteInterfaces {
             let parent = try kernel.link(device)
         else { throw NetworkProblem("Give the machine an address of its own in that LAN.") }
         try kernel.ensureLink(name, .macvlan(parent: parent.index), mtu: parent.mtu)
-        // The reverse path filter drops all packets to an interface without an address, as during a failover.
+        // The reverse path filter drops all packets to an interface without an address, so give it one that also
+        // remains during a failover.
         try kernel.setAddresses([IPAddress(plan.own.address)], on: name)
         guard let link = try kernel.link(name) else {
             throw NetworkProblem("Another program has removed the interface \(name).")
