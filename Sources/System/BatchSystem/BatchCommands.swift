@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// The three things that Godwit asks of a batch system such as Slurm.
+/// The operations that Godwit needs from a batch system such as Slurm: submit, query and cancel.
 package protocol BatchCommands: Sendable {
     /// Submits a script once, and returns the batch system's ID of the job.
     func submit(_ request: BatchRequest) async throws(BatchError) -> String

@@ -9,7 +9,8 @@ enum BatchProgram {
 
     /// The prefixes of environment variables that are not passed on.
     ///
-    /// They would change the behaviour or output of the commands, or configure agents in the jobs that inherit them.
+    /// These variables would change the behaviour or output of Slurm's commands, or would be inherited by batch jobs
+    /// and reconfigure any Godwit agent in them.
     private static let excludedPrefixes = [
         "GODWIT_", "SQUEUE_", "SCANCEL_", "SBATCH_WAIT=", "SBATCH_ARRAY_INX=", "SLURM_TIME_FORMAT=",
     ]
@@ -31,14 +32,14 @@ enum BatchProgram {
         do {
             result = try await ProcessRunner.run(command.asInvokingUser, timeout: timeout, outputLimit: outputLimit)
         } catch let error as SystemError {
-            // Only the failure of the start itself proves that nothing ran.
+            // The program is known not to have run only if it could not be found or started.
             let hasNotRun = error.operation == "start" || error.operation == "find program"
             throw BatchError(hasNotRun ? .refused : .uncertain, error.description)
         } catch {
             throw BatchError(.uncertain, "\(program) was interrupted")
         }
         guard !result.hasTimedOut else { throw BatchError(.uncertain, "\(program) did not end within \(timeout.text)") }
-        // A list that is cut short would lack jobs that exist.
+        // Truncated output is an error, because jobs missing from a queue listing would be taken as gone.
         guard !result.isTruncated else { throw BatchError(.uncertain, "\(program) printed more than 16 MiB") }
         if result.isSuccess { return result.outputText }
         let errorLine = oneLine(result.errorMessage)

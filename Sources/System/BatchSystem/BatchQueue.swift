@@ -45,7 +45,8 @@ package actor BatchQueue {
     package func listing() async throws(BatchError) -> Listing {
         if let last, isQuerying || last.began.duration(to: .now) < interval { return try await last.answer.value.get() }
         isQuerying = true
-        // A task of its own, since one caller's cancellation must not fail the others.
+        // The query runs in its own task, so that cancelling one caller does not fail the other callers that wait for
+        // it.
         let answer = Task(name: "batch.query") { () -> Result<Listing, BatchError> in
             defer { isQuerying = false }
             let began = now()

@@ -51,8 +51,9 @@ package struct SlurmCommands: BatchCommands {
         }
     }
 
-    /// Classifies a failed submission by its error text, because Slurm exits with 1 even if a job may have been
-    /// created.
+    /// Classifies a failed submission by its error text.
+    ///
+    /// The exit status does not help, because `sbatch` exits with 1 whether or not a job may have been created.
     package static func kind(ofFailure words: String) -> BatchError.Kind {
         if words.contains("connect failure") || words.contains("temporarily unable") { return .unavailable }
         let connectionErrors = [

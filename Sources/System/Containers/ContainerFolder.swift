@@ -13,7 +13,7 @@ struct ContainerFolder: Sendable, Equatable {
     var configuration: String { "\(path)/bundle/config.json" }
     /// The bundle that runc gets when the job has mounts; see ``HeldPaths``.
     var stagedBundle: String { "\(path)/staged" }
-    /// The action script with which CRIU waits for a ``PrivilegeInspection``.
+    /// The CRIU action script that pauses a restore until the agent has run its ``PrivilegeInspection``.
     var inspection: String { "\(path)/inspection" }
     var rootMount: String { "\(path)/bundle/rootfs" }
     var upper: String { "\(path)/layer/upper" }
@@ -65,7 +65,8 @@ struct ContainerFolder: Sendable, Equatable {
         var isolation: ContainerIsolation?
         /// The boot ID at creation; nil in records of older agents.
         ///
-        /// It is needed because after a reboot a missing file proves nothing: it may never have been flushed to disk.
+        /// It reveals a reboot, after which a missing file proves nothing: the file may never have been flushed to
+        /// disk.
         var boot: String? = Machine.bootID
     }
 
@@ -94,7 +95,7 @@ struct ContainerFolder: Sendable, Equatable {
             try FileSystem.setMode(path, 0o700)
             // overlayfs gives `/` the attributes of the upper folder.
             try FileSystem.createReadableFolder(upper)
-            // Without root, overlayfs cannot copy up a folder of another user.
+            // Create `/tmp` in the upper layer, because without root, overlayfs cannot copy up another user's folder.
             if !Privileges.current.isRoot, image.key.isHostFolder,
                 FileSystem.status(image.rootFolder + "/tmp")?.kind == .folder
             {

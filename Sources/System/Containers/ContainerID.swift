@@ -2,7 +2,8 @@ package import JobModel
 
 /// Identifies a container by its job and incarnation.
 ///
-/// The runc container, the cgroup and the folder all have this name, so two incarnations never share one.
+/// The runc container, the cgroup and the folder are all named with this ID, so two incarnations (runs) of a job never
+/// share any of them.
 package struct ContainerID: Identifier {
     package let rawValue: String
     package init(rawValue: String) { self.rawValue = rawValue }

@@ -57,7 +57,8 @@ extension ContainerRuntime {
         if let shim = folder.readShim() {
             let end = MonotonicClock.nanoseconds() + configuration.startTimeout.nanoseconds
             while folder.readProcess() == nil, shim.isAlive, MonotonicClock.nanoseconds() < end {
-                // Fail the hooks now; runc and CRIU would otherwise wait 30 s for the previous agent.
+                // Make any pending hooks fail now. Otherwise runc and CRIU would wait 30 s for the previous agent to
+                // answer.
                 NetworkHook.abandon(in: folder)
                 bestEffort("abort an inspection", of: id) {
                     try FileSystem.writePlain([], to: folder.inspection + ".no")
@@ -86,7 +87,8 @@ extension ContainerRuntime {
                 if !held.contains(id) {
                     found.wasThawed = FileSystem.exists(folder.freezeMarker)
                     try await thaw(id)
-                    // A changed bridge leaves the container disconnected, but it is still adopted.
+                    // If the bridge's configuration has changed, this fails and the container is adopted without a
+                    // network.
                     await bestEffort("reconnect a network", of: id) { try await adoptNetwork(of: id) }
                 }
                 watchDisk(of: id, record.isolation)

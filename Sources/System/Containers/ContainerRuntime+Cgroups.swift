@@ -16,7 +16,7 @@ extension ContainerRuntime {
         )
     }
 
-    /// Moves a container into its own cgroup, if it runs in another one of the slice.
+    /// Moves a container into its own cgroup, if it is running in a sibling cgroup.
     ///
     /// On cgroup v2, releases before 0.5.0 restored a container into the cgroup that it was dumped from.
     func repairCgroup(of id: ContainerID, _ process: ProcessIdentity) async throws {

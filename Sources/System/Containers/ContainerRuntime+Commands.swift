@@ -73,7 +73,7 @@ extension ContainerFolder {
     /// Makes an interactive container exit as if by SIGHUP, unless it already has an exit code.
     fileprivate func hangUp() { signalInit(InitProcess.endedSignal, 128 + SIGHUP) }
 
-    /// Waits up to `limit` while any command that is younger than `limit` meets the condition.
+    /// Waits, for at most `limit`, until no command that started within the last `limit` satisfies `isAwaited`.
     fileprivate func waitForCommands(within limit: Duration, where isAwaited: (String) -> Bool) async throws {
         func isRecent(_ command: String) -> Bool {
             FileSystem.status(command).map { WallClock.now() - $0.modified < limit } ?? false
@@ -111,8 +111,9 @@ extension ContainerRuntime {
             }
             process.args = mainProgram
         }
-        // Reuse the init's working directory. runc runs as root and would resolve paths and groups through files that
-        // the job controls, and an exec, unlike a start, cannot be inspected before the program runs.
+        // Reuse the init's working directory instead of naming a path. runc runs as root, and would resolve paths and
+        // groups through files that the job controls. At a container start the agent checks the result before the
+        // program runs, but `runc exec` offers no such pause.
         process.cwd = "/proc/1/cwd"
         // A job without capabilities runs as a mapped Unix user, whose groups runc must not look up.
         if process.capabilities.bounding.isEmpty { process.user.additionalGids = nil }
@@ -148,14 +149,16 @@ extension ContainerRuntime {
 
     /// Waits up to 5 s for `job exec` commands to finish, because a checkpoint does not include them.
     ///
-    /// An older command, such as an open shell, causes no delay.
+    /// A command that has already run for longer, such as an open shell, is not waited for.
     package func waitForCommands(in id: ContainerID) async throws {
         let container = try folder(of: id)
         guard !FileSystem.exists(container.interactiveMarker) else { return }
         try await container.waitForCommands(within: .seconds(5)) { _ in true }
     }
 
-    /// Waits for commands that runc is still starting, which look like job processes with an external socket.
+    /// Waits for commands that runc is still starting.
+    ///
+    /// A checkpoint would mistake them for processes of the job that have a socket to the outside.
     func waitForStartingCommands(in id: ContainerID) async throws {
         try await folder(of: id).waitForCommands(within: .seconds(2)) { ContainerCommand.session($0) == nil }
     }
@@ -166,7 +169,7 @@ extension ContainerRuntime {
         return try group(of: id).processes().filter { sessions.isEmpty || !sessions.contains(getsid($0)) }
     }
 
-    /// Ends the programs to which an earlier agent was attached.
+    /// Kills the `job exec` commands and the interactive program to which an earlier agent was attached.
     func endCommands(in id: ContainerID) throws {
         let container = try folder(of: id)
         for command in container.commands { ContainerCommand.end(command, in: try group(of: id)) }

@@ -2,7 +2,7 @@ internal import JobModel
 internal import LinuxSystem
 
 extension ContainerRuntime {
-    /// The end of a file in a container, read with the job's rights; nil if the container does not run.
+    /// Reads the end of a file in a container with the job's permissions; nil if the container is not running.
     ///
     /// This blocks for as long as the file's mount hangs.
     package func tail(of path: String, in id: ContainerID, limit: Int) throws -> [UInt8]? {
@@ -10,7 +10,8 @@ extension ContainerRuntime {
         guard let process = container.readProcess()?.identity else { return nil }
         var pid = process.pid
         if container.usesApptainer {
-            // Apptainer stays outside, and its child sees the node's files until it has become godwit-init.
+            // The Apptainer process stays outside the container. Its child also sees the node's files until it has
+            // executed godwit-init.
             guard let child = ProcessTree.children(of: pid).first,
                 try FileSystem.readLine("/proc/\(child)/comm").hasSuffix("godwit-init")
             else { return nil }

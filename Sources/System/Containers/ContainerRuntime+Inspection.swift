@@ -116,7 +116,7 @@ extension ContainerRuntime {
             FileSystem.linkTarget("/proc/\($0)/ns/mnt") ?? agentNamespace != agentNamespace
         }
         guard !restored.isEmpty else { throw SystemError("find the restored processes in", cgroup.path, code: ESRCH) }
-        // The processes hold their locks again, so the files cannot change after this check.
+        // The restored processes already hold their file locks, so locked files cannot change after this check.
         try mounted?.verify(ProcessFile.all(of: restored, folder.readSpecification()))
         guard let unixUser else { return }
         for pid in restored {

@@ -2,7 +2,7 @@ internal import JobModel
 internal import Glibc
 internal import LinuxSystem
 
-// Starting a container's shim, for a start and a restore alike.
+// Starts a container's shim (the process that supervises the container), both for a start and for a restore.
 extension ContainerRuntime {
     /// The kind of launch, which selects the timeout and the error messages.
     enum Operation {
@@ -81,7 +81,7 @@ extension ContainerRuntime {
                 cgroupPath: cgroup?.path ?? ""
             )
         }
-        // The shim's process group includes runc, but not the container.
+        // After a timeout, kill the shim's process group, which includes runc but not the container.
         if report == nil {
             // Kill the container before its page daemon; otherwise its missing pages would read as zeros.
             if fetch != nil {

@@ -1,10 +1,10 @@
 internal import JobModel
 internal import LinuxSystem
 
-// Containers that are frozen because the node's lease has expired. Each has an empty marker file, which can be created
-// on a full disk. The marker is created after the freeze and removed before the thaw.
+// Containers that are frozen because the node's lease has expired. Each has a marker file, which is empty so that it
+// can be created even on a full disk. The marker is created after the freeze and removed before the thaw.
 extension ContainerRuntime {
-    /// Freezes a container as its shim does when the lease expires; may be repeated.
+    /// Freezes a container in the same way as its shim does when the lease expires; idempotent.
     package func freezeForLease(_ id: ContainerID) throws {
         try group(of: id).beginFreeze()
         try FileSystem.writePlain([], to: leaseMark(of: id))
@@ -21,7 +21,7 @@ extension ContainerRuntime {
         if !isPaused(id) { try group(of: id).thaw() }
     }
 
-    /// Thaws a container, unless it was frozen because the lease expired, since its job may now run elsewhere.
+    /// Thaws a container, unless it was frozen for an expired lease, in which case its job may now run elsewhere.
     package func unfreeze(_ id: ContainerID) throws {
         if !FileSystem.exists(leaseMark(of: id)) { try group(of: id).thaw() }
     }

@@ -20,14 +20,14 @@ package struct ContainerAlarm: Sendable, Equatable {
     package var kill: Timestamp { end + (overtime ?? .zero) }
 }
 
-// Time limits and pauses, which both stay in effect without the agent.
+// Time limits and user-requested pauses, both of which stay in effect while the agent is not running.
 extension ContainerRuntime {
     /// Tells the shim when to warn and kill the container, or clears the alarm if `alarm` is nil.
     package func setAlarm(_ alarm: ContainerAlarm?, of id: ContainerID) throws {
         let folder = try folder(of: id)
         let path = folder.alarm
         let end = alarm?.end ?? .epoch
-        // Add these fields only when needed, because an older shim ignores the longer line.
+        // Add the stop time and signal only when needed, because an older shim ignores a line with these fields.
         let stop = alarm?.overtime == nil ? "" : " \(end.rawValue) \(folder.readRecord()?.stopSignal ?? SIGTERM)"
         let warning = alarm?.warning.map { "\((end - $0.grace).rawValue) \($0.signal)" } ?? "0 0"
         // Open for reading too, so that the write cannot raise SIGPIPE if the shim exits.
@@ -49,6 +49,6 @@ extension ContainerRuntime {
         bestEffort("write the pause marker", of: id) { try FileSystem.writePlain([], to: mark) }
     }
 
-    /// Whether a container is frozen for a user.
+    /// Whether a user has paused the container.
     package func isPaused(_ id: ContainerID) -> Bool { (try? FileSystem.exists(folder(of: id).pauseMarker)) ?? false }
 }

@@ -11,7 +11,7 @@ extension ContainerRuntime {
     /// Brings a frozen container's file journal up to date, or returns false if it has no tracker.
     package func summarizeFiles(of id: ContainerID) async throws -> Bool { try await askTracker(of: id, .summarize) }
 
-    /// Starts the tracker early, so that it loads while runc works.
+    /// Starts the tracker early, so that its startup overlaps with runc's.
     ///
     /// The tracker exits when the container exits or its folder is removed.
     func startTracker(_ tracking: FileTracking?, in folder: ContainerFolder) throws {

@@ -14,7 +14,7 @@ package final class ContainerRuntime: Sendable {
     package let slice: CgroupSlice?
     /// The probed CRIU; nil if none is installed.
     ///
-    /// If it does not work, checkpoints fail with its error message.
+    /// If this CRIU does not work, checkpoints fail with the error message from the probe.
     package let criu: CRIUFacts?
     let omitsMasks: @Sendable () async -> Bool
     let watcher: ProcessWatcher
@@ -26,7 +26,7 @@ package final class ContainerRuntime: Sendable {
     /// Containers whose restore failed after they may have run.
     let resumedBeforeFailure = Mutex<Set<ContainerID>>([])
     private let watches = Mutex<[ContainerID: Task<ContainerExit, Never>]>([:])
-    /// The frame buffers of containers whose network is locked.
+    /// The buffered Ethernet frames of containers whose traffic is blocked for a checkpoint or migration.
     let holds = Mutex<[ContainerID: NetworkHold]>([:])
     /// The cached ID map for isolated containers; nil until the first one starts.
     let knownLayerMap = Mutex<Result<IDMap, SystemError>?>(nil)
@@ -88,7 +88,8 @@ package final class ContainerRuntime: Sendable {
             )
         }
         let group = try group(of: request.id)
-        // A limit would slow a restore down, or make it fail.
+        // A restore runs without CPU and memory limits, which would slow it down or make it fail. They are set
+        // afterwards.
         var unlimited = request
         if request.checkpoint != nil {
             unlimited.cpuLimit = nil
@@ -109,7 +110,8 @@ package final class ContainerRuntime: Sendable {
         bundle.unixUser = paths.unixUser
         bundle.cdiFolders = configuration.cdiFolders
         bundle.privatePaths = [configuration.stateFolder, configuration.runtimeFolder] + configuration.privatePaths
-        // A job that runs as a mapped Unix user is not root and needs its real UID, so only other jobs get shifted IDs.
+        // A job that runs as its owner's Unix user needs that real UID and is not root. So only other isolated jobs get
+        // a user namespace with shifted IDs.
         var map: IDMap?
         if request.setup.isPortable == true {
             let hostUser = PortableContainer.hostUser(of: request, unixUser: paths.unixUser)
@@ -119,9 +121,10 @@ package final class ContainerRuntime: Sendable {
             map = try layerMapIfSupported()
             bundle.hasUserNamespace = map != nil
         }
-        // A portable container needs no inspection: in its user namespace runc has only the Unix user's permissions.
+        // A portable container needs no privilege check before it runs, because in its user namespace runc has only the
+        // Unix user's permissions.
         let inspected = bundle.portable == nil ? paths.unixUser : nil
-        let isHeld = inspected != nil || request.tracking != nil
+        let waitsForAgent = inspected != nil || request.tracking != nil
         let specification = try bundle.specification(for: unlimited)
         let hasNetworkHook = specification.makesNetwork && request.network != nil
         try specification.process.requireAllowedPrivileges(allowing: configuration.allowedCapabilities)
@@ -181,7 +184,7 @@ package final class ContainerRuntime: Sendable {
                     request.id,
                     folder,
                     group as? Cgroup,
-                    isHeld ? ["create"] : ["run", "--detach"],
+                    waitsForAgent ? ["create"] : ["run", "--detach"],
                     operation: .start(request),
                     isFenced: request.isFenced,
                     keepsMoreLogs: request.keepsMoreLogs
@@ -192,7 +195,7 @@ package final class ContainerRuntime: Sendable {
                 ? try await settingUpNetwork(request.network, of: request.id, isHeld: false, during: run)
                 : try await run()
             if let cgroup = group as? Cgroup { try requireCgroup(of: running, in: cgroup) }
-            if isHeld { try await startInspected(running, as: inspected, specification.process.user) }
+            if waitsForAgent { try await startInspected(running, as: inspected, specification.process.user) }
             // Set the weight again, because runc converts cgroup v1 shares to a v2 weight with a different formula.
             if (group as? Cgroup)?.hierarchy.mode == .v2 {
                 bestEffort("set the CPU weight", of: request.id) { try group.setCPUWeight(request.cpuAllocation) }
@@ -226,7 +229,7 @@ package final class ContainerRuntime: Sendable {
             // If the container failed after its launch, wait for its shim, which still writes to the folder.
             if (try? group(of: id).processes())?.isEmpty == true { _ = await watches.withLock { $0[id] }?.value }
             await bestEffort("delete runc's state", of: id) { try await deleteRuntimeState(id) }
-            // A runc that was killed before it wrote its state knows nothing of the cgroup that it made.
+            // Remove the cgroup here too, because `runc delete` misses it if runc was killed before it wrote its state.
             await bestEffort("remove a cgroup", of: id) { try await cgroup(of: id).remove() }
             await bestEffort("remove a network", of: id) { try await removeNetwork(of: id) }
             rootStage(of: id).clear()
@@ -311,7 +314,7 @@ package final class ContainerRuntime: Sendable {
         try await deleteRuntimeState(id)
         if let cgroup = group as? Cgroup, cgroup.exists { try await cgroup.remove() }
         let hasExited = if case .code = folder.readExit()?.cause { true } else { false }
-        // A reused container is always killed, but its tasks have exited.
+        // A container that is reused for array tasks always ends by being killed, but its tasks exited normally.
         if hasExited || id.isReused { await lingerNetwork(of: id) }
         try await removeNetwork(of: id)
         // Unmounting and deleting can block, so they run on a separate thread.
@@ -332,7 +335,7 @@ package final class ContainerRuntime: Sendable {
         watches.withLock { $0[id] = nil }
     }
 
-    /// Deletes runc's state directly if it is only `state.json`, which saves a short job one run of runc.
+    /// Deletes runc's state folder directly if it holds only `state.json`, which avoids running `runc delete`.
     private func forgetRuntimeState(_ id: ContainerID) {
         let statePath = "\(configuration.runcRoot)/\(id)"
         if (try? FileSystem.list(statePath)) == ["state.json"] {

@@ -72,8 +72,8 @@ package struct ContainersConfiguration: Sendable, Equatable {
 
     /// The file in which the agent tells the shims when the node's lease expires.
     ///
-    /// It has one line: `none`, or `boot BOOT-ID until NANOSECONDS` of CLOCK_BOOTTIME. A shim rereads it every 5 s and
-    /// at the last known expiry, which stays valid while the file is missing.
+    /// It has one line: `none`, or `boot BOOT-ID until NANOSECONDS` of CLOCK_BOOTTIME. A shim rereads the file every 5
+    /// s, and again when the lease is due to expire. If the file is missing, the last known expiry time applies.
     package var leaseFile: String { "\(runtimeFolder)/lease" }
 
     /// The file with the address of this node's cluster DNS server, if there is one.

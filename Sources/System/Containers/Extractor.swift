@@ -34,7 +34,8 @@ package struct Extractor: Sendable {
     /// Unpacks the tar of an image.
     func unpackImage(_ archive: HeldFile) async throws -> ProgramResult {
         let owners = Privileges.current.hasAllIDs ? [] : ["--no-same-owner"]
-        // Only the machine's root can make devices and set all attributes; a container has its own /dev.
+        // Only the host's root can create device files and set all extended attributes. Skipping the image's /dev is
+        // harmless, because a container gets its own.
         let selection =
             Privileges.current.isRoot
             ? ["--xattrs-include=*"]
@@ -71,8 +72,8 @@ package struct Extractor: Sendable {
                 remedy: "Build it with fewer layers."
             )
         }
-        // The layout may contain symlinks to the agent's descriptors, so rebuild it with descriptors that umoci
-        // inherits.
+        // The layout may contain symlinks to the agent's open file descriptors, which umoci cannot use. So build a copy
+        // whose symlinks point to descriptors that umoci inherits.
         let view = "\(layout.folder)/confined"
         let blobs = try Set([image.digest, image.manifest.config.digest] + image.manifest.layers.map(\.digest)).map(
             layout.blob

@@ -40,13 +40,14 @@ struct HeldPaths {
         try withExtendedLifetime(root) { try folder.mountRoot(image: image, mappedBy: map) }
     }
 
-    /// Bind-mounts the open sources into a folder that only root can change, and returns a specification that uses
-    /// them.
+    /// Bind-mounts the open sources into a folder that only root can change.
+    ///
+    /// Returns a specification whose mounts use these staged paths.
     ///
     /// runc accepts paths, not descriptors. The stored specification keeps the job's own paths for checkpoints.
     ///
-    /// A restore stages every source and applies its mount flags. This is needed because CRIU skips setting the flags
-    /// of nested sources whose flags are equal, so the container inherits the source's flags.
+    /// A restore stages every source, and applies the mount's flags to the staged source. CRIU does not set the flags
+    /// of nested sources whose flags are equal, so the container would otherwise inherit the flags of the node's mount.
     func stage(
         _ specification: RuntimeSpecification,
         on stage: MountStage,

@@ -62,7 +62,7 @@ package struct LogReader: Sendable {
     /// The maximum number of bytes that ``tail(_:)`` returns, so that long lines cannot exhaust the agent's memory.
     static let tailBytes = 16 << 20
 
-    /// The most partial lines that ``tail(_:)`` keeps of one file; a progress bar has one for each redraw.
+    /// The most partial lines that ``tail(_:)`` keeps per file; a progress bar adds a partial line at each redraw.
     private static let tailParts = 50_000
 
     /// Returns the last `count` lines, or fewer if they are very long, and the position after them.
@@ -126,7 +126,8 @@ package struct LogReader: Sendable {
             }
             let files = fileNumbers()
             guard let next = files.first(where: { $0 > position.file }) else { return [] }
-            // The next file exists, so this one is complete: look once more, since lines may have come in between.
+            // The next file exists, so the current file is complete. Read it once more, since lines may have been added
+            // after the read above.
             if let chunk = read(at: position), Self.lines(in: chunk).consumed > 0 { continue }
             let isGap = next > position.file + 1 || (!files.contains(position.file) && position.offset == 0)
             position = LogPosition(file: next, offset: 0)
@@ -140,13 +141,13 @@ package struct LogReader: Sendable {
     /// Like ``next(_:)``, but skips all except the last chunk, so that its cost is bounded however much was written.
     package func newest(_ position: inout LogPosition) -> [LogLine] {
         var lines: [LogLine] = []
-        // The file before the last one has unread lines just after a rotation.
+        // Read the last two files, because just after a rotation the older one still has unread lines.
         for number in fileNumbers().suffix(2) where number >= position.file {
             let size = FileSystem.status("\(folder)/\(Self.fileName(number))")?.size.rawValue ?? 0
             let unread = number == position.file ? position.offset : 0
             let start = max(unread, size - Int64(Self.chunkBytes))
             guard start < size, let chunk = read(at: LogPosition(file: number, offset: start)) else { continue }
-            // A line whose header was skipped does not parse, and is left out.
+            // If the chunk starts in the middle of a line, that line lacks its header, does not parse and is left out.
             let parsed = Self.lines(in: chunk)
             lines += parsed.lines
             position = LogPosition(file: number, offset: start + Int64(parsed.consumed))

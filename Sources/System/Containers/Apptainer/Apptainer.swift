@@ -2,10 +2,11 @@ internal import JobModel
 internal import Glibc
 internal import LinuxSystem
 
-/// Runs containers with the site's Apptainer, which is setuid where ordinary users get no user namespace.
+/// Runs containers with the site's Apptainer, which is installed setuid where user namespaces are not allowed.
 ///
-/// Apptainer stays in the foreground, forwards signals to godwit-init, and exits with it. Arguments and environment
-/// reach godwit-init in a file, because Apptainer would evaluate and extend them, and show secrets in the process list.
+/// Apptainer stays in the foreground, forwards signals to godwit-init (the container's PID 1), and exits with it.
+/// Arguments and environment reach godwit-init in a file, because Apptainer would evaluate and extend them, and show
+/// secrets in the process list.
 package struct Apptainer: Sendable {
     /// The absolute path of the `apptainer` executable.
     let program: String
@@ -34,7 +35,7 @@ package struct Apptainer: Sendable {
         directory: String,
         hostname: String
     ) -> [String] {
-        // A mount is a line of CSV.
+        // Apptainer parses a `--mount` value as CSV, so each field is quoted and its quotes are doubled.
         func field(_ name: String, _ path: String) -> String { "\"\(name)=\(path.replacing("\"", with: "\"\""))\"" }
         return [
             "--silent", "exec", "--writable", "--contain", "--pid", "--ipc", "--no-init", "--cleanenv", "--no-eval",
@@ -46,7 +47,7 @@ package struct Apptainer: Sendable {
             } + [root]
     }
 
-    /// The arguments that start a container, and the file that disappears when it has started.
+    /// Returns Apptainer's arguments for a container, and a file that godwit-init deletes once it has started.
     func start(
         _ specification: RuntimeSpecification,
         on layout: ApptainerRoot.Layout,
@@ -85,7 +86,8 @@ package struct Apptainer: Sendable {
         specification.process.env = process.env
         specification.process.args = [InitProcess.path, "--exec"] + process.args
         let arguments = try start(specification, on: layout, in: folder, hasOwnProcesses: false).arguments
-        // The leader of a session gets a controlling terminal by opening it.
+        // The script records its PID. If stdin is a terminal it reopens it, which makes it the session's controlling
+        // terminal.
         let script = #"echo $$ >"$0" && umask 022; [ ! -t 0 ] || exec <>/proc/self/fd/0; exec "$@""#
         var command = ProgramCommand.tool(BundledPrograms.shell, ["-c", script, pidFile, program] + arguments)
         command.startsSession = true
@@ -124,7 +126,7 @@ extension ContainerRuntime {
             )
         }
         try InitProcess.install(initProgram, in: folder.upper)
-        // Without an overlay, the job could change a shared file for everybody.
+        // Copy shared files, because without an overlay the job's changes to them would affect other jobs.
         let files = request.files.map { file in
             if case .shared(let source) = file.content {
                 ContainerFile(.copy(of: source), at: file.target)
@@ -151,7 +153,7 @@ extension ContainerRuntime {
             keepsMoreLogs: request.keepsMoreLogs
         )
         try await waitUntilConsumed(start.file, in: folder)
-        // Limits are set after the start, because Apptainer itself needs more than a small job is allowed.
+        // Limits are set after the start, because Apptainer itself needs more resources than a small job is allowed.
         try tree.setLimits(weight: request.cpuAllocation, cpu: request.cpuLimit, memory: request.memoryLimit)
         return running
     }

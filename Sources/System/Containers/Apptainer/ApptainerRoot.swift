@@ -8,7 +8,7 @@ internal import LinuxSystem
 /// The folders that a job writes to are created in the layer, with copies of the image's small files. The rest of the
 /// image is mounted into them read-only, so the setup time does not grow with the image's size.
 struct ApptainerRoot {
-    /// A larger file is mounted instead of copied.
+    /// A file of the image above this size is mounted instead of copied.
     private static let copyLimit = ByteCount.mebibytes(1)
     private static let mountLimit = 1000
     /// Apptainer mounts these itself.
@@ -36,7 +36,9 @@ struct ApptainerRoot {
     private let image: String
     private var layout = Layout()
 
-    /// Completes the layer, which holds the job's files already; `outputs` are the job's paths and patterns.
+    /// Builds the root file system in the layer, which already holds the job's files.
+    ///
+    /// `outputs` are the job's output paths and patterns.
     static func make(
         in folder: ContainerFolder,
         image: String,
@@ -184,14 +186,14 @@ struct ApptainerRoot {
         return try? JSONDecoder().decode(Layout.self, from: Data(bytes))
     }
 
-    /// Removes the entries that the job has not written from the layer, so that they are not stored as output.
+    /// Removes the unmodified entries that mirror the image from the layer, so that they are not stored as output.
     static func strip(_ folder: ContainerFolder) {
         guard let entries = layout(of: folder)?.borrowed, let layer = try? HeldFile(folder.upper).realPath else {
             return
         }
         for entry in entries.reversed() {
             let path = layer + entry.path
-            // The job may have replaced a folder by a link.
+            // Skip the entry if the job has replaced a parent folder with a symlink, which could lead out of the layer.
             guard (try? HeldFile(FileSystem.parent(of: path)).realPath) == FileSystem.parent(of: path),
                 let status = FileSystem.status(path)
             else { continue }

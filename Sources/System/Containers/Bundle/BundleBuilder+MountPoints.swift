@@ -14,7 +14,8 @@ extension BundleBuilder {
     ) throws {
         let writable = request.mounts.filter { !$0.isReadOnly }.map { $0.source + "/." }
         guard let unixUser, !writable.isEmpty else { return }
-        // The trailing "/." distinguishes paths in a mount from paths in a root file system below the mount's source.
+        // Mark the sources of writable mounts with a trailing "/.". The container's root file system may itself lie
+        // below such a source, and its paths must not be mistaken for paths in the mount.
         var mounts = mounts
         for index in mounts.indices where writable.contains(mounts[index].source + "/.") {
             if FileSystem.status(mounts[index].source, followingLinks: true)?.kind != .file {

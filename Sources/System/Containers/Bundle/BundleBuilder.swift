@@ -42,7 +42,8 @@ struct BundleBuilder {
         var (user, home) = try user(of: request)
         let devices = try DeviceEdits(request.devices, named: request.setup.devices ?? [], folders: cdiFolders)
         let hasAllIDs = privileges.hasAllIDs && portable == nil
-        // Without root, the files of the agent's user belong to root in the container.
+        // Under a rootless agent, the agent's UID maps to root in the container, so a job that asks for it runs as
+        // root.
         let isAgentsUser = !privileges.isRoot && user.uid == privileges.user && request.user != nil
         if !hasAllIDs || isAgentsUser {
             user = .init(uid: 0, gid: 0)
@@ -66,7 +67,8 @@ struct BundleBuilder {
         }
         let binds = try (request.mounts + request.suppliedMounts.map(\.mount)).map(bind)
         let mounts = try nodeMounts + standardMounts(request) + Self.nested(binds + devices.mounts)
-        // The job's Unix user cannot traverse the parents of a supplied mount, so reach it through its descriptor.
+        // The job's Unix user cannot traverse the parents of a folder that the agent supplies, such as a volume, so
+        // reach the folder through its file descriptor.
         let reachable = mounts.replacingSources(of: request.suppliedMounts) { $0.folder.path + "/." }
         try createMountPoints(of: request, mounts: reachable, directory: directory, user: user)
         let environment = environment(request, home: home, devices: devices.environment)
@@ -97,7 +99,7 @@ struct BundleBuilder {
         let processLimit =
             request.processLimit + (initArguments.first == InitProcess.path ? 1 : 0) + (portable == nil ? 0 : 8)
             + (request.id.isReused ? 1 : 0)
-        // Each option is prepended, and godwit-init expects them in the order of their descriptors.
+        // Each option is prepended, so iterate backwards: godwit-init expects the order stdin, stdout, stderr.
         for stream in ["stderr", "stdout", "stdin"] {
             guard let file = request.extraKeys[stream]?.text else { continue }
             try requireInit()
@@ -176,7 +178,7 @@ struct BundleBuilder {
         return (.init(uid: unixUser.uid, gid: unixUser.gid, additionalGids: unixUser.groups), "/")
     }
 
-    /// Runs `body` on the image's root with the job's permissions, because error messages reveal what it finds.
+    /// Runs `body` on the image's root as the job's Unix user, so its errors reveal nothing that user cannot read.
     func withImageRoot<Value>(of image: PreparedImage, _ body: (_ root: String) throws -> Value) throws -> Value {
         guard let unixUser else { return try body(image.rootFolder) }
         // Initialize this static now, because the Unix user may not be able to read the agent's executable.
@@ -187,8 +189,9 @@ struct BundleBuilder {
         return try withExtendedLifetime(root) { try unixUser.withCredentials { try body(root.path) } }
     }
 
-    /// Adapts a checkpointed container's specification to its new folder and cgroup, and removes its CPU and memory
-    /// limits.
+    /// Adapts a checkpointed container's specification to its new folder and cgroup.
+    ///
+    /// Its CPU and memory limits are removed.
     static func adapt(
         _ dumped: RuntimeSpecification,
         to folder: ContainerFolder,

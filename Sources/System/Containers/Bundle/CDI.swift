@@ -1,6 +1,8 @@
 internal import JobModel
 
-/// The parts of a CDI specification (tags.cncf.io/container-device-interface, version 0.5 and later) that are used.
+/// The fields that Godwit uses from a Container Device Interface (CDI) specification.
+///
+/// See tags.cncf.io/container-device-interface, version 0.5 and later.
 struct CDI {
     struct Edits {
         var env: [String]

@@ -53,7 +53,7 @@ struct ContainerFiles {
         )
     }
 
-    /// Whether a path is a program for this processor, or a script whose interpreter is one.
+    /// Whether a path is a binary for this CPU architecture, or a script whose interpreter is such a binary.
     func isProgram(_ path: String) -> Bool {
         guard let head = head(of: path) else { return false }
         guard head.starts(with: "#!".utf8) else { return Self.isForThisProcessor(head) }
@@ -65,7 +65,8 @@ struct ContainerFiles {
         guard let head = head(of: path), head.starts(with: "#!".utf8), let interpreter = Self.interpreter(head),
             interpreter.hasPrefix("/"), !isOnRuntimeMount(interpreter), let place = hostPath(of: interpreter)
         else { return nil }
-        // Only a missing file counts: on a network file system, the job's user may read what root cannot.
+        // Ignore errors other than a missing file: on a network file system, the job's user may be able to read a file
+        // that root cannot.
         do throws(SystemError) { _ = try FileSystem.readHead(place, count: 1) } catch {
             return error.isAbsent ? interpreter : nil
         }

@@ -2,8 +2,9 @@ internal import Glibc
 internal import LinuxSystem
 internal import YAML
 
-/// The additions to a container's specification for its devices, taken from the node's CDI specification if there is
-/// one.
+/// The additions to a container's OCI specification for its devices.
+///
+/// They come from the node's Container Device Interface (CDI) specifications where those exist.
 struct DeviceEdits {
     var nodes: [RuntimeSpecification.Device] = []
     var mounts: [RuntimeSpecification.Mount] = []
@@ -123,7 +124,8 @@ struct DeviceEdits {
         for node in edits.deviceNodes {
             try add(node: node.path, of: node.hostPath ?? node.path, vendor)
             guard let source = node.hostPath, source != node.path else { continue }
-            // In a user namespace runc makes no device files, and would mount the node's file of the same name.
+            // Bind-mount a renamed device. In a user namespace runc cannot create device files, and would instead mount
+            // the node's file that has the container's path.
             mounts.append(.init(destination: node.path, type: "bind", source: source, options: ["bind", "nosuid"]))
         }
         groups.formUnion(edits.additionalGids)

@@ -20,10 +20,10 @@ enum InitProcess {
         "s6-svscan", "systemd", "tini", "tini-static",
     ]
 
-    /// Wraps a command in the init, unless it is an init itself or might not be executable.
+    /// Wraps a command in godwit-init, unless the command is an init system itself or might not be executable.
     ///
-    /// runc gives the best error for a bad program, before the container runs. It does not check a script's
-    /// interpreter, so this function does.
+    /// A bad program is left unwrapped because runc then reports a clear error before the container runs. runc does not
+    /// check a script's interpreter, so this function does.
     static func arguments(
         for arguments: [String],
         searchPath: String,

@@ -6,7 +6,7 @@ extension RuntimeSpecification {
     /// Whether this is a ``PortableContainer``, which CRIU checkpoints from inside.
     var isPortable: Bool { mounts.contains { $0.destination == PortableContainer.criuFolder } }
 
-    /// Whether the container's root maps to a user other than the agent, and so cannot enter the agent's folders.
+    /// Whether the container's root maps to a host user other than the agent's, who cannot enter the agent's folders.
     var isShifted: Bool { linux.uidMappings?.first.map { $0.hostID != 0 } ?? false }
 
     /// Removes the settings that the kernel rejects in a user namespace that owns neither the network nor the cgroups.
@@ -30,11 +30,12 @@ extension RuntimeSpecification {
 
     /// Adapts the mounts to a rootless agent's user namespace.
     mutating func adaptToRootlessAgent() {
-        // The kernel rejects a non-recursive bind mount there, because it would reveal files that submounts hide.
+        // In a user namespace the kernel rejects a non-recursive bind mount, which would reveal files that submounts
+        // hide.
         for index in mounts.indices { mounts[index].options.replace(["bind"], with: ["rbind"]) }
     }
 
-    /// Adds a single-user namespace, the mount of CRIU, and a `/dev/shm` that the agent can reach.
+    /// Adds a user namespace that maps a single user, the mount of CRIU, and a `/dev/shm` that the agent can reach.
     mutating func makePortable(as hostUser: UInt32, criu: String, in folder: ContainerFolder) {
         let hostGroup = PortableContainer.hostGroup(of: hostUser)
         linux.uidMappings = [IDMapping(containerID: 0, hostID: hostUser, size: 1)]

@@ -2,9 +2,9 @@ internal import Glibc
 
 /// A container's seccomp filter, in runc's format.
 ///
-/// This is a deny list. An allow list would have to follow every kernel release, and the further calls that it blocks
-/// already need capabilities. Calls whose state CRIU cannot dump return ENOSYS, so that programs fall back to others,
-/// as libuv, Java and tokio do for io_uring.
+/// This is a deny list. An allow list would need an update for every kernel release, and the additional calls that it
+/// would block already require capabilities. System calls whose state CRIU cannot dump return ENOSYS, so that programs
+/// fall back to other calls, as libuv, Java and tokio do for io_uring.
 struct SeccompProfile: Codable, Equatable {
     struct Argument: Codable, Equatable {
         var index: Int
@@ -41,13 +41,13 @@ struct SeccompProfile: Codable, Equatable {
 
     /// Allows the system calls that the given capabilities are meant for, as Docker does.
     func opened(for capabilities: [String]) -> SeccompProfile {
-        let opened = Set(capabilities.flatMap { Self.callsOfCapabilities[$0] ?? [] })
+        let opened = Set(capabilities.flatMap { Self.callsByCapability[$0] ?? [] })
         var profile = self
         for index in syscalls.indices { profile.syscalls[index].names.removeAll(where: opened.contains) }
         return profile
     }
 
-    private static let callsOfCapabilities = [
+    private static let callsByCapability = [
         "BPF": ["bpf"], "DAC_READ_SEARCH": ["name_to_handle_at", "open_by_handle_at"], "PERFMON": ["perf_event_open"],
         "SYS_ADMIN": [
             "bpf", "fanotify_init", "fsconfig", "fsmount", "fsopen", "fspick", "mount", "mount_setattr", "move_mount",

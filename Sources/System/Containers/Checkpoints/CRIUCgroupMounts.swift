@@ -11,7 +11,7 @@ struct CRIUCgroupMounts {
 
     /// Fails unless the root of every hierarchy is mounted, because CRIU looks up cgroups by absolute path.
     init?(of memberships: [CgroupMembership], mounts: [MountEntry]) {
-        // A later line of mountinfo covers an earlier one at the same place.
+        // If two mounts have the same mount point, the later line of mountinfo hides the earlier one.
         let visible = Dictionary(mounts.map { ($0.mountPoint, $0.id) }) { $1 }
         let rootMounts = mounts.filter { $0.root == "/" && visible[$0.mountPoint] == $0.id }
         var links: [String: String] = [:]

@@ -7,7 +7,7 @@ internal import LinuxSystem
 /// advance, and replaces the file from an earlier boot.
 package enum CRIUKernelCache {
     private static let folder = "/run"
-    /// The cache file; CRIU ignores one that another build of CRIU wrote.
+    /// The path of the cache file; CRIU ignores the file if a different build of CRIU wrote it.
     static let path = folder + "/criu.kdat"
     /// The largest accepted cache; it is normally about 1 KiB.
     private static let byteLimit = 64 << 10

@@ -16,7 +16,8 @@ enum CRIULog {
             // Ignore the harmless RLIMIT_NOFILE error, which CRIU logs whenever it lacks the capability to raise
             // limits.
             guard line.contains("Error ("), !line.contains("RLIMIT_NOFILE") else { continue }
-            // Cut the line at a function call's file name, which may identify a patient and can contain any character.
+            // Cut the line before the name of a Godwit function's input or output file. The name may be sensitive (it
+            // can identify a patient), and its end cannot be detected because it can contain any character.
             let cutPositions = [FunctionCall.inputFolder, FunctionCall.outputFolder].compactMap {
                 line.firstRange(of: $0.dropFirst() + "/")?.upperBound
             }
@@ -74,7 +75,7 @@ enum CRIULog {
             let code = code == .restoreFailed && known.isOutside ? .restoreObstructed : code
             return ContainerError(code, "\(what): \(known.reason)", remedy: known.remedy, details: details)
         }
-        let first = lines.first.map(withoutPrefix) ?? lastErrorLine(of: complaint)
+        let first = lines.first.map(messageText) ?? lastErrorLine(of: complaint)
         return ContainerError(
             code,
             "\(what). CRIU says: \(first)",
@@ -86,7 +87,7 @@ enum CRIULog {
     }
 
     /// Returns the text of a line such as `(00.012) 7: Error (criu/x.c:12): text`.
-    private static func withoutPrefix(_ line: String) -> String {
+    private static func messageText(_ line: String) -> String {
         guard let pattern = line.firstRange(of: "): ") else { return line }
         return String(line[pattern.upperBound...])
     }

@@ -8,7 +8,7 @@ struct ObstacleSearch {
     let processes: [Int32]
     let tcpEstablished: Bool
     let specification: RuntimeSpecification
-    /// Whether a process that SIGSTOP has stopped cannot be dumped; see `Cgroup.freezerBlocksPtrace`.
+    /// Whether processes stopped by SIGSTOP prevent a dump on this node; see `Cgroup.freezerBlocksPtrace`.
     let refusesStopped: Bool
     /// The peer of each Unix socket in the container's network namespace, by inode; nil if unavailable.
     let peers: [UInt32: UInt32]?
@@ -54,7 +54,7 @@ struct ObstacleSearch {
         return nil
     }
 
-    /// Finds a debugger or a stop that keeps CRIU from tracing the process (proc_pid_status(5)).
+    /// Checks whether a debugger or SIGSTOP keeps CRIU from tracing the process (proc_pid_status(5)).
     private func tracingObstacle(of process: Int32) -> CheckpointObstacle? {
         guard let status = try? FileSystem.readText("/proc/\(process)/status") else { return nil }
         func value(_ key: String) -> Substring? {

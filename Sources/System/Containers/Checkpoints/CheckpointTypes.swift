@@ -18,7 +18,7 @@ package struct CheckpointOptions: Sendable {
     /// It must be empty or missing, and should be on tmpfs.
     package var folder: String
     package var afterwards: Afterwards
-    /// Whether TCP connections to other programs are kept; those within the container always are.
+    /// Whether TCP connections to other programs are kept; connections within the container are always kept.
     ///
     /// External connections survive a restore only if `afterwards` is `kill`; otherwise their peers' state has moved
     /// on.

@@ -24,8 +24,9 @@ extension ContainerRuntime {
         return search.run()
     }
 
-    /// Throws if a checkpoint is bound to fail: without CRIU, with unsupported open files, or without space in
-    /// `folder`.
+    /// Throws if a checkpoint is certain to fail.
+    ///
+    /// The causes include a missing CRIU, unsupported open files, and too little space in `folder`.
     ///
     /// It creates `folder` but does not change the container, so it can be called before the freeze.
     package func requireCheckpointable(
@@ -88,8 +89,9 @@ extension ContainerRuntime {
         let group = try group(of: id)
         let specification = try folder.readSpecification()
         let cancellation = CancellationFlag()
-        // In a user namespace, masks stay in the dump. External masks are restored from folders of the node, whose
-        // mount flags, such as nodev, CRIU could not clear there.
+        // In a user namespace, the mounts that mask folders of /proc and /sys stay in the dump. If they were left out,
+        // they would be restored from folders of the node, whose mount flags (such as nodev) CRIU cannot clear in a
+        // user namespace.
         let masks = specification.hasUserNamespace ? "" : try await maskOptions(of: process.identity.pid)
         let work = Task(name: "checkpoint \(id)") { try await dump(id, folder, group, options, masks, cancellation) }
         return try await withTaskCancellationHandler {
@@ -161,9 +163,11 @@ extension ContainerRuntime {
             let marker = "\(quota.map { "\($0.rawValue)" } ?? "none")\n\(options.folder)\n"
             try FileSystem.writePlain(Array(marker.utf8), to: folder.freezeMarker)
             try await lockNetwork(of: id)
-            // With the bridge locked, CRIU need not kill the container: no reset reaches a peer. See `cutNetwork(of:)`.
+            // If the container's traffic is blocked at the bridge, no TCP reset can reach a peer, so CRIU need not kill
+            // the container itself. See `cutNetwork(of:)`.
             let isKilledByCRIU = options.isKilledByCRIU && !isNetworkLocked(of: id) && !isPortable
-            // Remapped links are checked after the dump, which is too late if CRIU has killed the container.
+            // With `link-remap`, CRIU makes temporary links to deleted files. Such dumps are rejected afterwards, which
+            // is too late if CRIU has killed the container.
             let remapOption = isKilledByCRIU ? "" : "link-remap\n"
             let container = try folder.readSpecification()
             let criuLocksNetwork = needsCRIULock(id, container)
@@ -194,7 +198,8 @@ extension ContainerRuntime {
                 throw error
             }
             let frozenAt = MonotonicClock.nanoseconds()
-            // This finishes well within the tens of milliseconds that CRIU needs to reach the sockets.
+            // The network is cut concurrently, well within the tens of milliseconds that CRIU needs to reach the
+            // sockets.
             async let cut: Void = cutNetwork(of: id)
             // Nothing in the container runs and CRIU writes only folders of its own, so the layer is final now.
             async let layer = capture(folder.upper, to: "\(options.folder)/layer.tar", isPortable: isPortable)

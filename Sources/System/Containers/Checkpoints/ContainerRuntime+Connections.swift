@@ -25,8 +25,7 @@ extension ContainerRuntime {
         !specification.makesNetwork || !TCPSocket.selfContained(of: tcpSockets(of: id), hasOwnNetwork: true).isEmpty
     }
 
-    /// Removes the iptables rules that a lazy dump leaves, and rejects a dump with a connection that cannot be
-    /// restored.
+    /// Rejects a dump with a connection that cannot be restored, and removes the iptables rules of a post-copy dump.
     ///
     /// The program may have opened such a connection after the check that precedes the dump.
     func verifyDumpedConnections(
@@ -46,8 +45,9 @@ extension ContainerRuntime {
         )
     }
 
-    /// Runs a restore with the checkpoint's internal connections blocked; the end restored first would otherwise be
-    /// reset.
+    /// Runs a restore with the packets of the container's internal TCP connections blocked.
+    ///
+    /// Otherwise the end that is restored first would get a reset, because its peer does not exist yet.
     func lockingConnections(
         in images: String,
         _ specification: RuntimeSpecification,

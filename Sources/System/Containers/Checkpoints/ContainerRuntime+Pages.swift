@@ -9,9 +9,9 @@ internal import Synchronization
 struct PageFetch: Sendable {
     /// The lines to add to the shim's specification.
     var lines: [String]
-    /// The borrowed socket to the page server.
+    /// The socket to the page server; this struct does not own it.
     var socket: Int32
-    /// The words that go before runc's command.
+    /// The arguments to prepend to runc's command line.
     var commandPrefix: [String]
 }
 
@@ -45,7 +45,7 @@ extension ContainerRuntime {
             ? nil : "this node's kernel has no userfaultfd, or does not let the agent use it"
     }
 
-    /// What else prevents post-copy for a container with a user namespace; nil if nothing does.
+    /// Why post-copy is impossible specifically for containers with a user namespace; nil if it is possible.
     package var isolatedLazyRestoreObstacle: String? { criu.flatMap { UserfaultDevice.obstacle(criu: $0.tool.path) } }
 
     /// Has the shim run CRIU's restore, together with the page daemon for a post-copy restore.

@@ -5,8 +5,8 @@ internal import Glibc
 internal import LinuxSystem
 internal import ResourceSamples
 
-// Checkpoints and restores of a ``PortableContainer``. The job can influence the CRIU inside it, so the agent trusts
-// nothing that this CRIU writes.
+// Checkpoints and restores of a ``PortableContainer``, in which CRIU runs inside the container. The job can tamper with
+// that CRIU, so the agent trusts nothing that it writes.
 extension ContainerRuntime {
     /// The file beside CRIU's images that names the stdout and stderr pipes.
     private static let pipesName = "godwit-pipes"
@@ -68,8 +68,8 @@ extension ContainerRuntime {
         arguments += ["--ghost-limit", "\(configuration.deletedFileLimit.rawValue)"]
         if options.tcpEstablished { arguments.append("--tcp-close") }
         let cgroup = try group(of: id) as? Cgroup
-        // CRIU runs in the cgroup, so SIGSTOP replaces the freezer during the dump. The limit is raised because the
-        // images are charged to the cgroup until they have been copied.
+        // CRIU itself runs in the container's cgroup and must not be frozen, so the job is stopped with SIGSTOP
+        // instead. The memory limit is raised because the images are charged to the cgroup until they have been copied.
         let limit = try? cgroup?.memoryLimit()
         if let limit { try cgroup?.setMemoryLimit(limit + limit + .mebibytes(256)) }
         defer {
@@ -112,7 +112,7 @@ extension ContainerRuntime {
 
     // MARK: Restore
 
-    /// Has CRIU restore the job in a container whose init waits for it, and lets it run.
+    /// Restores the job with CRIU into a started container whose init is waiting, and then resumes the job.
     func resumePortable(_ running: RunningContainer, from checkpoint: String) async throws {
         let id = running.id
         let images = checkpoint + "/images"
@@ -183,8 +183,8 @@ extension ContainerRuntime {
             InitProcess.runningCRIU + ["\(home)/ld.so", "--library-path", home, "\(home)/criu"] + arguments
             + ["--unprivileged", "--no-default-config", "--manage-cgroups=ignore"]
             + ["--file-locks", "--images-dir", "/proc/self/fd/3", "--log-file", "criu.log", "-v2"]
-        // A job that runs here as a mapped Unix user has no capabilities, but may have had the default ones at the
-        // dump.
+        // Include the default capabilities. A job that runs here as its owner's Unix user has none, but it may have had
+        // them when it was dumped.
         let defaultCapabilities = LinuxCapability.standard.map { "CAP_" + $0 }
         let all = Set(Self.criuCapabilities + defaultCapabilities + process.capabilities.bounding).sorted()
         process.capabilities = .init(bounding: all, effective: all, permitted: all, inheritable: [], ambient: [])
@@ -193,7 +193,7 @@ extension ContainerRuntime {
         process.rlimits = nil
         try FileSystem.writePlain(Array(try JSONEncoder().encode(process)), to: work + "/process.json")
         try setOwner(images, to: specification.linux.uidMappings?.first?.hostID ?? 0)
-        // Pass the folder as a detached mount, so that `..` cannot leave it.
+        // Pass the images folder as a detached mount, so that the job cannot escape from it with `..`.
         try FileSystem.createFolder(work + "/images")
         try Mounts.bind(images, to: work + "/images", isRecursive: false)
         let held = Result { try HeldFile(work + "/images") }

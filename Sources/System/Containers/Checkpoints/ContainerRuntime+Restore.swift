@@ -137,9 +137,10 @@ extension ContainerRuntime {
 
     /// Keeps CRIU from restoring the cgroup and the AppArmor profile that the container had where it was dumped.
     private func cgroupAndProfileOptions(_ cgroup: Cgroup) -> String {
-        // runc names the new cgroup to CRIU only on cgroup v1.
+        // runc tells CRIU the new cgroup's path only on cgroup v1, so on v2 it is passed here.
         let root = cgroup.hierarchy.mode == .v2 ? "cgroup-root \"\(cgroup.path)\"\n" : ""
-        // The profile may not be loaded here. Without it the processes inherit that of runc, as at a start.
+        // The dumped AppArmor profile may not be loaded on this node. With `none:` the processes inherit runc's
+        // profile, as they do in a normal start.
         let hasAppArmor = FileSystem.exists("/sys/kernel/security/apparmor")
         return root + (hasAppArmor ? "lsm-profile none:\n" : "")
     }

@@ -3,7 +3,8 @@ enum CoreImage {
     /// Clamps each rlimit in the image to the ceiling with the same index; unknown content is left unchanged.
     static func loweringLimits(in image: [UInt8], to ceilings: [UInt64]) -> [UInt8] {
         var bytes = image
-        // core_entry.tc, task_core_entry.rlimits, task_rlimits_entry.rlimits.
+        // Descend through the fields core_entry.tc (3), task_core_entry.rlimits (8) and task_rlimits_entry.rlimits (1),
+        // after the 12-byte header.
         let limits = [3, 8, 1].reduce([min(12, image.count)..<image.count]) { messages, number in
             messages.flatMap { fields(of: image, in: $0) }.filter { $0.number == number }.map(\.content)
         }
@@ -13,7 +14,7 @@ enum CoreImage {
                 guard let value = varint(image, &position, before: field.content.upperBound), value > ceiling else {
                     continue
                 }
-                // Pad the varint to its old length, so that the enclosing messages keep theirs.
+                // Pad the varint to its old length, so that the length prefixes of the enclosing messages stay valid.
                 for (step, index) in (field.content.lowerBound..<position).enumerated() {
                     bytes[index] = UInt8(ceiling >> (7 * step) & 0x7F) | (index + 1 < position ? 0x80 : 0)
                 }

@@ -3,11 +3,11 @@ internal import Glibc
 internal import LinuxSystem
 internal import Synchronization
 
-/// A watchdog process that aborts a lazy dump when the agent dies.
+/// A watchdog process that aborts a lazy dump (the source side of a post-copy migration) when the agent dies.
 ///
 /// CRIU treats end of file on its page socket as success, and kills the dumped container. The watchdog therefore holds
-/// a copy of the agent's end. When the agent exits, it sends an invalid message, so that CRIU aborts and leaves the
-/// container frozen and intact.
+/// a copy of the agent's end of that socket. When the agent exits, the watchdog sends an invalid message, so that CRIU
+/// aborts and leaves the container frozen and intact.
 final class DumpWatchdog: Sendable {
     /// A page server message of valid length that CRIU rejects.
     static let invalidMessage = [UInt8](repeating: 0xFF, count: PageServerMessage.byteCount)

@@ -1,7 +1,7 @@
 internal import JobModel
 internal import LinuxSystem
 
-/// Runs runc and CRIU for one dump, starting them before the freeze to shorten it.
+/// Runs runc and CRIU for one dump, starting them in advance so that the container is frozen for less time.
 ///
 /// They take tens of milliseconds to start. CRIU opens its options file before it touches the container, so a file
 /// lease (fcntl(2)) on that file blocks CRIU until the container is frozen.
@@ -18,7 +18,9 @@ final class Dumper {
         _ = await onThread { lease.waitForOpener(within: .seconds(1)) }
     }
 
-    /// Throws if the lease may have expired before the freeze, in which case memory and layer could be inconsistent.
+    /// Throws if the file lease may have expired before the freeze.
+    ///
+    /// CRIU could then have started too early, and the dumped memory might not match the container's files.
     func requireHeld(_ id: ContainerID) throws(ContainerError) {
         guard earlyRun?.lease.isStillValid == false else { return }
         throw ContainerError(

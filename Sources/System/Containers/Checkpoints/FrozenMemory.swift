@@ -22,12 +22,12 @@ final class FrozenMemorySlot: Sendable {
 extension CheckpointOptions {
     /// The CRIU option that names the page socket of a lazy dump.
     ///
-    /// runc has no flag for the socket, but passes inherited descriptors to CRIU, except for 3, which runc uses itself.
+    /// runc has no flag for the socket, but it passes inherited file descriptors on to CRIU. The exception is
+    /// descriptor 3, which runc uses itself.
     var lazyOptions: String { frozenMemory == nil ? "" : FrozenMemory.criuOption }
 }
 
-/// The source side of a post-copy migration: CRIU serves the pages of a frozen container whose other state it has
-/// dumped.
+/// The source side of a post-copy migration, in which CRIU serves the memory pages of a frozen container.
 ///
 /// CRIU holds the container until ``complete()`` or ``abort()``. If the agent dies first, ``DumpWatchdog`` aborts the
 /// dump, and the next agent finds the container frozen and intact. A restored copy then gets no more pages and is
@@ -203,7 +203,7 @@ extension ContainerRuntime {
             try KernelPipes.allow(byteCount: 4 << 20)
         }
         let cgroup = try cgroup(of: id)
-        // runc wants an address, which CRIU does not use when it has a descriptor.
+        // runc requires a page server address. This one is a dummy, because CRIU uses the inherited socket instead.
         let command =
             [runc.path] + arguments
             + ["--lazy-pages", "--page-server", "127.0.0.1:1", "--status-fd", "4", id.rawValue]
@@ -262,7 +262,7 @@ extension ContainerRuntime {
                 timeout: configuration.pageTimeout
             )
         )
-        // CRIU thawed the cgroup to run its parasite code, which has finished.
+        // Freeze again: CRIU thawed the cgroup to run the code that it injects into the processes, which has finished.
         try await cgroup.freeze()
     }
 

@@ -4,8 +4,9 @@ internal import LinuxSystem
 
 /// The runc, CRIU and tar processes of a dump whose agent has died.
 ///
-/// CRIU thaws the cgroup to run its parasite code and refreezes it at the end, so the container can be thawed only
-/// after CRIU has exited. Killing CRIU can leave that code in the container, so it is given time to finish first.
+/// CRIU thaws the cgroup to run its parasite code (which it injects into the processes) and refreezes it at the end.
+/// The container can therefore be thawed only after CRIU has exited. Killing CRIU can leave the parasite code in the
+/// container, so CRIU is first given time to finish.
 struct InterruptedDump: Sendable {
     /// The dump's folder and its real path; the processes are found by arguments or open files in it.
     private let folders: [String]
@@ -52,7 +53,7 @@ struct InterruptedDump: Sendable {
         }
     }
 
-    /// Whether a process name can belong to a dump; the bundled CRIU has the name of its dynamic loader.
+    /// Whether a process name can belong to a dump; the bundled CRIU runs under the name of its dynamic loader.
     private func isDumpProgram(_ program: String) -> Bool {
         programs.contains(program) || program == "ld.so" || program.hasPrefix("ld-linux")
     }

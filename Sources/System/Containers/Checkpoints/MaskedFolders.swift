@@ -3,14 +3,15 @@ internal import ResourceSamples
 
 /// Excludes the masked folders of `/proc` and `/sys` from dumps.
 ///
-/// runc masks each with an empty tmpfs, for which CRIU would run tar during the freeze and again in the restore. As
-/// external mounts (`--external` in criu(8)) they become empty folders of the restoring node.
+/// runc hides each of these folders under an empty tmpfs (a mask), for which CRIU would run tar during the freeze and
+/// again in the restore. When they are declared as external mounts (`--external` in criu(8)), CRIU instead mounts empty
+/// folders of the restoring node.
 enum MaskedFolders {
     static let all = ["/proc/acpi", "/proc/asound", "/proc/scsi", "/sys/devices/virtual/powercap", "/sys/firmware"]
 
     /// The name of a mask in the images, and of its empty folder.
     ///
-    /// Each mask has its own folder, because CRIU leaves one of two mounts of the same folder writable.
+    /// Each mask has its own folder, because if a folder is mounted twice, CRIU leaves one of the mounts writable.
     private static func key(of folder: String) -> String { "godwit-mask-\(FileSystem.name(of: folder))" }
 
     /// Options for the dump of a container with these mounts.
@@ -20,10 +21,10 @@ enum MaskedFolders {
         all.filter { folder in
             let found = mounts.filter { $0.mountPoint == folder }
             guard found.count == 1, let mount = found.first else { return false }
-            let isOfRunc = mount.fileSystem == "tmpfs" && mount.root == "/" && mount.options.contains("ro")
+            let isRuncMask = mount.fileSystem == "tmpfs" && mount.root == "/" && mount.options.contains("ro")
             // Since runc 1.3.6 the masks share one tmpfs, and CRIU would make only one of them read-only again.
             let isShared = mounts.count { $0.device == mount.device } > 1
-            return isOfRunc ? leavesOut && !isShared : FileSystem.name(of: mount.root) == key(of: folder)
+            return isRuncMask ? leavesOut && !isShared : FileSystem.name(of: mount.root) == key(of: folder)
         }.map { "external mnt[\($0)]:\(key(of: $0))\n" }.joined()
     }
 

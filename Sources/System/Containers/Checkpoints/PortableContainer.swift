@@ -4,9 +4,9 @@ package import LinuxSystem
 
 /// The layout of a container with `checkpoint.portable`, which is the same under root and rootless agents.
 ///
-/// CRIU runs inside the container and dumps the processes below a second init. Namespaces and mounts are not dumped. A
-/// restore starts a new container from the job's own specification, so a forged checkpoint gains no more privileges
-/// than the job has.
+/// CRIU runs inside the container, and dumps only the process tree under a second, inner init process. Namespaces and
+/// mounts are not dumped. A restore starts a new container from the job's own specification, so a forged checkpoint
+/// gains no more privileges than the job has.
 package enum PortableContainer {
     /// The container path of CRIU and its libraries.
     static let criuFolder = "/.godwit-criu"
@@ -24,8 +24,8 @@ package enum PortableContainer {
 
     /// The host GID for the container's root group: an otherwise unused ID for each Unix user.
     ///
-    /// Users must not share it, because it can access the container's files, and a job could leave a setgid program in
-    /// a mount.
+    /// Users must not share this GID, because the group can access the container's files, and a job could leave a
+    /// setgid program in a mount.
     static func hostGroup(of hostUser: UInt32) -> UInt32 {
         [0, UserNamespace.firstID].contains(hostUser)
             ? hostUser : UserNamespace.firstID + UserNamespace.idCount + hostUser

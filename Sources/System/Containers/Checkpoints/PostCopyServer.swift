@@ -75,8 +75,8 @@ package final class PostCopyServer: Sendable {
                 let result = serve(number)
                 source.close()
                 finish(result ?? (isContainerAlive() ? .failed(Self.daemonExited) : .containerEnded))
-                // After a failure, closing makes the daemon exit. The shim traces that exit, and kills the container
-                // first.
+                // After a failure, closing the socket makes CRIU's page daemon exit. The shim traces the daemon, and
+                // kills the container before that exit completes, so that it never reads missing pages as zeros.
                 close(number)
             }
         } catch {

@@ -13,7 +13,7 @@ struct RestoredDevices: Codable, Equatable {
 
     /// Maps the path of a new device to the mount that exposes it.
     var links: [String: String] = [:]
-    /// Files and links of earlier devices.
+    /// The paths of the device files and symlinks for GPUs that the container no longer has.
     var stale: [String] = []
 
     init?(of specification: RuntimeSpecification) {
@@ -39,7 +39,7 @@ struct RestoredDevices: Codable, Equatable {
                 links[device] = mountPoint
             }
             let source: String = edits.mounts.first { $0.destination == device }?.source ?? device
-            // Reuse the dumped mount's options, because in a user namespace CRIU could not clear any extra flag.
+            // Reuse the dumped mount's options, because in a user namespace CRIU cannot clear additional mount flags.
             let options: [String] = dumped.mounts.first { $0.destination == mountPoint }?.options ?? ["bind"]
             adapted.mounts.append(.init(destination: mountPoint, type: "bind", source: source, options: options))
         }
@@ -133,7 +133,7 @@ extension ContainerRuntime {
             var system = statvfs()
             guard unsafe fstatvfs(dev.rawValue, &system) == 0, system.f_flag & noDevicesFlag == 0, process.isAlive
             else { return }
-            // The node's root cannot own a file in a user namespace.
+            // Create the files as the container's root, because the host's root has no ID in a user namespace.
             let root: UInt32 = specification.hasUserNamespace ? UserNamespace.firstID : 0
             try FileSystem.withCredentials(user: root, group: root, groups: []) {
                 try devices.apply(making: specification.linux.devices ?? [], in: dev.rawValue)

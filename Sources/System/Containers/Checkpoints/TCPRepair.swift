@@ -4,7 +4,7 @@ internal import LinuxSystem
 
 /// The `TCP_REPAIR` mode, in which CRIU reads a socket's state and the program can neither send nor receive.
 ///
-/// CRIU leaves it on when it is killed, and when a lazy dump is aborted.
+/// CRIU leaves sockets in this mode if CRIU is killed, or if a lazy (post-copy) dump is aborted.
 enum TCPRepair {
     /// Turns repair mode off on every socket of a frozen process that the agent can access.
     static func end(in pid: Int32) {

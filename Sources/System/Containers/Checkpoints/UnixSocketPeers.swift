@@ -1,6 +1,6 @@
 internal import Glibc
 
-/// Asks the kernel which Unix sockets are connected with which (sock_diag(7)).
+/// Asks the kernel for the peer of each connected Unix socket (sock_diag(7)).
 enum UnixSocketPeers {
     // Constants of linux/netlink.h, linux/sock_diag.h and linux/unix_diag.h.
     private static let diagnosticsProtocol: Int32 = 4  // NETLINK_SOCK_DIAG

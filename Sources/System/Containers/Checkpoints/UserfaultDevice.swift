@@ -4,11 +4,13 @@ internal import LinuxSystem
 
 /// Gives CRIU `/dev/userfaultfd`, without which it cannot use post-copy in a user namespace.
 ///
-/// CRIU's side is the preloaded library `agents/packaging/userfaultfd.c`. The job never gets the device.
+/// CRIU uses the device through the preloaded library `agents/packaging/userfaultfd.c`. The job never gets the device.
 package enum UserfaultDevice {
     private static let path = "/dev/userfaultfd"
 
-    /// Goes before runc's command, which passes the descriptor on to CRIU; runc uses 3 and 4 itself.
+    /// The prefix for runc's command line that opens the device as file descriptor 5.
+    ///
+    /// runc passes that descriptor on to CRIU, and uses descriptors 3 and 4 itself.
     static let commandPrefix = [
         BundledPrograms.shell, "-c", "export GODWIT_USERFAULTFD=5; exec \"$@\" 5<\(path)", "sh",
     ]

@@ -10,7 +10,7 @@ struct WatchedFiles {
     let root: String
     /// The host path of the writable layer, which is searched first because most watched files are there.
     let upper: String
-    /// The most files to examine, which takes a few tenths of a second.
+    /// The most files to examine; a search of this size takes a few tenths of a second.
     var limit = 200_000
 
     /// CRIU's options that name the paths; empty when nothing is watched.
@@ -35,7 +35,7 @@ struct WatchedFiles {
     /// The inodes on the root file system that the processes watch.
     private func inodes() -> Set<UInt64> {
         guard let device = FileSystem.status(root)?.device else { return [] }
-        // The kernel's own form of a device number, as `fdinfo` has it.
+        // Convert the device number from the encoding of stat(2) to the kernel's internal one, which `fdinfo` shows.
         let number = (device >> 8 & 0xFFF) << 20 | device >> 12 & 0xF_FF00 | device & 0xFF
         var inodes: Set<UInt64> = []
         for process in processes {
@@ -55,7 +55,7 @@ struct WatchedFiles {
         return inodes
     }
 
-    /// Walks `tree`, and returns the paths whose inode in the root file system is wanted.
+    /// Walks `tree`, and returns the paths whose inode in the root file system is in `watchedInodes`.
     private func find(_ watchedInodes: inout Set<UInt64>, like tree: String, _ remainingVisits: inout Int) -> [String] {
         var found: [String] = []
         var folders = [""]

@@ -21,7 +21,7 @@ package struct ContainerOutput: Sendable {
     ) throws -> OutputPlan {
         // After a reboot the overlay is not mounted, and only the writable layer remains.
         let root = try Mounts.isMountPoint(folder.rootMount) ? folder.rootMount : folder.upper
-        // A resolved path contains no links, and no process is left that could create one.
+        // A resolved path contains no symlinks, and the container has no process left that could create a symlink.
         let files = ContainerFiles(root: root, mounts: [], user: .init(uid: 0, gid: 0))
         func resolve(_ path: String) throws -> String? {
             guard let inner = files.hostPath(of: path)?.dropFirst(root.count),
@@ -44,7 +44,7 @@ package struct ContainerOutput: Sendable {
             plan =
                 try staging.map { try OutputPlan(staging: $0, layer: folder.upper, resolve: resolve) }
                 ?? OutputPlan(paths: paths, layer: folder.upper, resolve: resolve)
-            // Store the output even if the disk is too full for the plan.
+            // Ignore a failure, so that the output is stored even if the disk is too full to save the plan.
             bestEffort("save the output plan") {
                 try FileSystem.writeAtomically([UInt8](JSONEncoder().encode(plan)), to: saved, mode: 0o600)
             }

@@ -5,8 +5,9 @@ internal import LinuxSystem
 
 /// Copies the agent's files into a user's folder with that user's permissions, blocking the calling thread.
 ///
-/// Each file is written under a hidden name, flushed, and renamed only while the ``WritePermit`` allows it. Readers
-/// therefore never see a partial file, and a superseded attempt stops publishing.
+/// Each file is written under a hidden name, flushed, and then renamed if the ``WritePermit`` confirms that this node
+/// still owns the job. Readers therefore never see a partial file, and an attempt that was replaced by a newer one
+/// stops publishing files.
 struct FolderDelivery {
     let unixUser: UnixUser
     /// The modification time to give the copies; a retry skips files that already have it.
@@ -15,7 +16,7 @@ struct FolderDelivery {
     /// The number of existing files that were overwritten.
     var overwritten = 0
 
-    /// Copies a file or folder to the path that `names` give below `root`.
+    /// Copies a file or folder to the path that consists of `root` followed by the components in `names`.
     mutating func deliver(_ source: String, to root: String, below names: [String], replacesFolder: Bool) throws {
         var folders = [root]
         for name in names.dropLast() {

@@ -30,7 +30,8 @@ package struct ContainerFile: Sendable, Equatable {
 
 /// Puts files into a container's layers before it starts.
 ///
-/// The agent writes as root to paths that users chose, so it never follows a link on the node, and replaces it instead.
+/// The agent writes as root to paths that users chose. It therefore never follows a symlink in a layer, and replaces
+/// the symlink instead.
 struct LayerWriter: Sendable {
     let folder: ContainerFolder
     /// The root file system of the image.
@@ -42,7 +43,8 @@ struct LayerWriter: Sendable {
         try await tryOnThread {
             for file in files {
                 do { try put(file) } catch let error as SystemError {
-                    // Omit the name of a function call's input, which may identify a patient.
+                    // Omit the name of a function call's input file, which may be sensitive (it can identify a
+                    // patient).
                     guard !file.target.hasPrefix(FunctionCall.inputFolder + "/") else {
                         let reason = "An input cannot be put into the container: \(error.reason)."
                         throw ContainerError(.settingInvalid, reason, remedy: "")
@@ -99,8 +101,9 @@ struct LayerWriter: Sendable {
         return true
     }
 
-    /// Resolves a path through the image's links, because a folder `/bin` in a layer would hide the image's link
-    /// `/bin`.
+    /// Resolves a path through the image's symlinks.
+    ///
+    /// If `/bin` is a symlink in the image, a real folder `/bin` in an upper layer would hide it.
     private func resolved(_ target: String) throws -> String {
         let files = ContainerFiles(root: image, mounts: [], user: specification.process.user)
         let path = files.hostPath(of: target).map { String($0.dropFirst(image.count)) } ?? ""

@@ -34,8 +34,9 @@ package struct OutputPlan: Sendable, Codable, Equatable {
     /// The maximum number of directory entries to compare with one pattern.
     private static let visitLimit = 1 << 20
 
-    /// Plans for `output.paths`; `resolve` follows the container's links, and returns nil for a path that is not in
-    /// `layer`.
+    /// Creates the plan for `output.paths`.
+    ///
+    /// `resolve` follows the container's symlinks, and returns nil for a path that is not in `layer`.
     package init(paths: [String], layer: String, resolve: (String) throws -> String?) throws {
         var literalItems = [Item]()
         var matched = [Item]()
@@ -86,8 +87,9 @@ package struct OutputPlan: Sendable, Codable, Equatable {
         staged = all
     }
 
-    /// Returns the sorted relative paths that match a glob pattern, without following links or entering a matching
-    /// folder.
+    /// Returns the sorted relative paths that match a glob pattern.
+    ///
+    /// It does not follow symlinks, and does not descend into a folder that itself matches.
     private mutating func matches(of pattern: [String], in root: String) throws -> [String] {
         guard FileSystem.status(root)?.kind == .folder else { return [] }
         // Each folder is read once, with the set of pattern components that its entries may match.
@@ -127,8 +129,9 @@ package struct OutputPlan: Sendable, Codable, Equatable {
         return found.sorted()
     }
 
-    /// Removes duplicates and assigns unique names, so that no item overwrites another or is stored below another's
-    /// link.
+    /// Removes duplicate items and assigns unique names.
+    ///
+    /// No item may overwrite another item, or be stored below an item that could be a symlink.
     private mutating func name(_ wanted: [Item]) {
         let sources = Set(wanted.map(\.source))
         var seen = Set<String>()

@@ -2,9 +2,10 @@ package import JobModel
 internal import Glibc
 internal import LinuxSystem
 
-/// A job's standard output and error, byte for byte, from its beginning up to some moment.
+/// An exact recording of a job's standard output and error, from the job's start up to some point.
 ///
-/// The shim appends to the copy in its container's folder. Other copies carry the output to the job's next container.
+/// The shim appends to the recording in its container's folder. Copies of it carry the output over to the job's next
+/// container, for example after a restore.
 package struct RecordedStreams: Sendable, Equatable {
     private static let streams = [JobOutput.streamNames.output, JobOutput.streamNames.errors]
     /// The name of a marker file that exists while the recording has no gap.
@@ -36,7 +37,7 @@ package struct RecordedStreams: Sendable, Equatable {
         try FileSystem.writePlain([], to: prefix + Self.completeMarker)
     }
 
-    /// Creates `copy` if necessary and appends the bytes that it lacks, blocking the calling thread.
+    /// Creates `copy` if necessary and appends the bytes that `copy` lacks, blocking the calling thread.
     ///
     /// It stops at the deadline `end`, and the next call continues.
     package func update(_ copy: RecordedStreams, until end: ContinuousClock.Instant? = nil) throws {

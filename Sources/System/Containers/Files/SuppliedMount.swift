@@ -24,7 +24,7 @@ extension SuppliedMount {
         let user = specification.process.user.uid + (specification.linux.uidMappings?.first?.hostID ?? 0)
         let group = specification.process.user.gid + (specification.linux.gidMappings?.first?.hostID ?? 0)
         guard status.user != user, unsafe chown(folder.path, user, group) != 0 else { return }
-        // On a file system that cannot store this owner, most programs work all the same.
+        // Tolerate a file system that cannot store this owner, because most programs work without the change.
         if ![EPERM, EACCES, EINVAL, EOPNOTSUPP].contains(errno) { throw .last("change the owner of", mount.target) }
     }
 }

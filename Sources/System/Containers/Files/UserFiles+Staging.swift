@@ -7,7 +7,7 @@ internal import LinuxSystem
 extension UserFiles {
     /// Copies a user's file or folder to the agent's `target`, and calls `willCopy` with the size of each entry.
     ///
-    /// Links are followed wherever the job may read, because they would dangle in the container.
+    /// Symlinks are replaced by their targets, if the job may read those, because they would dangle in the container.
     package func stageIn(
         _ path: String,
         to target: String,
@@ -30,7 +30,8 @@ extension UserFiles {
 
     /// Copies the agent's file or folder `source` to `path`, creating its parents; a nil `source` only checks access.
     ///
-    /// The job must have write access to the deepest existing folder, so that a missing shared folder causes an error.
+    /// The job must have write access to the deepest existing folder of `path`. A shared file system that is not
+    /// mounted therefore causes an error, instead of a write to the local disk.
     package func stageOut(_ source: String?, to path: String, under securityContext: SecurityContext?) async throws {
         let (folder, names) = await onThread {
             var folder = path
@@ -93,7 +94,9 @@ private struct TreeCopier {
         }
     }
 
-    /// Opens an entry, or returns nil for a dangling link; only links and mount points need the guard's slow check.
+    /// Opens a directory entry, or returns nil for a dangling symlink.
+    ///
+    /// Only symlinks and mount points need the slow access check of `pathGuard`.
     private func open(_ name: String, in folder: HeldFile, at path: String) throws -> HeldFile? {
         let place = "\(folder.path)/\(name)"
         let entry = try? unixUser.withCredentials { try HeldFile(place) }

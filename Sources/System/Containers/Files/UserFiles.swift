@@ -36,8 +36,9 @@ package struct UserFiles: Sendable {
         PathGuard(configuration: configuration, securityContext: securityContext)
     }
 
-    /// Copies the agent's file or folder `source` to `path/names`; a nil `source` only creates `path` and checks
-    /// access.
+    /// Copies the agent's file or folder `source` to `path/names`.
+    ///
+    /// If `source` is nil, it only creates `path` and checks access.
     ///
     /// The parent of `path` must exist, so that a node without the shared file system fails instead of writing locally.
     /// With `hidesNames`, errors name nothing below `path`. With `modified`, the copies get that modification time, and
@@ -105,7 +106,7 @@ package struct UserFiles: Sendable {
 
     /// Lists the entries of an output folder that are not in `source`, and were modified at or after `since`.
     ///
-    /// Only the output's own folders are listed, since `path` may be a whole project.
+    /// Only the folders that also exist in `source` are listed, since `path` may be a large project folder.
     package func leftovers(
         beside source: String,
         in path: String,
@@ -130,7 +131,8 @@ package struct UserFiles: Sendable {
 
     /// Copies the file `name` in a user's folder to the agent's `target`; errors omit the file's name.
     ///
-    /// Links below `folder` are rejected, so that somebody who can write there cannot make the owner read other files.
+    /// Symlinks below `folder` are rejected. Otherwise anybody who can write there could make the job's owner read
+    /// other files.
     package func copyIn(
         _ name: String,
         from folder: String,
@@ -153,8 +155,8 @@ package struct UserFiles: Sendable {
                     guard file.status?.kind == .file, file.realPath == "\(real == "/" ? "" : real)/\(name)" else {
                         throw refusal("it is not a regular file, or its path has a link")
                     }
-                    // The file was complete when the trigger listed it, but may be overwritten while its call is
-                    // queued.
+                    // The file was complete when a function's trigger listed it, but somebody may have begun to
+                    // overwrite it while the function call was queued.
                     let before = file.status
                     try OwnedDescriptor(opening: file.path, O_RDONLY).copy(to: copy, path: target)
                     guard try !OpenFolder(root).isBeingWritten(name), file.status == before else {
@@ -167,7 +169,8 @@ package struct UserFiles: Sendable {
 
     /// Chooses the Unix user that writes for a job without a security context.
     ///
-    /// That is the last non-root owner on the path, or the first one that owns a symbolic link on it.
+    /// This is the owner of the deepest path component that root does not own. The search stops early at a symbolic
+    /// link that root does not own, and uses that link's owner.
     private static func owner(of path: String) -> UnixUser {
         var owner = UnixUser(uid: 0, gid: 0)
         var place = ""

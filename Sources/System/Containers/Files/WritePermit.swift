@@ -34,8 +34,9 @@ package final class WritePermit: Sendable {
     /// Whether a write was rejected because the container is superseded.
     package var isSuperseded: Bool { wasSuperseded.load(ordering: .relaxed) }
 
-    /// Runs `body` under this permit once the node has a lease; nil if the container is superseded before `body`
-    /// returns.
+    /// Waits until the node has a lease, and then runs `body` under this permit.
+    ///
+    /// Returns nil if the container is superseded before `body` returns.
     package func run<Value: Sendable>(_ body: @Sendable () async throws -> Value) async rethrows -> Value? {
         // Run the body even after a cancellation, so that it can keep the output locally.
         try? await require()

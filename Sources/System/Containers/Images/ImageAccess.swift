@@ -35,7 +35,9 @@ package struct ImageAccess: Sendable {
 
     package init() {}
 
-    /// Whether a checkpoint's image pin may be forged, and so must not select another user's cached image.
+    /// Whether the exact image version recorded in a checkpoint (its pin) may be forged.
+    ///
+    /// If so, the pin must not select another user's cached image.
     package var distrustsPin = false
 
     /// Whether the image must be signed, in which case only a copy that this node has verified is acceptable.
@@ -49,7 +51,7 @@ package struct ImageAccess: Sendable {
         struct Logins: Codable {
             var auths: [String: [String: String]]
         }
-        // Only `auths` is passed on: the rest can name programs, which skopeo would run as root.
+        // Only `auths` is passed on, because other keys can name credential helpers, which skopeo would run as root.
         if let given = try? JSONDecoder().decode(Logins.self, from: Data(secret)) {
             return Array(try JSONEncoder().encode(given))
         }

@@ -3,8 +3,9 @@ package import JobModel
 internal import FoundationEssentials
 internal import LinuxSystem
 
-// Transfer of images between nodes. An image is sent as its unpacked files, so the receiver needs no registry but
-// cannot verify it. It is therefore cached under the sender's name, and never replaces the original.
+// Transfer of images between nodes. An image is sent as its unpacked files, so the receiver needs no registry, but it
+// cannot verify the image's digest. The copy is therefore cached under a key with the sender's name, and never replaces
+// a copy from the original source.
 extension ImageCache {
     /// Whether this node can prepare the image without a registry.
     package func has(

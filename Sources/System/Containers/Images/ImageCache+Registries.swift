@@ -33,7 +33,7 @@ extension ImageCache {
                     if let cachedEntry, cachedEntry.digest == digest { return cachedEntry.image }
                 }
                 let policy = try access.rule?.skopeoOptions(in: temporary) ?? []
-                // An OCI layout cannot hold the signatures that skopeo has checked.
+                // Signatures are removed after skopeo has checked them, because an OCI layout cannot hold them.
                 let arguments = policy + ["copy", "--quiet", "--remove-signatures", "--override-os", "linux"] + options
                 try await runSkopeo(arguments + [source, "oci:\(temporary):image"], for: reference, access)
                 let image = try await ImageUnpacker(cache: self).unpack(
@@ -47,7 +47,8 @@ extension ImageCache {
                 return recordingDigest(digest, of: image)
             } catch let error as ContainerError {
                 if let rejection = access.rule?.rejection(of: reference, in: error) { throw rejection }
-                // If the registry is overloaded, use the cached copy, because asking other nodes would add to its load.
+                // If the registry is overloaded, use the cached copy. Other nodes would query the same registry and add
+                // to its load.
                 guard Self.isOverloaded(error), let fallback else { throw error }
                 return fallback
             }
@@ -91,7 +92,9 @@ extension ImageCache {
         return lines.first.flatMap { stored(ImageKey(rawValue: $0)) }.map { ($0, lines.dropFirst().first) }
     }
 
-    /// The path and header of a reference's cache entry; the header guards against a forced hash collision.
+    /// The path and header of a reference's cache entry.
+    ///
+    /// The path is only a hash, so the header repeats the full reference to detect a deliberate hash collision.
     private func referenceEntry(of reference: String, _ access: ImageAccess) -> (path: String, header: String) {
         let header = "\(access.cacheScope)\n\(reference)\n"
         return ("\(folder)/registry-\(fingerprint(header))", header)
@@ -103,7 +106,7 @@ extension ImageCache {
             || ["pinging container registry", "dial tcp"].contains { error.details?.contains($0) == true }
     }
 
-    /// Whether the registry or its token server answered with 429 or 5xx, in the wordings of skopeo's versions.
+    /// Whether the registry or its token server answered with 429 or 5xx; skopeo versions word this differently.
     static func isOverloaded(_ error: ContainerError) -> Bool {
         let statuses = ["HTTP status: ", "status code from registry ", "StatusCode: ", "error parsing HTTP "]
         let signs = ["toomanyrequests: ", "too many requests"] + statuses.flatMap { [$0 + "429", $0 + "5"] }

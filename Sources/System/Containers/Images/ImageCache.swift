@@ -66,7 +66,7 @@ package actor ImageCache {
                 guard let fetchFromPeer = access.fetchFromPeer, !access.needsSignature else { throw error }
                 return try await withSpaceCheck(access.requireSpace) { try await fetchFromPeer(pinned, error) }
             } catch let error as ContainerError {
-                // A possibly stale copy is the last resort, because another node may reach the registry.
+                // Use this node's possibly stale copy only now, because another node might have reached the registry.
                 guard case .registry(let reference) = source, pinned == nil, access.pull != .always,
                     let image = copy(of: reference, access)
                 else { throw error }
@@ -119,7 +119,7 @@ package actor ImageCache {
         let pathGuard = PathGuard(configuration: configuration, securityContext: securityContext)
         if let running = preparing[identity] { return try await running.value }
         let task = Task(name: "prepare image") {
-            // Outside this actor, since the source's file server may hang.
+            // Unpack outside this actor, so that a hanging file server does not block the whole cache.
             try await withSpaceCheck(access.requireSpace) {
                 try await ThreadExecutor.run {
                     try await ImageUnpacker(cache: self).make(source, by: pathGuard, access)

@@ -25,8 +25,8 @@ extension ImageRule {
         encoder.outputFormatting = .withoutEscapingSlashes
         try FileSystem.writePlain(Array(try encoder.encode(["default": [requirement]])), to: folder + "/policy.json")
         let options = ["--policy", folder + "/policy.json"]
-        // Write JSON, which is valid YAML. Use the key "sigstore", not "lookaside", because all skopeo versions read
-        // it.
+        // The registries.d file is written as JSON, which is valid YAML. It uses the old key "sigstore" instead of
+        // "lookaside", because every skopeo version understands the old key.
         let storage: Data
         if usesSigstore {
             storage = try encoder.encode(["default-docker": ["use-sigstore-attachments": true]])
@@ -45,7 +45,7 @@ extension ImageRule {
         guard key != nil, let complaint = error.details, let mark = complaint.firstRange(of: "Source image rejected: "),
             !ImageCache.isRegistryUnavailable(error)
         else { return nil }
-        // After a colon comes a dump of the signature's fields.
+        // Keep only the text before the next colon, after which skopeo prints all of the signature's fields.
         let cause = complaint.suffix(from: mark.upperBound).split(separator: ": ").first?.prefix {
             !"\"\n".contains($0)
         }

@@ -66,7 +66,8 @@ extension ImageUnpacker {
         try await runSkopeo(copy, for: layout.name)
 
         var plain = try layout.decode(OCIImage.Manifest.self, at: "\(converted)/manifest.json", "manifest.json")
-        // A layer that was wrongly labelled as compressed still has that media type.
+        // Label all layers as uncompressed. skopeo keeps the media type of a layer that was wrongly labelled as
+        // compressed.
         for index in plain.layers.indices { plain.layers[index].mediaType = Self.layer }
         let document = Array(try JSONEncoder().encode(plain))
         try withErrorContext("writing the converted image") { () throws(SystemError) in
@@ -110,7 +111,7 @@ extension ImageUnpacker {
         in folder: String
     ) async throws -> OCILayout {
         let index = try OCILayout.indexInDockerArchive(folder, reference: reference, name: path)
-        // skopeo ends the path at the first colon.
+        // Use a symlink with a fixed name, because skopeo would cut the user's path at its first colon.
         let archive = "\(folder)/archive.tar"
         let layout = "\(folder)/layout"
         try withErrorContext("linking \(path)") { () throws(SystemError) in

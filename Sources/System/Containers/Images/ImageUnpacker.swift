@@ -91,7 +91,8 @@ struct ImageUnpacker: Sendable {
             }
             return image
         case .registry(let reference):
-            // Other transports name a path after the colon.
+            // skopeo's other transports, such as `oci:`, name a local path after the colon, so check access to that
+            // path.
             if !reference.hasPrefix("docker://"), let path = reference.split(separator: ":").dropFirst().first,
                 path.hasPrefix("/")
             {

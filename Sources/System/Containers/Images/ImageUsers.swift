@@ -53,8 +53,9 @@ struct ImageUsers {
         entries("passwd").first { $0.count > 5 && $0[2] == String(uid) }?[5]
     }
 
-    /// Parses a colon-separated file in the image's /etc; empty if it is missing, or is a link that could leave the
-    /// image.
+    /// Parses a colon-separated file in the image's /etc.
+    ///
+    /// The result is empty if the file is missing, or is a symlink, which could lead out of the image.
     private func entries(_ file: String) -> [[String]] {
         guard FileSystem.status("\(rootFolder)/etc")?.kind == .folder,
             FileSystem.status("\(rootFolder)/etc/\(file)")?.kind == .file,

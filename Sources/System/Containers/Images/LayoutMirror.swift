@@ -4,7 +4,7 @@ internal import Synchronization
 
 /// A view of an OCI layout that contains only links to files which were opened with the job's permissions.
 ///
-/// umoci and skopeo run as root, and would follow any link in the layout itself.
+/// umoci and skopeo run as root, so they must not read the user's layout, whose symlinks could point at any file.
 final class LayoutMirror: Sendable {
     /// The most files that an image may have; each needs a file descriptor.
     private static let fileLimit = 512
@@ -20,7 +20,7 @@ final class LayoutMirror: Sendable {
         self.pathGuard = pathGuard
     }
 
-    /// Makes a file of the layout appear in the mirror, if there is one.
+    /// Links one of the layout's files into the mirror; does nothing if the file does not exist.
     func provide(_ name: String) throws {
         try files.withLock { files in
             guard files[name] == nil, let file = try pathGuard.open("\(source)/\(name)", for: .image),

@@ -1,8 +1,8 @@
 internal import LinuxSystem
 
-/// An image that exposes the node's own software through read-only bind mounts and a few links.
+/// An image that exposes the node's own software through read-only bind mounts and a few symlinks.
 ///
-/// `/` itself cannot be an overlay layer, because it contains the writable layer.
+/// The node's `/` cannot itself be a lower layer of the overlay, because it contains the overlay's writable layer.
 enum NodeRootImage {
     private static let systemFolders = ["/bin", "/etc", "/lib", "/lib32", "/lib64", "/libx32", "/opt", "/sbin", "/usr"]
 

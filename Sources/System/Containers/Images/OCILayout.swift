@@ -88,8 +88,9 @@ struct OCILayout {
         )
     }
 
-    /// Finds the image that `reference` names: a name, a tag, or a manifest's digest; nil takes the only one, or the
-    /// one tagged `latest`.
+    /// Finds an image by name, tag or manifest digest.
+    ///
+    /// A nil `reference` selects the layout's only image, or else the image tagged `latest`.
     func image(_ reference: String?) throws -> Image {
         let index = try decode(OCIImage.Index.self, at: "\(folder)/index.json", "index.json")
         let descriptor = try choose(reference, from: index.manifests)
@@ -102,7 +103,7 @@ struct OCILayout {
             return [OCIImage.dockerNameAnnotation, OCIImage.nameAnnotation].compactMap { annotations[$0] }
         }
         let tags = manifests.compactMap { names($0).first }.sorted()
-        // One image may be there under several names.
+        // One image may be listed under several names, so matches are ambiguous only if their digests differ.
         func found(_ reference: String) throws -> OCIImage.Descriptor? {
             var found = manifests.filter { manifest in
                 manifest.digest == reference || names(manifest).contains { Self.isMatched($0, by: reference) }
@@ -181,7 +182,7 @@ struct OCILayout {
     }
 
     func decode<Document: Decodable>(_ type: Document.Type, at path: String, _ what: String) throws -> Document {
-        // Reading a pipe would wait for its writer.
+        // Reject special files, because reading a FIFO would block until something writes to it.
         if FileSystem.status(path, followingLinks: true)?.kind == .other { throw damaged(what) }
         let bytes: [UInt8]
         do throws(SystemError) { bytes = try FileSystem.read(path, limit: 8 << 20) } catch {

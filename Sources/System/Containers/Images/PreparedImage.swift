@@ -1,6 +1,6 @@
 package import JobModel
 
-/// Names one image by what it contains, so that a restored container gets exactly the files that it was dumped on.
+/// Identifies an image by its content, so that a restored container gets exactly the files that it had at the dump.
 ///
 /// `sha256-HEX` is an OCI manifest. `tar-HEX` is a root file system tar or SIF file, hashed by path, size, time and
 /// inode. `folder-HEX` is a folder, hashed by path. `node-HEX` is the node's own software. The suffix `-of-UID` marks
@@ -24,7 +24,8 @@ package struct PinnedImage: Sendable, Hashable {
     package var key: ImageKey
     /// The registry's digest, `sha256:HEX`; nil if the image is not from a registry.
     ///
-    /// For a Docker manifest it differs from the key, which names the OCI manifest that skopeo converts it to.
+    /// For an image in Docker format this digest differs from the key, which is the digest of the OCI manifest that
+    /// skopeo converts the image to.
     package var registryDigest: String?
 
     package init(_ key: ImageKey, registryDigest: String? = nil) {

@@ -19,7 +19,7 @@ struct SIFFile {
 
     /// Where the SquashFS begins.
     var offset: UInt64
-    /// The settings of the OCI image that it was built from, as JSON.
+    /// The configuration of the OCI image from which the SIF image was built, as JSON.
     var ociConfiguration: [UInt8]?
 
     /// Whether a file is a SIF or SquashFS image, judged by its content.
@@ -133,7 +133,8 @@ extension ImageUnpacker {
             let result = try await Extractor(into: FileSystem.parent(of: root), timeout: timeout)
                 .unpackSquashFS(file, offset: sif.offset, as: FileSystem.name(of: root))
             if reportsFullDisk(result.errorMessage) { throw cache.diskFull("unpacking \(name)") }
-            // Exit code 2 means that an owner or a device could not be set, which is usual without root.
+            // unsquashfs exits with 2 if it could not set an owner or create a device file, which is normal without
+            // root.
             guard result.isSuccess || result.exit == .exited(code: 2) else {
                 throw ContainerError.damagedImage(name, result.errorMessage)
             }

@@ -21,12 +21,12 @@ extension ContainerRuntime {
     package func diskUse(of id: ContainerID) async throws -> ByteCount {
         let folder = try existingFolder(of: id)
         let total = await DiskUse.bytes(of: [folder.upper, folder.logs])
-        // Output that is also in the log counts once.
+        // The recorded stdout and stderr duplicate the log, so count only their size beyond the log's.
         let streams = max(.zero, folder.streams.size - Self.sizeOfFiles(in: folder.logs))
         return await .bytes(total ?? 0) + streams + deletedBytes(in: [(id, "")])
     }
 
-    /// The space of deleted files that containers keep open in these mounts; a file counts once.
+    /// The size of the deleted files that containers keep open in these mounts, counting each file once.
     package func deletedBytes(in mounts: [(container: ContainerID, target: String)]) async -> ByteCount {
         let processes = mounts.flatMap { id, target in ((try? group(of: id).processes()) ?? []).map { ($0, target) } }
         return await onThread { Self.deletedBytes(heldBy: processes) }
@@ -83,7 +83,7 @@ extension ContainerRuntime {
         return true
     }
 
-    /// Applies the same rules to inodes, by counting each as a fixed amount of space.
+    /// Applies the disk space rules to inodes, by counting each inode as a fixed number of bytes.
     private func checkInodes(_ space: FileSystem.Space) async {
         func weight(_ files: Int64) -> ByteCount { .bytes(files * DiskUse.bytesPerFile) }
         let free = weight(space.freeFiles)
@@ -105,7 +105,7 @@ extension ContainerRuntime {
     private func kill(_ id: ContainerID, for excess: DiskExcess) async {
         let numbers = [excess.used.rawValue, excess.limit?.rawValue, excess.fileCount]
         let note = numbers.map { $0.map(String.init) ?? "none" }.joined(separator: " ")
-        // Store the reason as a symbolic link, which needs no free block.
+        // Store the reason as the target of a symlink, which needs no data block and so works on a full disk.
         bestEffort("record a disk excess", of: id) { try FileSystem.link(folder(of: id).diskExcessMarker, to: note) }
         await bestEffort("enforce a disk limit", of: id) { try await kill(id) }
     }

@@ -9,7 +9,9 @@ extension ContainerRuntime {
     /// How a container is isolated; nil when it is not, or is gone.
     package func isolation(of id: ContainerID) -> ContainerIsolation? { try? folder(of: id).readRecord()?.isolation }
 
-    /// Returns the cached ID map; only permanent failures are cached, so a full disk is retried.
+    /// Returns the ID map, creating it on first use.
+    ///
+    /// Only permanent failures are cached, so the creation is retried after an error such as a full disk.
     private func layerMap() throws(SystemError) -> IDMap {
         try knownLayerMap.withLock { (known) throws(SystemError) in
             if let known { return try known.get() }
@@ -32,7 +34,7 @@ extension ContainerRuntime {
         }
     }
 
-    /// The map for a container that was dumped; nil when it had no user namespace.
+    /// The ID map for restoring a checkpoint; nil if the dumped container had no user namespace.
     func layerMap(restoring specification: RuntimeSpecification) throws -> IDMap? {
         guard specification.hasUserNamespace else { return nil }
         if let map = try layerMapIfSupported() { return map }
@@ -45,7 +47,7 @@ extension ContainerRuntime {
 
     /// Stages the mounts where runc and CRIU can reach them, and writes a bundle with the staged paths.
     ///
-    /// In a user namespace they are not root, and cannot enter the agent's folders.
+    /// In a user namespace runc and CRIU are not the host's root, so they cannot enter the agent's folders.
     func stage(
         _ specification: RuntimeSpecification,
         _ paths: HeldPaths,
@@ -76,7 +78,8 @@ extension ContainerRuntime {
         }
         if isShifted {
             staged.root.path = try root.add(HeldFile(folder.rootMount), as: "root", isRecursive: false)
-            // runc mounts the root below its own state for CRIU.
+            // For a restore, runc mounts the container's root in its own state folder, so CRIU must reach that folder
+            // too.
             if isRestore {
                 _ = try sources.add(
                     HeldFile(configuration.runcRoot),
@@ -120,7 +123,7 @@ extension ContainerRuntime {
         for isShifted in [false, true] { stage(of: id, isShifted: isShifted).clear() }
     }
 
-    /// Makes the images readable for a CRIU in a user namespace.
+    /// Makes a checkpoint's image files readable for a CRIU that runs in a user namespace.
     ///
     /// Their parent folder stays private, because CRIU reaches them through a descriptor.
     func openImages(in folder: String) throws {

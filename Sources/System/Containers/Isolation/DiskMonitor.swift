@@ -8,7 +8,9 @@ internal import LinuxSystem
 struct DiskMonitor: Sendable {
     /// The interval between readings of the free space.
     static let period = Duration.milliseconds(200)
-    /// The longest interval between measurements, because one container's deletions can hide another's writes.
+    /// The longest interval between measurements.
+    ///
+    /// Watching the free space is not enough, because one container's deletions can hide another's writes.
     static let longestPause = Duration.seconds(30)
     /// A user whose containers use less than this is never blamed for a full disk.
     static let negligible = ByteCount.mebibytes(16)
@@ -36,7 +38,7 @@ struct DiskMonitor: Sendable {
     /// The containers that have not been killed.
     var containers: [ContainerID] { entries.filter { !$0.value.isKilled }.keys.sorted { $0.rawValue < $1.rawValue } }
 
-    /// Adds a container; one with a limit is measured immediately, because it may start with files.
+    /// Adds a container; if it has a limit it is measured immediately, because it may start with existing files.
     mutating func add(_ id: ContainerID, of owner: UserID, limit: ByteCount?) {
         entries[id] = Entry(owner: owner, limit: limit)
         if limit != nil { lastMeasurement = nil }

@@ -14,9 +14,9 @@ package struct ContainerIsolation: Sendable, Equatable, Codable {
     }
 }
 
-/// The user namespaces of isolated containers, in which root is an unused ID of the node.
+/// The user namespaces of isolated containers, whose root maps to an otherwise unused UID of the node.
 ///
-/// All nodes use the same range, since CRIU restores the map that it dumped.
+/// All nodes use the same range of host IDs, since CRIU restores the ID map that it dumped.
 package enum UserNamespace {
     /// The host ID of a container's root, at the start of a range that systemd and `/etc/subuid` do not use.
     static let firstID: UInt32 = 0x7000_0000
@@ -45,7 +45,7 @@ package enum UserNamespace {
 
     /// Creates the ID map for container layers, and tests it by mounting an overlay in `folder`.
     static func workingMap(in folder: String) throws(SystemError) -> IDMap {
-        // overlayfs makes its own files as the node's root, which therefore needs an ID too.
+        // overlayfs creates its internal files as the host's root, so the second line maps that user too.
         let lines = "0 \(firstID) \(idCount)\n\(idCount) 0 1\n"
         let map = try IDMap(users: lines, groups: lines)
         let trial = ContainerFolder(path: "\(folder)/.trial-\(UInt64.random(in: 0 ... .max))")
