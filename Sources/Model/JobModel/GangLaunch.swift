@@ -1,6 +1,6 @@
 /// The host names, files and environment variables by which a multi-node job's containers (members) find each other.
 package enum GangLaunch {
-    /// The folder with a member's launch files; godwit-init has the same path built in.
+    /// The folder with a member's launch files; the container's init process, godwit-init, hard-codes the same path.
     package static let folder = "/.godwit/gang"
     /// The folder that comes first in a member's `PATH`.
     package static let programFolder = folder + "/bin"
@@ -22,7 +22,7 @@ package enum GangLaunch {
         "OMPI_ALLOW_RUN_AS_ROOT": "1", "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM": "1",
         // Containers share all cores of their node, so every job would bind its first rank to the first core.
         "OMPI_MCA_hwloc_base_binding_policy": "none", "PRTE_MCA_hwloc_default_binding_policy": "none",
-        // The variables of a batch script must not make `mpirun` look for that batch system.
+        // A batch script has Slurm or PBS environment variables, which must not make `mpirun` use that batch system.
         "OMPI_MCA_ras": "^slurm,tm", "OMPI_MCA_plm": "^slurm,tm", "PRTE_MCA_ras": "^slurm,pbs",
         "PRTE_MCA_plm": "^slurm,tm", "HYDRA_RMK": "user", "HYDRA_LAUNCHER": "ssh",
     ]
@@ -37,7 +37,7 @@ package enum GangLaunch {
         (name: "machinefile", separator: ":", variables: ["HYDRA_HOST_FILE"]),
     ]
 
-    /// A member's variables; `port` is where member 0 listens, if that is known.
+    /// A member's environment variables; `port` is the port on which member 0 listens, if it is known.
     package static func variables(of member: Int, in job: JobSpecification, port: UInt16?) -> [String: String] {
         var all = [
             "GODWIT_MEMBER": "\(member)", "GODWIT_MEMBER_COUNT": "\(job.memberCount)",
@@ -59,9 +59,9 @@ package enum GangLaunch {
     /// Otherwise Open MPI tries every interface, and hangs on bridges that have the same address on all nodes.
     package static func interfaceVariables(for addresses: [IPv4Address]) -> [String: String] {
         guard let first = addresses.first?.rawValue else { return [:] }
-        let length = addresses.reduce(30) { min($0, ($1.rawValue ^ first).leadingZeroBitCount) }
-        guard length >= 8 else { return [:] }
-        let subnet = "\(IPv4Address(rawValue: first & ~(UInt32.max >> length)))/\(length)"
+        let prefixLength = addresses.reduce(30) { min($0, ($1.rawValue ^ first).leadingZeroBitCount) }
+        guard prefixLength >= 8 else { return [:] }
+        let subnet = "\(IPv4Address(rawValue: first & ~(UInt32.max >> prefixLength)))/\(prefixLength)"
         return [
             "OMPI_MCA_btl_tcp_if_include": subnet, "OMPI_MCA_oob_tcp_if_include": subnet,
             "PRTE_MCA_prte_if_include": subnet,
@@ -73,7 +73,9 @@ package enum GangLaunch {
         addresses.enumerated().map { "\($1)\t\(hostname(of: $0))\n" }.joined()
     }
 
-    /// A member's files; `secret` has 16 bytes or more.
+    /// The launch files of a member: the member list, the `ssh` replacement and the MPI host files.
+    ///
+    /// `secret` must have at least 16 bytes.
     package static func files(
         of member: Int,
         in job: JobSpecification,
@@ -95,7 +97,8 @@ package enum GangLaunch {
 }
 
 extension JobSpecification {
-    /// `nodes.ranks`; by default one for each GPU, or else for each whole vCPU.
+    /// The number of ranks in each member: `nodes.ranks`, or by default one per GPU, or without GPUs one per whole
+    /// vCPU.
     package var ranksPerMember: Int {
         gang?.ranks ?? (resources.gpus > 0 ? resources.gpus : max(1, Int(resources.cpus.rawValue)))
     }

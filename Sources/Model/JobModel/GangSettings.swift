@@ -2,11 +2,11 @@
 ///
 /// Each member is a container with the job's resources.
 package struct GangSettings: Sendable, Codable, Equatable {
-    /// The members that run the command, whose exit ends the job.
+    /// Which members run the job's command.
     package enum Launch: String, Sendable, Codable, CaseIterable {
-        /// On every member; the job completes when all have.
+        /// Every member runs the command, and the job completes when all members have completed.
         case all
-        /// On member 0, which starts processes on the others; the job ends with that command.
+        /// Only member 0 runs the command, which starts processes on the other members; its exit ends the job.
         case mpi
     }
 
@@ -29,10 +29,10 @@ package struct GangSettings: Sendable, Codable, Equatable {
 }
 
 extension JobSpecification {
-    /// How many containers it runs at once.
+    /// The number of containers that the job runs at once.
     package var memberCount: Int { gang?.count ?? 1 }
 
-    /// Whether no other job runs on its nodes.
+    /// Whether the job needs its nodes to itself, like Slurm's `--exclusive`.
     package var isExclusive: Bool { givenContainer?.isExclusive == true }
 
     /// Whether two members may share a node.

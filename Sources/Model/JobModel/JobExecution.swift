@@ -70,7 +70,7 @@ package enum JobExecution: Sendable {
 
     /// The first words of the message about a failed start.
     ///
-    /// A warm call counts as starting until its result arrives.
+    /// The wording differs for a warm call, which stays in the starting state until its result arrives.
     package var startFailureSummary: String {
         switch self {
         case .container, .mirrored: "It could not be started"

@@ -6,12 +6,12 @@ package struct JobNumber: Sendable, Hashable, CustomStringConvertible {
     package let value: Int
     /// The task's index.
     package let index: Int?
-    /// Whether the text cannot be a name or the beginning of an ID.
+    /// Whether the text can only be a job number, and not a job name or a prefix of a job ID.
     package let isUnambiguous: Bool
 
     /// Parses a job number, or fails for any other text.
     ///
-    /// A number has at most 11 digits, because 12 could be a job ID.
+    /// A number has at most 11 digits, because a string of 12 digits could be a job ID.
     package init?(_ text: String) {
         let parts = text.trimmingPrefix("#").split(separator: "_", omittingEmptySubsequences: false)
         let numbers = parts.compactMap { $0.utf8.count < 12 && $0.allSatisfy(\.isNumber) ? Int($0) : nil }

@@ -19,8 +19,8 @@ extension JobSpecification {
         return switch feature {
         case .containers: true
         case .cgroups: false
-        // A job on the host's root file system needs no other user ID: its `user` is the submitter, who also runs that
-        // node's agent.
+        // A job needs extra user IDs only to run as a non-root user in its container. A job on the host's root file
+        // system is exempt, because its `user` is the submitter, who also runs that node's agent.
         case .userIDs: !runsOnNodeFiles && !isPortable && !["0", "root"].contains(user?.prefix { $0 != ":" } ?? "0")
         case .isolation: isIsolated && !asksForOwnedNode
         case .checkpoints: !isPortable && checkpoint.interval != nil

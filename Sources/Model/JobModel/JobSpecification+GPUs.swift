@@ -6,7 +6,9 @@ package struct GPUOptions: Sendable, Codable, Equatable {
     package var isShared = false
     /// Whether checkpoints include the state of the devices.
     package var checkpoints = false
-    /// The `objective.runTime` of a job on one node; older agents read it here, also for a job without GPUs.
+    /// The `objective.runTime` of a single-node job.
+    ///
+    /// It is stored here even for a job without GPUs, because older agents read it from this field.
     package var runTime: Duration?
 
     package init() {}

@@ -4,8 +4,9 @@ import ClusterModel
 extension JobSpecification {
     /// The texts that are encrypted together with the environment's values.
     ///
-    /// These are inline files, the queries of files' URLs, the webhook's URL after its host, private extra keys, and
-    /// the names of a call's files. Their number and order never change, so they can be taken out and put back.
+    /// These are inline file contents, the query strings of file URLs, the webhook's URL after its host, private extra
+    /// keys, and the input file names of a function call. The setter expects the same number and order of strings that
+    /// the getter returns.
     package var privateParts: [String] {
         get {
             // A fast path, because this getter runs whenever a job record is stored.

@@ -8,9 +8,9 @@ extension JobSpecification {
 
     /// Whether the job is submitted on hold.
     package var startsHeld: Bool { text(of: .hold) != nil }
-    /// The earliest start.
+    /// The earliest time at which the job may start.
     package var notBefore: Timestamp? { text(of: .notBefore).flatMap(Timestamp.init(text:)) }
-    /// The latest end.
+    /// The time by which the job must have ended.
     package var notAfter: Timestamp? { text(of: .notAfter).flatMap(Timestamp.init(text:)) }
 
     private func text(of key: StartKey) -> String? { givenExtraKeys?[key.rawValue]?.text }

@@ -1,7 +1,7 @@
 /// The value of a job key that has no field of its own.
 ///
-/// The value carries the key's version and privacy. The replicated state machine therefore does not depend on the
-/// parser, and needs no change for a new key.
+/// The value records which state version introduced the key, and whether the key must be encrypted. The replicated
+/// state machine therefore does not depend on the job file parser, and needs no change for a new key.
 package struct ExtraKey: Sendable, Codable, Equatable {
     /// The value, already validated by the parser.
     package var text: String
@@ -24,15 +24,15 @@ extension JobSpecification {
         set { givenExtraKeys = newValue.isEmpty ? nil : newValue }
     }
 
-    /// The lowest state version at which this job can be submitted.
+    /// The lowest version of the cluster's state format at which this job can be submitted.
     ///
-    /// Older agents would ignore one of its keys.
+    /// Agents that support only an older version would ignore one of the job's keys.
     package var requiredVersion: Int { extraKeys.values.reduce(versionOfFields) { max($0, $1.version) } }
 
     /// The lowest state version at which all agents run this job in the same way; at least ``requiredVersion``.
     package var safeVersion: Int {
         if image.isSIF { return max(10, requiredVersion) }
-        // Version 9 accepted a pattern as a plain path, and stored nothing for it.
+        // Version 9 accepted a wildcard pattern among the output paths, but took it literally and so stored no files.
         if let output = files.output, output.requiredPaths != nil || output.paths.contains(where: JobOutput.isPattern) {
             return max(10, requiredVersion)
         }
@@ -62,8 +62,8 @@ extension JobSpecification {
         if hasFlow || hasSchedulingKeys || hasFiles || givenContainer != nil || notify != nil { return 9 }
         if retries.finalExitCodes != nil { return 9 }
         if !arguments.isEmpty { return 7 }
-        // Keep these two checks in the order that version 6 used: its logs may contain a job with both keys that was
-        // accepted at version 5.
+        // Keep these two checks in this order, although the lower version comes first. Version 6 checked in this order,
+        // so its Raft logs may contain a job with both keys that was accepted at state version 5.
         if network != nil { return 5 }
         return checkpoint.spaceLimit == nil ? 1 : 6
     }

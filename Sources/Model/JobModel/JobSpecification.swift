@@ -31,19 +31,19 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     ///
     /// A job without them is best-effort, and gets the CPU that deadline jobs leave unused.
     package var objective: Objective?
-    /// The cluster's estimate of the job's work, if it has a bare deadline; not a key of the job file.
+    /// The cluster's estimate of the job's work, for a job that has a deadline but declares no amount of work.
     ///
-    /// Stored since state format 11.
+    /// This is not a key of the job file. Stored since state format 11.
     @BoxedOptional package var estimate: WorkEstimate?
     package var policy: Policy
-    /// How far the job may get ahead of its planned progress before it counts as overprogress; 0.2 is 20 %.
+    /// The tolerated lead of the job over its planned progress, as a fraction; 0.2 is 20 %.
     package var maxOverprogress: Double
     /// Decides which deadlines are missed first when not all can be met, and how spare CPU is divided; 0.01...100,
     /// default 1.
     package var weight: Double
     package var retries: Retries
     package var checkpoint: CheckpointRules
-    /// Text that users attach, sorted by key.
+    /// The user's key-value labels, sorted by key.
     package var labels: [Label]
     @BoxedOptional package var array: TaskArray?
     @BoxedOptional package var schedule: Schedule?
@@ -177,7 +177,7 @@ extension JobSpecification {
         ///
         /// The kernel kills a container that exceeds the limit.
         package var memory: ByteCount?
-        /// The most to which the memory limit is raised when the job needs more; nil means that it is never raised.
+        /// The ceiling for automatic increases of the memory limit; nil means that the limit is never raised.
         ///
         /// Stored since state format 11.
         package var maxMemory: ByteCount?
@@ -190,7 +190,7 @@ extension JobSpecification {
         package var processLimit: Int = 4096
         package init() {}
 
-        /// The memory at which the kernel kills a job that currently has this limit.
+        /// The memory usage at which the job is OOM-killed: the larger of its current `limit` and `maxMemory`.
         package func hardMemoryLimit(for limit: ByteCount?) -> ByteCount? { limit.map { max($0, maxMemory ?? $0) } }
     }
 
@@ -253,7 +253,7 @@ extension JobSpecification {
 
         /// The time between periodic checkpoints, at least 1 s; nil adapts it to their cost.
         package var interval: Duration?
-        /// Complete generations kept; 1...16, default 2.
+        /// The number of complete checkpoints that are kept; 1...16, default 2.
         package var generations: Int = 2
         package var recovery: Recovery = .restore
         /// Whether established TCP connections are kept in the images.
@@ -266,8 +266,8 @@ extension JobSpecification {
         package var spaceLimit: ByteCount?
         /// The action when files outside the container have changed since the checkpoint.
         ///
-        /// If nil, the job restarts if its own changes cannot be undone, and continues otherwise. Stored since state
-        /// format 11.
+        /// If nil, the job restarts from the beginning when its own writes to those files cannot be rolled back, and is
+        /// restored otherwise. Stored since state format 11.
         package var onConflict: OnConflict?
         package init() {}
 

@@ -13,13 +13,13 @@ package struct MountKey: Sendable, Hashable {
     private init(digits: String) { self.digits = digits }
     private init(hashing text: String) { digits = hexDigits(stableHash(text), count: 12) }
 
-    /// A path, with everything below it.
+    /// The key for a path and everything below that path.
     package static func path(_ path: String) -> Self { Self(names: path.split(separator: "/")[...]) }
 
-    /// A user's volume.
+    /// The key for a user's volume.
     package static func volume(_ name: String, of user: UserID) -> Self { Self(hashing: "volume \(user)/\(name)") }
 
-    /// The folders that are mounted automatically for a user's scripts.
+    /// The key for the host folders that are mounted automatically for a user's scripts.
     package static func openFolders(of user: UserID) -> Self { Self(hashing: "folders \(user)") }
 
     fileprivate init(names: ArraySlice<Substring>) { self.init(hashing: "/" + names.joined(separator: "/")) }

@@ -4,7 +4,7 @@ package struct PeakUsage: Sendable, Codable, Equatable {
     package var memory: ByteCount?
     /// The most vCPUs in use between two samples; nil for a container that ended too soon.
     package var vcpus: VCPUCount?
-    /// Set if the job got no more CPU than `vcpus`, so that it might have used more.
+    /// True if no more CPU than `vcpus` was available to the job, so that its real demand may be higher.
     package var isCPULimited: Bool?
 
     package init(memory: ByteCount? = nil, vcpus: VCPUCount? = nil) {
@@ -12,10 +12,10 @@ package struct PeakUsage: Sendable, Codable, Equatable {
         self.vcpus = vcpus
     }
 
-    /// The vCPUs that the job can keep busy; nil unless more than that was available to it.
+    /// The number of vCPUs that the job can keep busy; nil if that is unknown, as when the job was CPU-limited.
     package var parallelism: VCPUCount? { isCPULimited == true ? nil : vcpus }
 
-    /// Whether the values are in range, which those from another node need not be.
+    /// Whether the values are in a plausible range; use this to validate a report from another node.
     package var isValid: Bool {
         (0...Int64(1) << 56).contains(memory?.rawValue ?? 0) && (0...1e6).contains(vcpus?.rawValue ?? 0)
     }

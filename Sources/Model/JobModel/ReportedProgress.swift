@@ -2,13 +2,13 @@
 ///
 /// The work between ``first`` and ``latest`` gives the job's speed without its start-up time.
 package struct ReportedProgress: Sendable, Codable, Equatable {
-    /// A fraction of the work, and what the job had used when it first reported that fraction.
+    /// A fraction of the work, and the CPU time and run time at which the job first reported that fraction.
     package struct Point: Sendable, Codable, Equatable {
         /// From 0 to 1.
         package var fraction: Double
-        /// The total of the job's CPU ledger.
+        /// The CPU time that the job had consumed in total.
         package var cpuTime: Duration
-        /// The job's run time, as its time limit counts it.
+        /// The job's run time, measured in the same way as for its time limit.
         package var runTime: Duration
 
         package init(fraction: Double, cpuTime: Duration, runTime: Duration) {
@@ -18,7 +18,7 @@ package struct ReportedProgress: Sendable, Codable, Equatable {
         }
     }
 
-    /// The earliest report since which the fraction has only risen; equal to ``latest`` until there is a second one.
+    /// The earliest report since which the fraction has only risen; equal to ``latest`` after a single report.
     package var first: Point
     package var latest: Point
 
@@ -33,17 +33,20 @@ package struct ReportedProgress: Sendable, Codable, Equatable {
     /// The fraction of the work that is done, from 0 to 1.
     package var fraction: Double { latest.fraction }
 
-    /// Whether the points are in order and in range, which a report from another node need not be.
+    /// Whether the points are in order and in range; use this to validate a report from another node.
     package var isValid: Bool {
         0 <= first.fraction && first.fraction <= latest.fraction && latest.fraction <= 1
             && Self.areOrdered(first.cpuTime, latest.cpuTime) && Self.areOrdered(first.runTime, latest.runTime)
     }
 
     private static func areOrdered(_ earlier: Duration, _ later: Duration) -> Bool {
+        // The bound of about 285 years keeps a duration within 64 bits of nanoseconds.
         earlier >= .zero && earlier <= later && later <= .seconds(9_000_000_000)
     }
 
-    /// Adds a report; a lower fraction means that the program counts anew, so the earlier reports are dropped.
+    /// Adds a report.
+    ///
+    /// A lower fraction means that the program has restarted its count, so the earlier reports are dropped.
     package func adding(_ point: Point) -> ReportedProgress {
         if point.fraction == latest.fraction { return self }
         let continued = ReportedProgress(first: first, latest: point)

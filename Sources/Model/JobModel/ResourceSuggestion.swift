@@ -1,4 +1,6 @@
-/// The values for a job file that fit what a completed job has used; nil where the run does not tell.
+/// Suggested resource requests for a job file, based on the measured usage of a completed job.
+///
+/// A value is nil if the run provided no usable measurement for it.
 package struct ResourceSuggestion: Sendable, Equatable {
     /// Whole vCPUs.
     package var cpus: Int?
@@ -8,10 +10,12 @@ package struct ResourceSuggestion: Sendable, Equatable {
 
     private static let memoryMargin = 1.25
     private static let cpuTimeMargin = 1.1
-    /// A peak this far above a whole number of vCPUs comes from helper threads or from sampling.
+    /// The fraction of a vCPU that is ignored when the peak is rounded up, as noise from helper threads or sampling.
     private static let cpuTolerance = 0.2
 
-    /// `cpuTime` is what the job consumed, or nil if it does not declare its work as CPU time.
+    /// Derives the suggestion from a job's peak usage.
+    ///
+    /// `cpuTime` is the CPU time that the job consumed, or nil if the job does not declare its work as CPU time.
     package init(peak: PeakUsage, cpuTime: Duration?) {
         cpus = peak.parallelism.map { max(1, Int(($0.rawValue - Self.cpuTolerance).rounded(.up))) }
         mebibytes = peak.memory.map { memory in

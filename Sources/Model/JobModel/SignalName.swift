@@ -1,4 +1,4 @@
-/// Signals as jobs and images name them, with Linux's numbers for x86-64 and arm64.
+/// Converts between signal names in job files or images and Linux's signal numbers for x86-64 and arm64.
 package enum SignalName {
     /// SIGKILL.
     package static let kill: Int32 = 9

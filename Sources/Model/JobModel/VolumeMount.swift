@@ -1,4 +1,4 @@
-/// A volume of the job's owner, and where the container sees it.
+/// A volume of the job's owner, and its mount point in the container.
 package struct VolumeMount: Sendable, Codable, Equatable {
     /// The name of the volume that each user can get automatically.
     package static let home = "home"

@@ -1,11 +1,11 @@
-// What users are told about an estimate.
+// The messages that explain a work estimate to users. A bare deadline is a deadline without a declared amount of work.
 extension WorkEstimate {
-    /// The message for a bare deadline of which nothing is known.
+    /// The message for a job with a bare deadline whose work cannot be estimated yet.
     package static let pendingMessage =
         "Nothing is guaranteed yet: it runs like a job without a deadline until a completed run or its `progress` "
         + "gives an estimate."
 
-    /// The message for a bare deadline whose admission would overtake other accounts.
+    /// The message for a job with a bare deadline that is not admitted because fair share puts other accounts first.
     package static let fairShareMessage =
         "Nothing is guaranteed yet: it keeps its place in the queue while accounts that have used less of their "
         + "share wait."
@@ -24,7 +24,7 @@ extension WorkEstimate {
             warnings.append("\(key) of '\(job.name)' is \(value.text), but \(sourceText) took \(range.text); \(advice)")
         }
         func compare(_ key: String, _ declared: Duration, with range: Range) {
-            // Users are told to round up, so only a large surplus is worth a warning.
+            // Users are advised to round their declared times up, so warn of an overestimate only if it is large.
             guard declared < max(range.low, range.expected * 0.9) || declared > range.high * 2 + .seconds(1) else {
                 return
             }

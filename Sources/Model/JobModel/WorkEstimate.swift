@@ -1,4 +1,4 @@
-/// How much a job is expected to need from its beginning to its end, and how that is known.
+/// The estimated total CPU time and run time of a job, with the source of the estimate.
 ///
 /// For an array, a function or a schedule it describes one task, call or run. Stored since state format 11.
 package struct WorkEstimate: Sendable, Codable, Equatable {
@@ -31,10 +31,10 @@ package struct WorkEstimate: Sendable, Codable, Equatable {
     }
 
     package var source: Source
-    /// The number of completed jobs that it rests on; 0 for progress and for the file.
+    /// The number of completed jobs on which the estimate is based; 0 if the source is `progress` or `file`.
     package var runs: Int
     package var cpuTime: Range
-    /// The run time at the measured speed, which includes any waiting for CPU; nil if nothing is known of it.
+    /// The run time at the measured speed, including any time spent waiting for CPU; nil if it is unknown.
     package var runTime: Range?
     /// The most vCPUs that a completed job could keep busy; nil if that was not measured.
     package var parallelism: VCPUCount?
@@ -82,7 +82,7 @@ extension JobSpecification {
     package var plannedObjective: Objective? {
         guard case .deadline(let frame) = objective else { return objective }
         guard let estimate else { return nil }
-        // A gang holds all of its vCPUs for its whole run time.
+        // A gang (multi-node job) holds all of its vCPUs for its whole run time.
         let held = estimatedGangRunTime.map { $0 * min(resources.cpus, resources.cpuLimit ?? resources.cpus).rawValue }
         return .cpuTime(amount: held ?? estimate.cpuTime.expected, frame: frame)
     }

@@ -1,8 +1,8 @@
-/// What a job has used, in a completed run or so far.
+/// The CPU time and run time that a job has used, either in a completed run or so far.
 package struct RunSample: Sendable, Codable, Equatable {
     package var cpuTime: Duration
     package var runTime: Duration
-    /// The vCPUs that the job could keep busy, whatever it was given; nil if that was not measured.
+    /// The number of vCPUs that the job could keep busy, regardless of its allocation; nil if it was not measured.
     package var parallelism: VCPUCount?
 
     package init(cpuTime: Duration = .zero, runTime: Duration = .zero, parallelism: VCPUCount? = nil) {
@@ -14,7 +14,7 @@ package struct RunSample: Sendable, Codable, Equatable {
 
 /// Estimates a job's work from the best evidence: its progress, its siblings, its earlier runs, or its file.
 package struct WorkEstimator: Sendable {
-    /// A reported fraction of the work, with what the job had used when it reported it.
+    /// A reported fraction of the work, with the job's usage at the time of the report.
     package struct Mark: Sendable, Equatable {
         package var fraction: Double
         package var used: RunSample
@@ -34,12 +34,12 @@ package struct WorkEstimator: Sendable {
     package var earlierRuns: [RunSample] = []
     /// The CPU time in the job file.
     package var declared: Duration?
-    /// What the job has used so far, which no estimate is below.
+    /// The job's usage so far, which is a lower bound for estimates from progress or completed runs.
     package var used = RunSample()
 
     package init() {}
 
-    /// Takes a job's reports of progress; its speed is known from the second one on.
+    /// Uses a job's progress reports as evidence; at least two reports are needed to measure its speed.
     package mutating func use(_ reported: ReportedProgress) {
         func mark(_ point: ReportedProgress.Point) -> Mark {
             Mark(fraction: point.fraction, used: RunSample(cpuTime: point.cpuTime, runTime: point.runTime))
@@ -48,16 +48,18 @@ package struct WorkEstimator: Sendable {
         firstProgress = mark(reported.first)
     }
 
-    /// The relative standard deviation that is assumed of runs; it has the weight of one run.
+    /// The prior for the relative standard deviation between runs, which is weighted like one measured run.
     private static let assumedDeviation = 0.15
-    /// The number of siblings that outweigh earlier runs; the first to complete are the shortest.
+    /// The number of completed siblings at which they are preferred to earlier runs.
+    ///
+    /// Fewer siblings would bias the estimate, because the shortest tasks complete first.
     private static let sufficientSiblings = 5
 
     /// The estimate; nil without any evidence.
     package var estimate: WorkEstimate? {
         let prefersSiblings = earlierRuns.isEmpty || siblings.count >= Self.sufficientSiblings
         let measured = prefersSiblings ? fromRuns(siblings, .siblings) : fromRuns(earlierRuns, .history)
-        // The first steps of a program say little, so they count only if nothing else was measured.
+        // Early progress predicts little. Use it after 10 % of the work, or after 2 % if no run has completed.
         guard var result = fromProgress(after: measured == nil ? 0.02 : 0.1) else { return measured ?? fromFile }
         result.parallelism = measured?.parallelism
         return result
@@ -71,7 +73,7 @@ package struct WorkEstimator: Sendable {
         guard let progress, progress.fraction <= 1 else { return nil }
         let observed = progress.fraction - firstProgress.fraction
         guard observed >= minimum, progress.used.runTime > firstProgress.used.runTime else { return nil }
-        // The less of the job was observed, the more the rest may differ from it.
+        // Widen the range if only a small part of the job was observed, because the rest may run at another speed.
         let factor = 1 + 0.1 / observed.squareRoot()
         func range(_ time: (RunSample) -> Duration) -> WorkEstimate.Range {
             let done = time(progress.used).inSeconds
@@ -94,7 +96,7 @@ package struct WorkEstimator: Sendable {
 
     /// The mean of measured times, and a prediction interval of two standard deviations.
     private static func range(of times: [Duration], used: Duration) -> WorkEstimate.Range {
-        // Runs that were shorter than this one already is say nothing about its end.
+        // Ignore runs that took less time than the current run has already used: they cannot predict its end.
         let longer = times.filter { $0 >= used }
         let seconds = (longer.isEmpty ? [times.max() ?? used] : longer).map { max(0.001, $0.inSeconds) }
         let count = Double(seconds.count)
@@ -105,11 +107,13 @@ package struct WorkEstimator: Sendable {
         return range(mean / factor, mean, mean * factor, used: used)
     }
 
-    /// A range of seconds, raised for a job that has outlasted it: the longer the overrun, the more is expected.
+    /// Builds a range from seconds, and raises it if the job has already used more time than expected.
+    ///
+    /// The longer the overrun, the more remaining time is assumed.
     private static func range(_ low: Double, _ expected: Double, _ high: Double, used: Duration) -> WorkEstimate.Range {
         let spent = used.inSeconds
         let overrun = max(0, spent - expected)
-        // These are the bounds of `objective.cpuTime`.
+        // Clamp to the range that `objective.cpuTime` allows: from 1 ms to one year on 4096 vCPUs.
         func time(_ seconds: Double) -> Duration {
             .milliseconds(Int64((min(max(0.001, seconds), 4096 * 365 * 86400) * 1000).rounded()))
         }

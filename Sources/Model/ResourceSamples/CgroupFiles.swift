@@ -157,7 +157,9 @@ package enum CgroupValue {
         return value
     }
 
-    /// A limit: nil for `max`, `-1`, and for v1's "no limit", the largest multiple of a page below 2^63.
+    /// Parses a limit, and returns nil if there is no limit.
+    ///
+    /// The kernel writes "no limit" as `max`, as `-1`, or on v1 as the largest multiple of the page size below 2^63.
     package static func limit(parsing text: Span<UInt8>, file: String) throws(SampleError) -> UInt64? {
         let word = text.trimmedBounds
         if text.equals(word, "max") || text.equals(word, "-1") { return nil }

@@ -11,7 +11,7 @@ package struct CgroupSample: Sendable, Equatable, Codable {
     package var throttledTime: Duration
     /// The quota periods in which the cgroup had work; 0 without a quota.
     package var periods: UInt64
-    /// Those of `periods` in which the quota ran out.
+    /// The number of periods in which the quota ran out.
     package var throttledPeriods: UInt64
     /// The memory charged to the cgroup, including caches.
     package var memory: ByteCount
@@ -21,7 +21,7 @@ package struct CgroupSample: Sendable, Equatable, Codable {
     package var memoryCache: ByteCount?
     /// The number of OOM kills.
     package var memoryKills: UInt64
-    /// Whether the kills happened because the machine ran out of memory, and not the cgroup.
+    /// Whether the OOM kills were caused by the whole machine running out of memory, rather than by the cgroup's limit.
     package var isMachineOutOfMemory: Bool
     /// Processes and threads; nil where the pids controller is missing.
     package var processes: UInt64?

@@ -61,7 +61,7 @@ package struct MountEntry: Sendable, Equatable {
         superOptions = Self.list(words.string(in: text) ?? "")
     }
 
-    /// Splits by bytes; splitting by characters would dominate the time to parse the table.
+    /// Splits a comma-separated list as bytes, because splitting by `Character` would dominate the parsing time.
     private static func list(_ text: String) -> [String] {
         Array(text.utf8).split(separator: UInt8(ascii: ",")).map { String(decoding: $0, as: UTF8.self) }
     }

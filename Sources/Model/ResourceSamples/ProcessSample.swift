@@ -27,7 +27,7 @@ package struct ProcessSample: Sendable, Equatable, Codable {
 
     /// Reads the text of /proc/PID/stat.
     ///
-    /// The command is in parentheses and may itself contain some, so it ends at the line's last `)` (proc(5)).
+    /// The command is in parentheses and may itself contain parentheses, so it ends at the line's last `)` (proc(5)).
     package init(parsing text: Span<UInt8>) throws(SampleError) {
         let line = text.trimmedBounds
         func failure(_ expected: String) -> SampleError {
@@ -43,7 +43,7 @@ package struct ProcessSample: Sendable, Equatable, Codable {
         var words = WordCursor(close + 1..<line.upperBound)
         guard let state = words.string(in: text), state.count == 1 else { throw failure("a state after the command") }
         self.state = state
-        // Fields are counted as in proc(5): the state is number 3.
+        // Read fields 4 to 24, numbered as in proc(5), where the state is field 3.
         var fields: [Int64] = []
         while fields.count < 21 {
             guard let word = words.string(in: text), let value = Int64(clampingDigits: word) else {

@@ -11,7 +11,7 @@ package struct ProcessorTimes: Sendable, Equatable, Codable {
     package var ioWait = Duration.zero
     package var interrupt = Duration.zero
     package var softInterrupt = Duration.zero
-    /// Taken by the hypervisor for other machines.
+    /// The steal time, which the hypervisor gave to other virtual machines.
     package var stolen = Duration.zero
 
     package init() {}
@@ -32,7 +32,7 @@ package struct ProcessorTimes: Sendable, Equatable, Codable {
 /// /proc/stat: processor times and counters since boot.
 package struct ProcessorSample: Sendable, Equatable, Codable {
     package var all = ProcessorTimes()
-    /// One per processor that is online, in the kernel's order.
+    /// The times of each online processor, in the kernel's order.
     package var each: [ProcessorTimes] = []
     /// Over all processors, since boot.
     package var contextSwitches: UInt64 = 0

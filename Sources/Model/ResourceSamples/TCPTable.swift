@@ -2,7 +2,9 @@ package import ClusterModel
 
 /// Reads `/proc/net/tcp` and `/proc/net/tcp6`.
 package enum TCPTable {
-    /// ESTABLISHED, SYN_RECV, and CLOSE_WAIT, in which the client may still wait for its answer.
+    /// The kernel's codes for ESTABLISHED, SYN_RECV and CLOSE_WAIT.
+    ///
+    /// CLOSE_WAIT counts as open because a client that has closed its side may still be waiting for the response.
     private static let openStates: Set<Substring> = ["01", "03", "08"]
     private static let listenState: Substring = "0A"
 

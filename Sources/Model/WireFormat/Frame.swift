@@ -6,7 +6,7 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case hello = 1
     /// Opens a stream: method, time limit and request message.
     case request = 2
-    /// One message of an answer, or one that a caller sends after its request.
+    /// A response message, or a further message that the caller streams after its request.
     case message = 3
     /// Ends a stream, or the caller's side of it.
     ///
@@ -14,7 +14,7 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case trailer = 4
     /// The caller no longer wants the answer.
     case cancel = 5
-    /// Flow control: the sender of this frame accepts that many more bytes on a stream.
+    /// Flow control: the payload is the number of additional bytes that this frame's sender accepts on a stream.
     case credit = 6
     /// The connection accepts no new streams.
     ///
@@ -68,10 +68,10 @@ package struct FrameHeader: Sendable, Equatable {
     /// Reads and checks a header at the start of `bytes`.
     ///
     /// - Returns: nil while fewer than `byteCount` bytes are there.
-    /// - Throws: `DecodeError` when no correct sender could have written it; the connection cannot be read any further.
+    /// - Throws: `DecodeError` if the header is invalid, after which the connection cannot be read any further.
     package static func decode(_ bytes: Span<UInt8>, payloadLimit: Int) throws(DecodeError) -> FrameHeader? {
         guard bytes.count >= byteCount else { return nil }
-        // Written out instead of four calls of `readInteger`: this runs once per frame, and the bound is checked above.
+        // Decoded by hand instead of with `readInteger`, because this is a hot path and the length is already checked.
         let length = UInt32(bytes[0]) << 24 | UInt32(bytes[1]) << 16 | UInt32(bytes[2]) << 8 | UInt32(bytes[3])
         let stream = UInt32(bytes[6]) << 24 | UInt32(bytes[7]) << 16 | UInt32(bytes[8]) << 8 | UInt32(bytes[9])
         guard let kind = FrameKind(rawValue: bytes[4]) else {

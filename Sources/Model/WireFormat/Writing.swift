@@ -10,8 +10,8 @@ extension [UInt8] {
 
     /// Appends a 16-bit length and the bytes.
     ///
-    /// - Precondition: there are at most 65,535 of them. A caller that takes them from outside checks its own, lower
-    ///   bound first.
+    /// - Precondition: `bytes` has at most 65,535 elements. For untrusted input, the caller must first enforce its own,
+    ///   smaller limit.
     package mutating func appendShortBytes(_ bytes: [UInt8]) {
         precondition(bytes.count <= Int(UInt16.max), "\(bytes.count) bytes do not fit a field with a 16-bit length")
         appendInteger(UInt16(bytes.count))

@@ -18,7 +18,9 @@ package struct ByteRate: Sendable, Equatable {
         return max(.zero, now.duration(to: until))
     }
 
-    /// The time until the limiter will have been idle for `idleTime`; zero if it has been, or if there is no limit.
+    /// The remaining time until the limiter has been idle for `idleTime`.
+    ///
+    /// The result is zero if the limiter has already been idle that long, or if the rate is unlimited.
     package func timeUntilIdle(for idleTime: Duration, now: ContinuousClock.Instant) -> Duration {
         guard bytesPerSecond > 0, let nextSendTime else { return .zero }
         return max(.zero, now.duration(to: nextSendTime + idleTime))

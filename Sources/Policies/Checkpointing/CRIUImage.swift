@@ -30,7 +30,9 @@ struct CRIUImage: Sendable {
     static let pageMapMagic: UInt32 = 0x5608_4025
     static let inventoryMagic: UInt32 = 0x5831_3116
 
-    /// The largest accepted file; at about 20 bytes per entry it describes 50 GiB of fully fragmented memory.
+    /// The maximum file size.
+    ///
+    /// At about 20 bytes per entry, a page map of this size describes 50 GiB of fully fragmented memory.
     static let byteLimit = 256 << 20
     /// The largest accepted entry size, far above the entry sizes in a page map or an inventory.
     private static let entryLimit: UInt32 = 1 << 20

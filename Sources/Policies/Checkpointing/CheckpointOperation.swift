@@ -281,7 +281,7 @@ package struct CheckpointOperation: Sendable {
     private mutating func stepFailed(_ reason: String, now: ContinuousClock.Instant) {
         switch state {
         case .freezing, .dumping, .capturingLayer, .compressing: abort(.stepFailed, reason, now: now)
-        // `tick` retries these indefinitely, since there is no other way to release the container.
+        // `tick` retries a failed thaw or stop indefinitely, since the container would otherwise stay frozen.
         case .thawing(_, let attempts), .undoing(_, let attempts), .stopping(_, let attempts):
             deadline = now + retryDelay(after: attempts)
         case .requested, .recorded, .failed: break
@@ -314,7 +314,10 @@ package struct CheckpointOperation: Sendable {
         }
     }
 
-    /// Thaws the container before deleting the work files, because its downtime costs more than their memory.
+    /// Undoes an aborted checkpoint by thawing the container.
+    ///
+    /// The thaw comes before the deletion of the work files, because ending the downtime is more urgent than freeing
+    /// the memory that the files occupy.
     private mutating func undo(_ failure: CheckpointFailure, now: ContinuousClock.Instant) {
         let cleanup = effects.firstIndex(of: .removeWorkFiles) ?? effects.endIndex
         effects.insert(contentsOf: [.restoreQuota, .thaw], at: cleanup)

@@ -24,13 +24,13 @@ package struct CheckpointRecord: Sendable, Codable, Equatable {
     package var rawBytes: ByteCount
     /// The size of the data file and the index.
     package var storedBytes: ByteCount
-    /// The size of earlier generations' data files that this checkpoint refers to, and so keeps alive.
+    /// The size of earlier checkpoints' data files that this checkpoint refers to, which prevents their deletion.
     package var sharedBytes: ByteCount = .zero
     /// The CPU time that the job had consumed over all incarnations; a restore rolls its progress back to this.
     package var ledger: Duration
     /// A description of the corruption, or nil if none was found.
     package var damage: String?
-    /// Whether `damage` only reports that the checkpoint could not be read, so that it may be intact.
+    /// Whether `damage` describes a read error rather than corruption, in which case the checkpoint may be intact.
     package var isUnread = false
     /// The encryption parameters, or nil if the files are unencrypted and must stay on their node.
     package var seal: ImageSeal?

@@ -25,7 +25,7 @@ package enum CopyTransferEffect: Sendable, Equatable {
     case discard
     /// Verify every region, then flush the copy and move it into place; answered by `stored` or `rejected`.
     case store
-    /// Report to the catalog that this node's copy is corrupt.
+    /// Report to the checkpoint catalog that the given source node's copy is corrupt.
     case reportCorrupt(NodeID, reason: String)
     /// The final effect, which reports the outcome.
     case finished(CopyTransferOutcome)
@@ -78,7 +78,7 @@ package enum CopyTransferEvent: Sendable, Equatable {
     case rejected(reason: String)
     /// A region failed verification and may lie in reused local data, so everything must be fetched.
     case reusedDataCorrupt
-    /// The data that was streamed before the index does not match it, so everything must be fetched.
+    /// The prefix that was streamed before the index arrived does not match the index, so all data must be fetched.
     case prefixUnusable(number: Int)
     /// The copy is no longer needed.
     case cancelled
@@ -210,7 +210,7 @@ package struct CopyTransfer: Sendable {
     }
 
     private mutating func rejected(_ reason: String, now: ContinuousClock.Instant) {
-        // A streamed prefix may differ from the source's final data, so fetch that before blaming the source.
+        // A streamed prefix may differ from the source's final data, so refetch all data before blaming the source.
         if !hasStreamedPrefix, contributors.count == 1, let only = contributors.first {
             return sourceIsCorrupt(only, reason, now: now)
         }
@@ -244,7 +244,7 @@ package struct CopyTransfer: Sendable {
     }
 
     private mutating func retry(now: ContinuousClock.Instant) {
-        // Try a fresh source at once, and one that has failed only after a delay.
+        // Try a source that has not failed yet at once, but wait before retrying a source that has failed.
         if let source = candidate(), failures[source] == 0 { return request(now: now) }
         state = .pausing
         deadline = now + limits.pause

@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// The header that identifies the checkpoint of a data file, so that a swapped file is detected.
+/// The header that says which checkpoint a data file belongs to, so that a swapped file is detected.
 ///
 /// 128 bytes, little-endian: magic (8), version (2), length of the job ID (2), incarnation (4), generation (4),
 /// zero (4), taken (8), job ID padded with zeros (88), XXH64 of the 120 bytes before (8).

@@ -43,7 +43,8 @@ package enum ImageIndexError: Error, Sendable, Equatable, CustomStringConvertibl
 /// trailer: XXH64 of all preceding bytes u64
 /// ```
 ///
-/// The checksum ends the file in every version, so that a later version and a damaged version field are told apart.
+/// The checksum is at the end of the file in every version, so that a reader can tell a newer format from a corrupt
+/// version field.
 extension ImageIndex {
     private static let magic = Array("GODWITIX".utf8)
     private static let hashesFlag: UInt16 = 1
@@ -54,9 +55,10 @@ extension ImageIndex {
     private static let contentHashBytes = 32
     private static let partBytesEncoded = 40
 
-    /// An upper bound on the index size for files of `raw` bytes in total, which a receiver must be ready to buffer.
+    /// An upper bound on the size of the index for files of `raw` bytes in total.
     ///
-    /// It allows for encryption, a run of zeros after every region, and tens of thousands of small files.
+    /// A receiver must be able to buffer an index of this size. The bound allows for encryption, a run of zeros after
+    /// every region, and tens of thousands of small files.
     package static func encodedByteLimit(raw: ByteCount) -> UInt64 {
         let regions = UInt64(max(0, raw.rawValue)) / UInt64(regionBytes) + 1
         let parts = UInt64(1 + RegionPart.limit * partBytesEncoded)
@@ -323,8 +325,10 @@ extension ImageIndex {
         return sourceProblem() ?? extentProblem()
     }
 
-    /// Checks that sources are earlier generations, encrypted if this image is, and contain the extents that refer to
-    /// them.
+    /// Validates the sources, which are the earlier checkpoints whose data files this index refers to.
+    ///
+    /// Each source must be older than this checkpoint, be encrypted exactly if this checkpoint is, and be long enough
+    /// for the extents that point into it.
     private func sourceProblem() -> ImageIndexError? {
         func invalid(_ problem: String) -> ImageIndexError { .invalid(place: "index", problem: problem) }
         guard sources.count <= Self.sourceLimit else { return invalid("invalid source count \(sources.count)") }
@@ -354,7 +358,7 @@ extension ImageIndex {
 
     /// Checks that the extents cover the data file after its header exactly, so that every byte is under a checksum.
     ///
-    /// An extent may occur several times, but only identically.
+    /// Several regions may share an extent, provided that they all describe it identically.
     private func extentProblem() -> ImageIndexError? {
         var extents = Array(files.lazy.flatMap(\.regions).flatMap(\.extents).filter { $0.source == 0 })
         extents.sort { $0.offset < $1.offset }

@@ -14,7 +14,7 @@ package struct ImageIndex: Sendable, Equatable {
     package static let sourceLimit = 16
     /// The size and alignment of regions, which are compressed separately to allow random access.
     package static let regionBytes = 256 << 10
-    /// The unit in which zeros are omitted; a region has 64 pages, so one word is its bitmap.
+    /// The granularity at which all-zero data is omitted; a region has 64 pages, so its bitmap fits in a `UInt64`.
     ///
     /// This is a constant of the format, independent of the kernel's page size.
     package static let pageBytes = 4096
@@ -141,8 +141,9 @@ package struct ImageFile: Sendable, Equatable {
         self.regions = regions
     }
 
-    /// Whether a name stays inside its folder: 1 to 1024 bytes of parts of 1 to 255 bytes, none of them `.` or `..`, no
-    /// NUL.
+    /// Whether `name` is a relative path that cannot escape its folder.
+    ///
+    /// It must have 1 to 1024 bytes and no NUL. Each component must have 1 to 255 bytes, and must not be `.` or `..`.
     package static func isValidName(_ name: String) -> Bool {
         let bytes = Array(name.utf8)
         guard (1...1024).contains(bytes.count), !bytes.contains(0) else { return false }
@@ -154,7 +155,7 @@ package struct ImageFile: Sendable, Equatable {
 
 /// One piece of a file and its place in the data file.
 package struct ImageRegion: Sendable, Equatable {
-    /// How the stored bytes become raw ones.
+    /// How the region's data is encoded in the data file.
     package enum Encoding: UInt8, Sendable, CaseIterable {
         /// Only zeros; nothing is stored. A run of such regions is one entry of any length.
         case zero = 0
@@ -270,7 +271,7 @@ package struct RegionPart: Sendable, Equatable {
     package var extent: StoredExtent
     /// A bitmap of the extent's pages that are used.
     package var taken: UInt64
-    /// A bitmap of the region's pages that they fill.
+    /// A bitmap of the region's pages that are filled from the extent.
     package var pages: UInt64
 
     package init(extent: StoredExtent, taken: UInt64, pages: UInt64) {
@@ -300,7 +301,7 @@ extension ImageRegion {
     /// The stored bytes needed to read the region.
     package var readBytes: Int { parts.reduce(Int(storedLength)) { $0 + Int($1.extent.length) } }
 
-    /// The region with each extent replaced by the result of `place`, or nil if that returns nil for any.
+    /// The region with each extent replaced by the result of `place`, or nil if `place` returns nil for any extent.
     package func relocated<Failure: Error>(
         _ place: (StoredExtent) throws(Failure) -> StoredExtent?
     ) throws(Failure) -> ImageRegion? {

@@ -10,7 +10,7 @@ package struct MigrationDestinationTimeouts: Sendable, Equatable {
     package var restore: Duration = .seconds(30)
     /// Added to `restore` for each GiB; default 20 s.
     package var restorePerGibibyte: Duration = .seconds(20)
-    /// For fetching the packets that the source buffered; without them, the container's peers retransmit.
+    /// For fetching the packets that the source buffered; if that fails, the container's peers must retransmit them.
     package var fetchPackets: Duration = .seconds(2)
     /// For one attempt to connect the container to the network.
     package var connectAttempt: Duration = .seconds(5)
@@ -59,7 +59,7 @@ package enum MigrationDestinationEffect: Sendable, Equatable {
     case connect
     /// Apply the job's CPU limit to the new container.
     case restoreQuota
-    /// Propose that the container runs, retrying until the answer is `accepted` or `refused`.
+    /// Propose to the Raft log that the container runs here, retrying until the answer is `accepted` or `refused`.
     case announce
     /// Propose that the source is no longer needed, retrying until the answer is `accepted`.
     case conclude
@@ -115,8 +115,9 @@ package enum MigrationDestinationEvent: Sendable, Equatable {
 
 /// The state machine of a migration's destination: fetch the images, restore, connect and report.
 ///
-/// Like ``MigrationSourceOperation``, it does no I/O. Two invariants keep the job from running twice: nothing is
-/// restored before the hand-over is committed, and a failure is reported only after the attempt is cleaned up.
+/// Like ``MigrationSourceOperation``, it does no I/O. The hand-over is the Raft log entry that transfers ownership of
+/// the job to this node. Two invariants keep the job from running twice: nothing is restored before the hand-over is
+/// committed, and a failure is reported only after the attempt is cleaned up.
 package struct MigrationDestinationOperation: Sendable {
     package private(set) var phase: MigrationDestinationPhase
     /// When `tick` must be called next, or nil if the current phase has no timeout.

@@ -33,7 +33,7 @@ package struct MigrationSourceRequest: Sendable, Equatable {
 /// The phase of a migration on its source.
 package enum MigrationSourcePhase: String, Sendable, Codable, CaseIterable {
     case preparing, freezing, dumping, capturingLayer
-    /// The hand-over was proposed, and its result is not known yet.
+    /// The hand-over (the Raft log entry that gives the job to the destination) was proposed, with no result yet.
     case handingOver
     /// The destination owns the job, and the container stays frozen until the migration's outcome is committed.
     case holding
@@ -74,8 +74,8 @@ package enum MigrationSourceEffect: Sendable, Equatable {
     case stopServing
     /// Propose the hand-over, retrying until the answer is `handedOver` or `isOurs`.
     case handOver(downtime: Duration)
-    /// Determine the job's owner through the log, not from a possibly stale state; answered by `handedOver` or
-    /// `isOurs`.
+    /// Determine the job's owner through the Raft log, because the local replica may be stale; answered by `handedOver`
+    /// or `isOurs`.
     case resolveOwner
     /// Propose to abort the migration; answered by `isOurs`.
     case giveUp(reason: String)
@@ -111,7 +111,10 @@ package enum MigrationSourceOutcome: Sendable, Equatable {
 package enum MigrationSourceEvent: Sendable, Equatable {
     case prepared
     case frozen
-    /// The frozen container holds file locks, so it must end before the destination resumes and cannot serve pages.
+    /// The container is frozen, and holds file locks.
+    ///
+    /// This rules out post-copy: the container must exit to release its locks before the destination resumes, so it
+    /// cannot stay to serve memory pages.
     case frozenWithLocks
     case dumped
     case layerCaptured
@@ -225,7 +228,7 @@ package struct MigrationSourceOperation: Sendable {
             let downtime = frozenAt?.duration(to: now) ?? .zero
             enter(.handingOver, until: now + Self.handOverTimeout, [.serve, .handOver(downtime: downtime)])
         case (.handingOver, .handedOver):
-            // Nothing is being served after an agent restart, and `serve` is idempotent.
+            // Repeat `serve`, because a restarted agent is not serving the files yet. The effect is idempotent.
             enter(.holding, until: nil, request.hasAddress ? [.serve, .offerNetwork] : [.serve])
             if destinationRuns { leaveNetwork() }
         case (.handingOver, .destinationRuns): destinationRuns = true
@@ -327,7 +330,7 @@ package struct MigrationSourceOperation: Sendable {
 
     private mutating func thawed() {
         if mustProposeAbort { return giveUp() }
-        // The destination may have had the address meanwhile.
+        // Announce the IP address again, because the destination may have claimed it in the meantime.
         if request.hasAddress { effects.append(.takeNetworkBack) }
         effects.append(.removeWorkFiles)
         finish(.keptRunning(reason: reason))

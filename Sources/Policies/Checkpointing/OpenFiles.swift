@@ -37,7 +37,7 @@ package struct OpenFiles: Sendable {
         static let unused: UInt8 = 15
     }
 
-    /// `IPPROTO_TCP`, `O_ACCMODE` and `O_WRONLY`, which a pure module cannot import.
+    /// The values of `IPPROTO_TCP`, `O_ACCMODE` and `O_WRONLY`, repeated here because this module does not import libc.
     private enum Linux {
         static let tcpProtocol: UInt64 = 6
         static let accessModeMask: UInt64 = 3
@@ -162,7 +162,7 @@ package struct OpenFiles: Sendable {
     ///   at once.
     /// - CRIU refuses a file whose size has changed. The check is removed for a write-only file that has grown, because
     ///   the program rewrites the same data from its old offset.
-    /// - The check is also removed for a file for which `isCompared` holds, because the job has been warned about it.
+    /// - The check is also removed if `isCompared` is true, which means that the user was warned of the file's change.
     ///
     /// `sizeNow` returns the current size of a file by its path in the container, or nil if that is unknown.
     package mutating func prepareForRestore(

@@ -45,11 +45,12 @@ package struct PageMap: Sendable, Equatable {
         runs.last.map { $0.flags.contains(.present) ? $0.offset + $0.byteCount : $0.offset } ?? 0
     }
 
-    /// Bytes that may arrive after the restore.
+    /// The number of bytes that a lazy (post-copy) restore may fetch after the process has resumed.
     package var deferrableBytes: UInt64 { runs.reduce(0) { $0 + ($1.isDeferrable ? $1.byteCount : 0) } }
 
-    /// The file offset of an address, and how many of the requested pages follow contiguously; nil if the page is
-    /// absent.
+    /// Locates the page at a virtual address in the pages file, or returns nil if the page is absent.
+    ///
+    /// The result has the file offset, and the number of requested pages that are stored contiguously from there.
     package func place(of address: UInt64, pageCount: UInt64) -> (offset: UInt64, pageCount: UInt64)? {
         let after = runs.firstSortedIndex { $0.address > address }
         guard after > 0 else { return nil }
@@ -188,7 +189,7 @@ package struct DumpedMemory: Sendable, Equatable {
     /// The page size, which all processes share.
     package var pageBytes: UInt64 { processes.values.lazy.compactMap(\.runs.first?.pageBytes).first ?? 4096 }
 
-    /// Bytes that a lazy dump has left in the processes.
+    /// The number of bytes that a lazy (post-copy) dump did not write, and left in the memory of the frozen processes.
     package var remainingBytes: UInt64 {
         processes.values.reduce(0) { total, map in
             map.runs.reduce(total) { $0 + ($1.flags.contains(.present) ? 0 : $1.byteCount) }

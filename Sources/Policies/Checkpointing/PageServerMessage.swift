@@ -20,7 +20,7 @@ package struct PageServerMessage: Sendable, Equatable {
         case get = 7
         /// The last message, answered with a 32-bit status that is 0 on success.
         case close = 0x1023
-        /// The last message on a socket that was handed over; answered as `close`.
+        /// Like `close`, but sent on a socket that was passed to CRIU rather than opened by it.
         case forceClose = 0x1024
     }
 
@@ -98,7 +98,7 @@ package struct PageServerMessage: Sendable, Equatable {
         )
         switch command {
         case .add, .hole, .addWithFlags, .get:
-            // Every page size is a multiple of this one.
+            // Check against 4 KiB, because every kernel's page size is a multiple of that.
             let page: UInt64 = 4096
             guard (1...pageLimit).contains(message.pageCount) else {
                 throw refuse("page count \(message.pageCount) is not between 1 and \(pageLimit)")

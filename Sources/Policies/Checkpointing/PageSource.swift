@@ -8,7 +8,7 @@ package protocol PageSource: Sendable {
     var byteCount: ByteCount { get }
     /// Appends between one and `pageCount` pages of a process, starting at `address`, and returns their number.
     ///
-    /// An error kills the container, since it must never see a wrong page.
+    /// Throwing an error kills the container, which must never continue with incorrect memory contents.
     func read(process: UInt64, address: UInt64, pageCount: UInt64, into output: inout [UInt8]) throws -> Int
     /// Hints that this address will be read soon.
     func prefetch(process: UInt64, address: UInt64)

@@ -58,7 +58,7 @@ package enum RestoreProblem: Sendable, Codable, Equatable {
     case damaged(reason: String)
     /// CRIU or the runtime failed: retry, and then fall back to the previous generation.
     case refused(reason: String)
-    /// The node lacks space or permission: stop, so that a transient problem discards no work.
+    /// The node lacks space or permission: fail without a fallback, so that a transient problem loses no progress.
     case unavailable(reason: String)
 
     /// The problem as a message.

@@ -1,4 +1,6 @@
-/// Schedules the background verification (scrubbing) of checkpoints, each once per period and spread over it.
+/// Schedules the background verification (scrubbing) of checkpoints.
+///
+/// Each checkpoint is verified once per period, and the verifications are spread evenly over the period.
 package struct ScrubPlan: Sendable, Equatable {
     /// The period, or nil to disable scrubbing.
     package let period: Duration?

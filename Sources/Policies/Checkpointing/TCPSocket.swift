@@ -46,7 +46,7 @@ package struct TCPSocket: Sendable, Hashable {
 
     /// The sockets whose connection can be restored on any node, because the container holds both ends.
     ///
-    /// On the host network this applies only to loopback addresses, since the others stay with the node.
+    /// On the host network this applies only to loopback addresses, because the node's other addresses do not migrate.
     package static func selfContained(of sockets: [TCPSocket], hasOwnNetwork: Bool) -> Set<TCPSocket> {
         let ends = Set(sockets.map { [$0.local, $0.remote] })
         return Set(sockets).filter {

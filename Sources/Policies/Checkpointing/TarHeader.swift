@@ -9,7 +9,7 @@ package struct TarError: Error, Sendable, Equatable, CustomStringConvertible {
 ///
 /// Sizes of 8 GiB or more use GNU tar's binary encoding.
 package struct TarHeader: Sendable, Equatable {
-    /// Headers and content are padded to this.
+    /// The tar block size, to a multiple of which headers and content are padded.
     package static let blockBytes = 512
     /// The end-of-archive marker: two blocks of zeros.
     package static let end = [UInt8](repeating: 0, count: 2 * blockBytes)

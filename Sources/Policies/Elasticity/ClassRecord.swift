@@ -20,9 +20,7 @@ struct ClassRecord: Sendable {
 
     /// The indices of the class's machines in the fleet.
     let machines: Range<Int>
-    /// The expected seconds to boot a new machine.
-    ///
-    /// `wake` is the expected time to resume a suspended one.
+    /// The expected seconds to boot a new machine; `wake` is the same for resuming a suspended machine.
     var boot: Double
     var wake: Double
     /// The CPU allocated to jobs on the class's machines.
@@ -39,9 +37,9 @@ struct ClassRecord: Sendable {
     var scaleUpDisabledCount = 0
     var spendings: [Spending]
     var backoffUntil = -Double.infinity
-    /// Rounds of failed starts since a machine last joined.
+    /// The number of failed start rounds since a machine last joined; starts that fail together count as one round.
     var failureCount = 0
-    /// Rounds of flapping machines since a machine last stopped normally or outlived `flapWindow`.
+    /// The number of rounds in which machines flapped, since a machine last stopped normally or outlived `flapWindow`.
     var flapCount = 0
     private var lastFailure = -Double.infinity
     private var chargedUntil: Double

@@ -62,7 +62,8 @@ extension Fleet {
 extension Demand {
     /// Reduces the backlog to about `limit` entries by merging tasks into bundles that run sequentially.
     ///
-    /// This overestimates an array's end by less than one bundle, unless more tasks run at once than there are bundles.
+    /// This overestimates an array's end by less than the run time of one bundle, as long as there are at least as many
+    /// bundles as tasks that can run at once.
     fileprivate func bundled(into limit: Int) -> Demand {
         let total = backlogs.reduce(0) { $0 + $1.count }
         guard total > limit else { return self }

@@ -169,8 +169,8 @@ extension Fleet {
 
     /// When a machine's idle timeout expires, or infinity unless it is on, idle and may be scaled down.
     ///
-    /// The default timeout equals the restart time, which costs at most twice the optimum (the ski rental rule of
-    /// Karlin, Manasse, Rudolph and Sleator).
+    /// The default timeout equals the time to restart the machine. By the ski rental rule (Karlin, Manasse, Rudolph and
+    /// Sleator), this costs at most twice as much as the best choice in hindsight.
     package func idleDeadline(of number: Int) -> Double {
         guard machines[number].jobCount == 0, !machines[number].isScaleDownDisabled, case .on = machines[number].power
         else {
@@ -273,7 +273,7 @@ extension Fleet {
         classes[classIndex].price * 2 * (classes[classIndex].hasPilots ? 60 : max(60, records[classIndex].boot)) / 3600
     }
 
-    /// The remaining budget of a class and the amount needed to start another machine, or nil if it suffices.
+    /// The remaining budget of a class and the amount needed to start another machine; nil if the budget suffices.
     package func shortfall(of classIndex: Int) -> (left: Double, needed: Double)? {
         let needed = startCost(of: classIndex) * Double(records[classIndex].paidCount + 1)
         guard classes[classIndex].price > 0, isBelowMaximum(classIndex),

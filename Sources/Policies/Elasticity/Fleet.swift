@@ -61,7 +61,7 @@ package struct Fleet: Sendable {
     /// The indices of a class's machines.
     package func machines(of classIndex: Int) -> Range<Int> { records[classIndex].machines }
 
-    /// The recommended seconds between passes; a large fleet batches more events into each.
+    /// The recommended seconds between reconcile passes; in a large fleet, each pass handles a larger batch of events.
     package var passInterval: Double { max(1, Double(machines.count) / 500) }
 
     /// Whether a class is in backoff after a failure, and so starts no machines.
@@ -96,7 +96,8 @@ package struct Fleet: Sendable {
         let pause = classes[machine.classIndex].pause
         switch (event, machine.power) {
         case (.joined, .booting):
-            // Cap the sample: anything above the boot timeout is time in which no leader was watching.
+            // Cap the sample at the boot timeout. A longer time only means that there was no leader to observe the
+            // join.
             let seconds = min(now - machine.since, classes[classIndex].effectiveBootLimit)
             records[classIndex].recordBootTime(seconds, wasSuspended: machine.suspends)
             adopt(number, now: now)
@@ -160,7 +161,7 @@ package struct Fleet: Sendable {
         isSuspended ? records[classIndex].wake : records[classIndex].boot
     }
 
-    /// Destroys a machine even if its class suspends, because a failed machine would wake up broken.
+    /// Destroys a machine even if its class normally suspends machines, because a failed machine would resume broken.
     package mutating func destroy(_ machine: Int, because reason: Order.Reason, now: Double) -> Order {
         end(machine, suspends: false, because: reason, now: now)
     }

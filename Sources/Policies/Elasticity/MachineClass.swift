@@ -19,15 +19,15 @@ package struct MachineClass: Sendable, Equatable {
     package var hasPilots = false
     /// The resources of one machine, with a nonzero amount of CPU.
     package var capacity: ResourceVector
-    /// The memory of each GPU, used to replay jobs that share GPUs.
+    /// The memory of each GPU, which simulations need for jobs that share GPUs.
     package var gpuMemory: ByteCount?
     /// The number of machines that stay on regardless of cost.
     package var minimum = 0
     /// The most machines that are paid for at any time.
     package var maximum: Int
-    /// The number of machines kept on beyond what the jobs need.
+    /// The number of spare machines that are kept running in addition to those that the jobs need.
     package var spare = 0
-    /// The CPU kept available beyond what the jobs need.
+    /// The spare CPU that is kept available in addition to the CPU that the jobs need.
     package var spareMilliCPUs: Int64 = 0
     /// The idle timeout; by default the restart time, and at least a minute.
     package var idle: Double?

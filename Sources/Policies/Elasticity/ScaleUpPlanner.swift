@@ -3,9 +3,9 @@ import Queueing
 
 /// Chooses the machines to start by simulating the queue with and without them.
 ///
-/// The search is greedy. A source is a set of interchangeable machines. Each round tries every source on the jobs that
-/// would still wait when it is ready, and takes the machines with the lowest price per used vCPU. Every chosen machine
-/// gets a job in the final simulation, and no class starts more machines than it is allowed.
+/// The search is greedy. A source is a set of interchangeable machines. Each round simulates every source with the jobs
+/// that would still be waiting when its machines become ready, and takes the machines with the lowest price per used
+/// vCPU. Every chosen machine gets a job in the final simulation, and no class exceeds its allowed number of starts.
 struct ScaleUpPlanner {
     /// A machine and the time at which it becomes ready.
     struct Arrival {
@@ -27,7 +27,7 @@ struct ScaleUpPlanner {
 
     /// The result of one simulation.
     struct Forecast {
-        /// For each machine, the jobs that start as soon as it is ready, and the gangs that start on it later.
+        /// For each machine, the jobs that start as soon as it is ready, plus gangs (multi-node jobs) that start later.
         var startsByMachine: [Int: [QueueSimulator.Start]] = [:]
         /// When each machine gets its first job.
         var firstUse: [Int: Double] = [:]
@@ -108,12 +108,13 @@ struct ScaleUpPlanner {
     /// The price per used vCPU of each machine of a source that would get jobs, in ascending order.
     private func costsPerVCPU(
         of source: Source,
-        _ moment: QueueSimulator?,
+        _ snapshot: QueueSimulator?,
         _ forecast: Forecast,
         _ startableCounts: [Int]
     ) -> [Double] {
-        guard var trial = moment, startableCounts[source.classIndex] > 0 else { return [] }
-        // Leave out jobs that already have a machine coming, unless only this earlier source meets their deadline.
+        guard var trial = snapshot, startableCounts[source.classIndex] > 0 else { return [] }
+        // Leave out jobs that are planned on a machine that becomes ready later, unless they would miss their deadline
+        // there and meet it on this source.
         for start in forecast.startsByMachine.values.joined() where start.time > source.ready {
             let latest = start.entry.deadline - trial.queue.expectedDuration(of: start.entry)
             if start.time <= latest || source.ready > latest { trial.queue.remove(start.entry.id) }

@@ -3,8 +3,8 @@ package import JobModel
 
 /// Turns the objects that a function's trigger has listed into calls.
 ///
-/// Due retries come first, and then the oldest objects in batches. The trigger has at most twice `atOnce` unfinished
-/// calls, and never two for the same object name.
+/// Retries that are due come first, and then the oldest objects in batches. The number of unfinished calls is limited
+/// to twice the function's concurrency limit (`atOnce`), and no two of them are for the same object name.
 package struct CallPlanner: Sendable {
     /// A call that is to be made.
     package enum Step: Sendable, Equatable {

@@ -8,7 +8,7 @@ package struct Listing: Sendable {
         package let object: SourceObject
         package let key: HandledObjects.Key
 
-        /// See `CallStatus.names`.
+        /// A hash of the object's name, which is stored in `CallStatus.names` to prevent concurrent calls for one name.
         package var nameHash: UInt64 { stableHash(object.name) }
     }
 

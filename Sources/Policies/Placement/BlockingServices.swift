@@ -5,7 +5,7 @@ import JobModel
 package struct BlockingServices: Sendable {
     private static let namedLimit = 5
 
-    /// The first few service names, among those that may be shown to users who can read the job.
+    /// The names of the first few blocking services, omitting those that the job's readers are not allowed to see.
     let names: [String]
     let count: Int
     private let hiddenCount: Int

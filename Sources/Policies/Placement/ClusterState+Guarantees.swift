@@ -8,7 +8,9 @@ extension ClusterState {
         return job.parent.flatMap(self.job)?.service?.guarantee ?? .zero
     }
 
-    /// Whether a job is an instance of a service with `everyNode`, which must not keep an idle machine running.
+    /// Whether a job is an instance of a service that runs on every node, like a pod of a DaemonSet.
+    ///
+    /// Such an instance must not keep an otherwise idle machine running.
     func runsOnEveryNode(_ job: JobRecord) -> Bool {
         guard let service = job.serviceID.flatMap(self.job) else { return false }
         return (service.service?.scaledTo ?? service.specification.service?.instances) == .everyNode

@@ -24,7 +24,8 @@ package struct CopyPlan: Sendable {
 
     /// Returns the `placeCopies` and `copyGone` commands for the leader to propose, oldest job first.
     ///
-    /// Suspect nodes get no copies. Once there are `limit` commands, the remaining jobs wait for the next call.
+    /// Suspect (unresponsive) nodes get no copies. Once there are `limit` commands, the remaining jobs wait for the
+    /// next call.
     package func commands(
         _ state: ClusterState,
         suspects: Set<NodeID> = [],
@@ -98,7 +99,9 @@ package struct CopyPlan: Sendable {
         return commands
     }
 
-    /// Drops the copies on long-lost nodes, and excess copies on draining or the fullest nodes.
+    /// Drops the copies on nodes that have been lost for longer than `repairDelay`, and any copies beyond `count`.
+    ///
+    /// Excess copies are dropped from draining nodes first, and then from the fullest nodes.
     private func surplus(_ entry: CatalogEntry, of job: JobRecord, count: Int, _ view: View) -> [Command] {
         let live = entry.holders.filter(view.isLive)
         guard live.count >= count else { return [] }
@@ -167,8 +170,8 @@ package struct CopyPlan: Sendable {
 
         /// Whether one copy should go to another site.
         ///
-        /// Unless the job sets `otherSite`, this holds for jobs submitted after a second site joined. A job that
-        /// restricts where it runs is the exception, since its memory should stay there too.
+        /// Unless the job sets `otherSite`, this is true for jobs submitted after a second site joined. The exception
+        /// is a job that restricts where it runs, because its checkpointed memory should obey the same restriction.
         func prefersOtherSite(_ job: JobRecord) -> Bool {
             if let setting = job.specification.checkpoint.otherSite { return setting }
             let constraints = job.specification.constraints

@@ -72,7 +72,7 @@ struct DowntimeForecast: Sendable {
 
     /// The default model's downtime, scaled by the mean measured ratio, with more weight on samples of similar size.
     private func fullCopySeconds(_ bytes: Double) -> Double {
-        // The default model counts as half a sample, so that one outlier does not decide.
+        // Weight the default model as half a sample, so that a single outlier does not determine the result.
         var sum = 0.5
         var weights = 0.5
         for sample in samples {

@@ -15,8 +15,8 @@ package struct DrainPlan: Sendable {
 
     /// Returns the `evictWithCheckpoint` commands for the leader to propose, oldest job first.
     ///
-    /// Suspect nodes are neither sources nor destinations. Without checkpoint keys nothing is evicted, because only
-    /// encrypted checkpoints may leave their node.
+    /// Suspect (unresponsive) nodes are neither sources nor destinations. If the cluster has no checkpoint encryption
+    /// keys, nothing is evicted, because only encrypted checkpoints may leave their node.
     package func commands(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Command] {
         guard !state.checkpointKeys.isEmpty else { return [] }
         let draining = state.nodes.filter { $0.state == .active && $0.isDraining && !suspects.contains($0.node) }
@@ -41,7 +41,8 @@ package struct DrainPlan: Sendable {
 
     /// Whether another node could run a job now.
     ///
-    /// Evicting a member stops its whole gang, so another site counts only if it can take all members.
+    /// Evicting one member of a gang (multi-node job) stops the whole gang. Capacity at another site therefore counts
+    /// only if that site can take all members.
     private static func canResume(_ job: PlacementCandidate, from site: SiteID, among nodes: [NodeView]) -> Bool {
         guard let gang = job.specification.gang, !gang.spansSites else {
             return Placement.choose(job, among: nodes).node != nil

@@ -9,7 +9,7 @@ extension JobEvent {
         Self(.warned, "Site \(site) is back after \(absence.text).")
     }
 
-    /// A replacement machine meets the deadline; `failure` describes what happened to the previous one.
+    /// A replacement machine meets the deadline; `failure` describes what happened to the machine that it replaces.
     static func stillOnTime(with machine: NodeID, end: Timestamp, after failure: String) -> Self {
         Self(.warned, "\(failure) With \(machine) the job is still on time: \(end.secondsText).")
     }

@@ -3,7 +3,7 @@ import ClusterState
 import QoS
 
 extension JobView {
-    /// A job as far as its record describes it, without the measurements of its node.
+    /// Builds the view from the job's replicated record alone, without the live measurements that its node has.
     init(_ record: JobRecord, now: Timestamp) {
         self.init(id: record.id, specification: record.specification, submitted: record.submitted)
         cpuLimit = record.cpuLimit

@@ -30,9 +30,10 @@ package struct MemoryPlan {
         return commands
     }
 
-    /// The limits that are worth a step, in whole MiB.
+    /// The range of acceptable new memory limits for a job, in whole MiB.
     ///
-    /// The largest doubles a small job, which keeps its steps few, and adds half to a large one.
+    /// The lower bound is 10 % above the current usage. The upper bound doubles a small job, so that it needs few
+    /// increases, and adds 50 % to a large job.
     private static func limits(using used: ByteCount, upTo maximum: ByteCount) -> ClosedRange<ByteCount> {
         let mebibytes = min(used.rawValue >> 20, 1 << 41)
         let least = ByteCount.mebibytes(mebibytes + mebibytes / 10 + 1)
@@ -64,7 +65,7 @@ package struct MemoryPlan {
         let hasFailedToMigrate = job.failedMigrations.map { $0.last >= shortage.since } ?? false
         if !hasFailedToMigrate, let growth = migration(of: job, limits, among: views, because: reason) { return growth }
 
-        // A queued job must not wait for memory that a service holds, if less is enough.
+        // Cap the new limit, so that a requeued job does not wait for memory that services never release.
         let obtainable = nodes.reduce(limits.lowerBound) { max($0, memoryBesideServices(for: job, on: $1)) }
         let isOverdue = now - shortage.since >= Self.restartDelay
         let hasFailedToCheckpoint = job.failedCheckpoints != nil && job.lastCheckpointAttempt ?? now >= shortage.since
@@ -77,7 +78,7 @@ package struct MemoryPlan {
                 time: now
             )
         }
-        // A frozen instance answers no requests, and has no work to lose.
+        // Restart a service instance at once: while frozen it serves no requests, and it has no progress to lose.
         guard isOverdue || job.isReplaceable else { return nil }
         let limit = max(limits.upperBound, min(shortage.limit + shortage.limit, maximum, ceiling))
         let why = "\(reason) It could not migrate or stop with a checkpoint."
@@ -103,7 +104,7 @@ package struct MemoryPlan {
                 limit <= unreservedMemory(for: job, on: node)
             else { continue }
             let growth = MemoryGrowth(of: job, .live, to: limit, on: node, because: reason, time: now)
-            // The state has further rules, such as those for owned nodes.
+            // Try the command on a copy of the state, which enforces further rules, such as those for user-owned nodes.
             var trial = state
             if trial.apply(.memory(.growMemory(growth))).refusal == nil, keepsDeadlines(growth) { return growth }
         }
@@ -115,7 +116,7 @@ package struct MemoryPlan {
             && node.canCheckpoint(job.specification) && node.mayHoldCheckpoints(of: job)
     }
 
-    /// Whether a job is leaving the node, whose memory may be enough for the others.
+    /// Whether a job is leaving the node, in which case the memory that it frees may be enough for the remaining jobs.
     private func isMemoryBeingFreed(on node: NodeID) -> Bool {
         state.jobs(in: .on(node)).contains {
             $0.migration?.source == node || $0.node == node && $0.memoryShortage?.nextLimit != nil
@@ -131,10 +132,12 @@ package struct MemoryPlan {
         return scheduler.admittedJob(brokenBy: [.memory(.growMemory(growth))]) == nil
     }
 
-    /// The highest limit that the job can have on a node, within its own reservation and outside those of others.
+    /// The highest memory limit that the job can have on a node.
+    ///
+    /// The limit must fit within the job's own reservation, and must not take memory from other reservations.
     private func unreservedMemory(for job: JobRecord, on node: NodeID) -> ByteCount {
         var available = state.memoryAvailable(to: job, on: node) - (state.node(node)?.memoryMargin ?? .zero)
-        var own = ByteCount.bytes(.max)
+        var leftInOwnReservation = ByteCount.bytes(.max)
         for reservation in state.shares.reservations
         where reservation.end > now && reservation.start - now <= ReservationPlan.horizon {
             guard reservation.nodes.contains(node), let reserved = reservation.memoryPerNode else { continue }
@@ -144,12 +147,12 @@ package struct MemoryPlan {
             }
             let unused = max(.zero, users.reduce(reserved) { $0 - ($1.memoryLimit ?? .zero) })
             if job.specification.scheduling.reservation == reservation.name {
-                own = unused
+                leftInOwnReservation = unused
             } else {
                 available = available - unused
             }
         }
-        return min(available, own)
+        return min(available, leftInOwnReservation)
     }
 
     /// The memory of a node that is free once its batch jobs have ended.
@@ -169,7 +172,7 @@ package struct MemoryPlan {
         return eligible.map(\.record)
     }
 
-    /// The most memory that the job could get by waiting, and the sentences that say what limits it.
+    /// The most memory that the job could get by waiting, and a message that explains this ceiling.
     private func ceiling(of job: JobRecord, on nodes: [NodeRecord]) -> (ByteCount, String) {
         let largest = nodes.reduce(ByteCount.zero) { max($0, $1.memory - $1.memoryMargin) }
         var ceiling = (largest, "The largest node that may run it can give it \(largest). Make the program use less.")
@@ -186,13 +189,14 @@ package struct MemoryPlan {
 }
 
 extension NodeRecord {
-    /// The memory that growth leaves to the system, in whole MiB.
+    /// The memory that is kept for the system when limits are raised: 10 % of the node's memory, at most 1 GiB.
     ///
-    /// A node offers all of its memory by default, so it would run out before a job reached such a limit.
+    /// By default a node offers all of its memory to jobs. Without this margin, the node would run out of memory before
+    /// a job reached its raised limit.
     fileprivate var memoryMargin: ByteCount { .mebibytes(min(1024, (memory.rawValue >> 20) / 10)) }
 }
 
 extension Reservation {
-    /// Nil if whole nodes are reserved.
+    /// The memory that is reserved on each node; nil if whole nodes are reserved.
     fileprivate var memoryPerNode: ByteCount? { each.map { .bytes(Int64(min(max(0, $0.memory), 0x1p62))) } }
 }

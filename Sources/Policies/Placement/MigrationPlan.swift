@@ -117,7 +117,7 @@ package struct MigrationPlan: Sendable {
         )
     }
 
-    /// Chooses a node from the first group that has a suitable one.
+    /// Chooses a node from the first group that has a suitable node.
     ///
     /// A gang member overcommits a node only if no node has enough free vCPUs.
     private static func best(for job: PlacementCandidate, among groups: [[NodeView]]) -> Choice? {
@@ -149,9 +149,9 @@ package struct MigrationPlan: Sendable {
         jobs.count { $0.migration?.source == node || $0.migration?.destination == node }
     }
 
-    /// Returns the commands that abort overdue migrations and begin those from draining nodes, oldest job first.
+    /// Returns the commands that abort overdue migrations and migrate jobs off draining nodes, oldest job first.
     ///
-    /// Suspect nodes are neither sources nor destinations.
+    /// Suspect (unresponsive) nodes are neither sources nor destinations.
     package func commands(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Command] {
         guard state.has(.migrations) else { return [] }
         var jobs = state.activeJobs
@@ -192,7 +192,9 @@ package struct MigrationPlan: Sendable {
         return commands
     }
 
-    /// Whether a drain migrates a job instead of evicting it: it has a destination and has not failed twice.
+    /// Whether a drain migrates a job live instead of evicting it.
+    ///
+    /// That requires a destination, and fewer than two failed migrations.
     package func migratesLive(_ job: JobRecord, among nodes: [NodeView], now: Timestamp) -> Bool {
         (job.failedMigrations?.count ?? 0) < 2 && choose(job, among: nodes, now: now).to != nil
     }

@@ -3,7 +3,8 @@ import ClusterState
 
 /// Why no node can take a job.
 ///
-/// If only capacity is missing, it names the node that comes closest. Otherwise it counts the nodes by obstacle.
+/// If only capacity is missing, the explanation names the node that comes closest to fitting the job. Otherwise it
+/// counts the nodes by obstacle.
 package struct NodeObstacles: Sendable {
     private var rejections: [(node: NodeID, obstacle: UnschedulableReason)]
     private let hasNodes: Bool

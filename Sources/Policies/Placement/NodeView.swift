@@ -20,7 +20,7 @@ package struct NodeView: Sendable {
     private(set) var pinned = 0.0
     /// The vCPUs that the instances of services are guaranteed.
     private var serviceVCPUs = 0.0
-    /// Whether any admitted deadline here depends on pinned vCPUs, or on a memory limit.
+    /// Whether any admitted deadline on this node depends on pinned (fixed) vCPUs, or on a memory limit.
     private var isGuaranteed = (vcpus: false, memory: false)
     /// The disk space committed to jobs.
     private(set) var disk = ByteCount.zero
@@ -146,7 +146,7 @@ package struct NodeView: Sendable {
         return FluidSchedule.latest(all, capacity: free).isFeasible
     }
 
-    /// The view after one of its jobs has had these vCPUs pinned for an admitted deadline.
+    /// A copy of the view in which `vcpus` more are pinned, to guarantee the admitted deadline of a job on this node.
     func guaranteeing(_ vcpus: VCPUCount) -> NodeView {
         var view = self
         view.pinned += vcpus.rawValue
@@ -154,7 +154,7 @@ package struct NodeView: Sendable {
         return view
     }
 
-    /// Whether the pinned vCPUs leave the services less than they are guaranteed.
+    /// Whether so many vCPUs are pinned that the service instances cannot get their guaranteed vCPUs.
     var pinsVCPUsOfServices: Bool { serviceVCPUs > 0 && pinned + serviceVCPUs > capacity.vcpus + 1e-9 }
 
     /// Whether the shortfall for admitted deadlines has grown since an earlier view of the same node.

@@ -7,7 +7,9 @@ import ClusterState
 /// ranked by `NodeScore`. If none meets it, the least loaded node is taken. A preference therefore never overrides a
 /// deadline, and a deadline never overrides a constraint.
 package enum Placement {
-    /// The most nodes per job that get the exact deadline test when no node passes the quick test by mean CPU rates.
+    /// The maximum number of nodes on which the expensive, exact deadline test runs for one job.
+    ///
+    /// That test runs only if no node passes the quick test, which adds up the jobs' mean CPU rates.
     static let exactTestLimit = 8
 }
 
@@ -119,7 +121,9 @@ extension Placement {
         return Selection(index: leastLoaded.index, meetsDeadline: false, feasibleCount: feasible.count, onTimeCount: 0)
     }
 
-    /// The node size to prefer: the job's vCPU request, capped at the largest node; nil if no node is smaller.
+    /// The preferred node size in vCPUs: the job's request, capped at the size of the largest node.
+    ///
+    /// The result is nil if all nodes have at least that size, so that size makes no difference.
     private static func preferredSize(for job: PlacementCandidate, among nodes: some Sequence<NodeCapacity>) -> Double?
     {
         var smallest = job.parallelism
@@ -180,7 +184,7 @@ private struct NodeScore {
         self.index = index
         let capacity = nodes[index].capacity
         load = capacity.load(for: job)
-        // A job with dedicated vCPUs takes the first of equal nodes, as in the queue's simulation.
+        // A job with dedicated vCPUs takes the first of equally good nodes, to match the queue's simulation.
         tieBreaker = job.holdsCPU ? 0 : TieBreak.mix(job.seed, capacity.seed)
         distance = job.checkpoint?.distance(to: nodes[index].record) ?? 0
         let similarJobCount = job.spreadKey.isEmpty ? 0 : Double(nodes[index].spreadCounts[job.spreadKey] ?? 0)

@@ -30,7 +30,7 @@ package struct PlacementCandidate: Sendable {
     package let checkpoint: CheckpointLocation?
     /// The platform of the memory image, if the job is restored or migrated.
     private(set) var platform: NodePlatform?
-    /// Whether the job is running, and so moves only to a node that is certainly compatible.
+    /// Whether the job is running, in which case it may move only to a node that is certain to be compatible.
     private var isMigrating = false
     /// The IP address that the job already has.
     package let address: IPv4Prefix?
@@ -142,7 +142,7 @@ package struct PlacementCandidate: Sendable {
             && specification.volumes.isEmpty
     }
 
-    /// The job after a pause without progress, or nil if its deadline passes meanwhile.
+    /// The job as it would be after making no progress for `pause`; nil if its deadline would pass in that time.
     func paused(for pause: Duration) -> PlacementCandidate? {
         guard var demand else { return self }
         demand.deadline -= pause.inSeconds
@@ -154,7 +154,7 @@ package struct PlacementCandidate: Sendable {
         return copy
     }
 
-    /// The job with its declared GPU run time treated as deadline work, so that it can preempt other jobs.
+    /// A copy whose declared run time counts as CPU demand with a deadline, so that it can preempt other jobs.
     var withRunTimeAsDemand: PlacementCandidate {
         guard specification.resources.gpuOptions.runTime != nil else { return self }
         var copy = self
@@ -163,7 +163,7 @@ package struct PlacementCandidate: Sendable {
         return copy
     }
 
-    /// The job without its deadline work.
+    /// A copy that demands no CPU time for its deadline.
     var withoutDemand: PlacementCandidate {
         var copy = self
         copy.demand = nil

@@ -2,8 +2,8 @@ package import JobModel
 
 /// Why a node cannot restore a memory image that was taken on another node.
 ///
-/// A program may have detected any CPU feature, so the destination must have all of them. An older kernel usually
-/// works, so it rules a node out only for a job that is still running elsewhere.
+/// A program may have detected any CPU feature and rely on it, so the destination must have all features of the source.
+/// An older kernel usually works, so it excludes a node only for a live migration, where the job can stay where it is.
 package enum PlatformMismatch: Sendable, Equatable {
     /// The CPU architecture differs.
     case architecture(String, wanted: String)

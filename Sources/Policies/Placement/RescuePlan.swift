@@ -10,9 +10,9 @@ import QoS
 ///   without a deadline is preempted.
 /// - A waiting job with a deadline lacks memory or GPUs. Best-effort jobs migrate, or are checkpointed and requeued.
 ///
-/// Options are ranked by the work that stays late, then by preemptions, then by downtime. A job with a deadline is
-/// never preempted, and nothing new is started on a node while a job is leaving it. The plan remembers only when each
-/// problem began, so a new leader restarts the grace periods.
+/// Remedies are ranked by the amount of work that would still be late, then by the number of preemptions, then by
+/// downtime. A job with a deadline is never preempted, and no new remedy begins on a node while a job is leaving it.
+/// The plan remembers only when each problem began, so under a new leader the grace periods start again.
 package struct RescuePlan: Sendable {
     /// An action on one job.
     package struct Step: Sendable, Equatable {
@@ -108,7 +108,7 @@ package struct RescuePlan: Sendable {
 
     /// Returns the steps of at most one remedy for each overloaded node and each blocked job.
     ///
-    /// No job is migrated to a suspect node.
+    /// No job is migrated to a suspect (unresponsive) node.
     package mutating func steps(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Step] {
         forecast = nil
         var context = Context(
@@ -243,7 +243,7 @@ package struct RescuePlan: Sendable {
         return best
     }
 
-    /// Finds a destination that meets a job's deadline, including the downtime, and those of the jobs already there.
+    /// Finds a destination on which both the job, after its downtime, and the jobs already there meet their deadlines.
     ///
     /// The job's own site is tried first, then the others by link speed. Nodes that declined the job are excluded, and
     /// the result is nil if the best node is at its migration limit.
@@ -338,7 +338,7 @@ package struct RescuePlan: Sendable {
         let now = context.now
         let node = host.view.record
         var missingMemory = job.memory.rawValue - (node.memory.rawValue - host.view.memory.rawValue)
-        // A victim that ranks ahead of the job in the queue would just take its capacity back.
+        // Preempt only jobs that rank lower in the queue. A higher-ranked victim would just take its capacity back.
         func ranksLower(_ other: JobRecord) -> Bool {
             let shares = context.state.shares
             let priorityDifference =
@@ -470,7 +470,7 @@ package struct RescuePlan: Sendable {
         let forecast = forecast ?? DowntimeForecast([], base: pause, bytesPerSecond: bytesPerSecond)
         let baseline = forecast.pause(of: record, size: size(of: record))
         guard let megabits else { return baseline }
-        // Post-copy memory counts too, because the job waits for each page that it touches.
+        // Count all memory even for a post-copy migration, because the job waits for each page that it touches.
         let limited = pause + .seconds(saturating: Double(size(of: record).rawValue) * 8 / 1e6 / Double(megabits))
         guard limited > baseline.duration else { return baseline }
         return DowntimeForecast.Pause(duration: limited, source: ", at the \(megabits) Mbit/s between the sites,")

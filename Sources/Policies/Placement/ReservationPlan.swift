@@ -37,8 +37,8 @@ package enum ReservationPlan {
                 let bytes = jobs.reduce(0) {
                     $0 + Double(($1.newestGoodCheckpoint?.raw ?? $1.memoryLimit ?? .gibibytes(1)).rawValue)
                 }
-                let left = (reservation.start - now).inSeconds
-                guard left <= 30 + bytes / Double(50 << 20) else { continue }
+                let secondsLeft = (reservation.start - now).inSeconds
+                guard secondsLeft <= 30 + bytes / Double(50 << 20) else { continue }
                 let cause =
                     "Reservation '\(reservation.name)' needs its capacity on node \(node.node) from \(reservation.start.secondsText) on."
                 for job in jobs where handled.insert(job.id).inserted {
@@ -50,7 +50,7 @@ package enum ReservationPlan {
                     if let command = migrationOrEviction(
                         of: job,
                         cause: cause,
-                        isDue: left <= 0,
+                        isDue: secondsLeft <= 0,
                         &others,
                         state,
                         now: now
@@ -122,7 +122,7 @@ package enum ReservationPlan {
             (job.plannedDeadline == nil ? -state.shares.priority(of: job.specification) : .min, job.sortKey)
         }
         let jobs = state.activeJobs(on: node.node).filter { job in
-            // The end gets a second of tolerance, because a job's clock starts shortly after its placement.
+            // Allow one second of tolerance, because a job's run time starts to count only shortly after its placement.
             let left = state.gang(of: job)?.declaredRunTimeLeft(at: now) ?? job.runTimeLeft(at: now)
             let end = job.isPaused ? nil : left.map { now + $0 - .seconds(1) }
             let endsInTime =
@@ -132,7 +132,7 @@ package enum ReservationPlan {
                 && !concurrentReservations.contains { $0.name == job.specification.scheduling.reservation }
         }.sorted { rank($0) < rank($1) }
         guard reservation.each != nil else { return jobs }
-        var left = ResourceVector(concurrentReservations.reduce(node.amounts) { $0 - ($1.each ?? node.amounts) })
+        var unreserved = ResourceVector(concurrentReservations.reduce(node.amounts) { $0 - ($1.each ?? node.amounts) })
         var devices: Set<String> = []
         return jobs.filter { job in
             var need = ResourceVector(job.demand)
@@ -141,8 +141,8 @@ package enum ReservationPlan {
             if let ids { need.gpus = Int64(Set(ids).subtracting(devices).count) * GPURequest.unitsPerDevice }
             need.milliCPUs = job.holdsCPU ? need.milliCPUs : 0
             need.jobs = 0
-            guard need.fits(left) else { return true }
-            left -= need
+            guard need.fits(unreserved) else { return true }
+            unreserved -= need
             devices.formUnion(ids ?? [])
             return false
         }

@@ -3,9 +3,10 @@ package import ClusterState
 
 /// Fits Raft's election timeout to the latency between the voters' sites.
 ///
-/// The timeout is five round trips: two voters may be twice as far from each other as from the leader, and an election
-/// takes two exchanges. The timeout is raised at once, because one that is too short prevents elections. It is lowered
-/// only after a minute.
+/// The timeout is five times the leader's longest round trip. Two voters may be twice as far from each other as from
+/// the leader, and an election takes two exchanges, which makes four round trips plus a margin. The timeout is raised
+/// at once, because a timeout that is too short prevents elections. It is lowered only after it has been too long for a
+/// minute.
 package struct TimingPlan: Sendable {
     private let builtIn: Duration
     private var tooLongSince: ContinuousClock.Instant?

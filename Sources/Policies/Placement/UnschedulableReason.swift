@@ -8,7 +8,7 @@ package enum UnschedulableReason: Sendable, Equatable {
     case suspect, cordoned, draining
     /// An active or imminent reservation leaves no capacity for the job.
     case reserved
-    /// The node has jobs, and one of them or the new job is exclusive.
+    /// The node already has jobs, and either the new job or one of those jobs needs the node to itself.
     case exclusive
     /// The job asks for other sites, roles, nodes or labels.
     case site, role, name
@@ -278,7 +278,7 @@ package enum UnschedulableReason: Sendable, Equatable {
     /// Why a node cannot give a job its own IP address, or nil.
     private static func network(to job: PlacementCandidate, on node: NodeView) -> UnschedulableReason? {
         guard let wanted = job.specification.network else { return nil }
-        // An isolated job needs a routed bridge, because the firewall does not see traffic on a manually created one.
+        // An isolated job needs a routed bridge, because traffic on a manually created bridge bypasses the firewall.
         guard let network = node.record.network, network.isRouted == true || !job.specification.isIsolated else {
             return .bridge
         }

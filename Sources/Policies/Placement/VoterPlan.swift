@@ -24,7 +24,7 @@ package struct VoterMember: Sendable, Equatable {
     /// Whether the member is a voter rather than a learner.
     package var isVoter: Bool
     package var health: Health
-    /// Whether its log is close enough to the leader's that its vote would count at once.
+    /// Whether the member's log is close enough to the leader's log that it could help to commit entries at once.
     package var isCaughtUp: Bool
     /// Whether a departed or revoked member still responds, in which case its vote counts until it is demoted.
     package var isAnswering: Bool
@@ -93,9 +93,9 @@ package struct VoterPlan: Sendable, Equatable {
 
     /// The desired number of voters, given the site of each stable member: 1, 3 or 5.
     ///
-    /// An even count tolerates no more failures than the odd one below it, and more than five voters only slow down
-    /// writes. With three or more sites, no single site may hold a quorum, even if that means three voters instead of
-    /// five.
+    /// An even number of voters tolerates no more failures than the next lower odd number, and more than five voters
+    /// only slow down writes. With three or more sites, no single site may hold a quorum, even if that means three
+    /// voters instead of five.
     package static func wantedCount(at sites: [SiteID]) -> Int {
         guard sites.count >= 5 else { return sites.count >= 3 ? 3 : 1 }
         // A site may have at most two of five voters.
@@ -200,7 +200,8 @@ package struct VoterPlan: Sendable, Equatable {
         }
     }
 
-    /// Demotes a failed voter before its replacement is promoted, because it raises the quorum and adds no vote.
+    /// Demotes a failed voter before a replacement is promoted, because a failed voter raises the quorum but never
+    /// votes.
     private func replacement(_ voters: [VoterMember], _ leader: UInt64) -> VoterRecommendation? {
         let dead = voters.first {
             !isStable($0, leader) && (!isLive($0, leader) || $0.health == .revoked) && $0.member != leader
@@ -222,13 +223,13 @@ package struct VoterPlan: Sendable, Equatable {
             target.contains($0.member) && !$0.isVoter && $0.health.isLive && $0.isCaughtUp
         }
         let isGrowing = voters.count < target.count
-        // Growing from an odd count takes two promotions. Growing from an even count, or an exchange, takes one.
+        // Growing from an odd count takes two promotions. Growing from an even count, or swapping a voter, takes one.
         let count = isGrowing && !voters.count.isMultiple(of: 2) ? 2 : 1
         guard waiting.count >= count else { return nil }
         let chosen = waiting.prefix(count)
         let live = voters.count { isLive($0, leader) } + count
         guard live >= Self.quorum(of: voters.count + count) else { return nil }
-        // Exchange only while all voters respond, since a silent one may return.
+        // Swap a voter for a better placed member only while all voters respond, because a silent voter may return.
         guard isGrowing || live == voters.count + 1 else { return nil }
         let subject = Self.names(Array(chosen))
         let verb = count == 1 ? "becomes a voter" : "become voters"
@@ -273,9 +274,9 @@ package struct VoterPlan: Sendable, Equatable {
         _ leader: UInt64,
         because why: String
     ) -> VoterRecommendation? {
-        let left = voters.filter { !members.map(\.member).contains($0.member) }
-        let live = left.count { isLive($0, leader) }
-        guard !left.isEmpty, live >= Self.quorum(of: left.count) else { return nil }
+        let remaining = voters.filter { !members.map(\.member).contains($0.member) }
+        let live = remaining.count { isLive($0, leader) }
+        guard !remaining.isEmpty, live >= Self.quorum(of: remaining.count) else { return nil }
         let verb = members.count == 1 ? "does not vote" : "do not vote"
         return VoterRecommendation(
             step: .demote(members.map(\.member)),

@@ -176,7 +176,7 @@ extension [ClassStatus] {
 }
 
 extension JobRecord {
-    /// Whether the record gives a wait reason already, apart from details that change whenever another job ends.
+    /// Whether the record already has this wait reason, ignoring details that change whenever another job ends.
     package func reports(_ reason: Reason, message: String) -> Bool {
         if message == self.message { return true }
         if let reportedWait { return reportedWait.significant == reason.significant }
@@ -192,7 +192,7 @@ extension Reason {
         self.init(code, node: node, numbers: numbers, names: names)
     }
 
-    /// The details whose change is worth another line in a job's history.
+    /// The reason reduced to its significant details: only a change in these adds an entry to the job's history.
     fileprivate var significant: Reason {
         var significant = self
         switch code {

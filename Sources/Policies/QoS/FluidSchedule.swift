@@ -76,7 +76,9 @@ package enum FluidSchedule {
         return Latest(rates: rates, excess: isFeasible ? 0 : excess, isFeasible: isFeasible)
     }
 
-    /// The level down to which an interval of this length and budget can lower the active demands.
+    /// The lowest level (remaining run time) to which one interval can bring the active demands, by water-filling.
+    ///
+    /// The interval lasts `length` seconds, and provides `budget` CPU seconds.
     private static func waterLevel(
         _ breakpoints: inout [(level: Double, slope: Double)],
         _ levels: [Double],
@@ -134,10 +136,10 @@ package enum FluidSchedule {
         return shares
     }
 
-    /// Gives each demand its floor, and the remaining capacity earliest deadline first.
+    /// Gives each demand its minimum rate from `floors`, and hands out the remaining capacity earliest deadline first.
     ///
-    /// `demands` are sorted by deadline; `limits` may be below the demands' own, for jobs that cannot use more at the
-    /// moment.
+    /// `demands` are sorted by deadline. An entry of `limits` may be below the demand's own limit if the job cannot use
+    /// more CPU at the moment.
     static func rates(_ demands: [FluidDemand], floors: [Double], limits: [Double], capacity: Double) -> [Double] {
         var rates = [Double](repeating: 0, count: demands.count)
         let wanted = demands.indices.map { min(floors[$0], limits[$0]) }

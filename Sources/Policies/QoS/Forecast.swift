@@ -2,8 +2,9 @@ import JobModel
 
 /// The work that a job is expected to have left, and the time that this takes on an idle node.
 ///
-/// Predictions use this, whereas guarantees use `RemainingWork`. A job's own output therefore cannot take CPU from
-/// another job's admitted deadline.
+/// This forecast can be based on the progress that the job prints, and is used for predictions. Guarantees use
+/// `RemainingWork` instead, so that a job cannot take CPU from another job's admitted deadline by printing false
+/// progress.
 struct Forecast {
     /// Why more CPU would not make a job faster.
     enum Bottleneck: Equatable {
@@ -48,7 +49,7 @@ struct Forecast {
                 isMeasured = true
             }
             if let reported = speed.progress?.remainder?.runTime.inSeconds {
-                // The job is at most one step beyond its last report.
+                // Subtract the time since the last report, but no more than the longest interval between two reports.
                 seconds = max(0.25, reported - min(speed.sinceReport, speed.longestStep))
                 work *= seconds / max(seconds, reported)
             } else if let known = Self.knownRunTimeLeft(job, usage: speed.mean) {
@@ -57,7 +58,7 @@ struct Forecast {
                 stall = nil
             } else {
                 let rate = speed.rate(assuming: job.initialParallelism(capacity: capacity), frame: frame)
-                // The bound gives a job that uses no CPU an end that can be shown.
+                // Cap the time at ten times the job's whole deadline, so that a job that uses no CPU gets a finite end.
                 seconds = max(work / limit, min(work / max(rate, 1e-9), 10 * frame))
             }
         }
@@ -70,10 +71,12 @@ struct Forecast {
         }
     }
 
-    /// The rest of a declared run time, or of the usual run time of a job that always waits.
+    /// The remaining run time, if it is known independently of CPU use.
+    ///
+    /// It comes from the declared run time, or from earlier runs of a job that uses almost no CPU.
     private static func knownRunTimeLeft(_ job: JobView, usage: Double) -> Double? {
         let spent = (job.runTime ?? .zero).inSeconds
-        // A job that has overrun is expected to need as long again as its overrun.
+        // A job that has overrun its declared time by some amount is expected to need that amount again.
         if let declared = job.declaredRunTime { return abs(declared.inSeconds - spent) }
         guard let estimate = job.estimate, estimate.source != .progress, let usual = estimate.runTime,
             usage < negligibleUsage,
@@ -85,9 +88,9 @@ struct Forecast {
 }
 
 extension ReportedProgress {
-    /// What the job is expected to need after its latest report; nil while it has reported too little.
+    /// The CPU time and run time that the job still needs after its latest report; nil while there are too few reports.
     fileprivate var remainder: RunSample? {
-        // Reports are read once a second, so a shorter span is mostly rounding.
+        // Reports are read once a second, so a span under 3 s would be dominated by rounding errors.
         guard latest.runTime - first.runTime >= .seconds(3) else { return nil }
         var estimator = WorkEstimator()
         estimator.use(self)

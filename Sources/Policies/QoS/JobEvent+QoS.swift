@@ -90,7 +90,7 @@ extension JobEvent {
         _ context: QoSController.Context
     ) -> String {
         func uses(_ usage: Double, _ cause: String) -> String {
-            // Without PSI, waiting for CPU looks like any other waiting.
+            // Without pressure stall information (PSI), waiting for CPU cannot be told from waiting for I/O.
             let isAmbiguous = job.cpuPressure == nil && context.outside >= 0.25
             return "It uses only \(VCPUCount(usage)) of its \(VCPUCount(job.limit(capacity: context.capacity))) vCPUs: "
                 + cause + (isAmbiguous ? ", or programs outside Godwit slow it down." : ".")
@@ -149,7 +149,7 @@ extension JobEvent {
         } else {
             verb = "Starts with \(amount) vCPUs"
         }
-        // `previousVCPUs` distinguishes a change by the policy from one by a user.
+        // The presence of `previousVCPUs` marks the change as made by the policy rather than by a user.
         var numbers: [Decision.Number] = [
             .init(name: "previousVCPUs", value: reportedAllocation ?? 0),
             .init(name: "allocationVCPUs", value: outcome.allocation),

@@ -7,9 +7,9 @@ package struct JobView: Sendable, Codable, Equatable {
     package var id: JobID
     /// nil means best effort.
     package var objective: JobSpecification.Objective?
-    /// The estimate from which the objective has its CPU time; nil if the user declared the work.
+    /// The estimate that supplied the CPU time in `objective`; nil if the user declared the work.
     package var estimate: WorkEstimate?
-    /// The time to a deadline whose work is not known yet, in which case `objective` is nil.
+    /// The time from submission to the deadline, for a job whose work is not estimated yet; `objective` is then nil.
     package var unestimatedFrame: Duration?
     /// The run time that the user declared in place of CPU time.
     package var declaredRunTime: Duration?
@@ -107,8 +107,8 @@ package struct MeasuredIteration: Sendable, Codable, Equatable {
     package var duration: Duration
     /// The mean vCPUs available to the iteration, at most the job's parallelism.
     ///
-    /// Each second counts the larger of its allocation and its usage plus the node's idle CPU. Usage alone would hide
-    /// the serial part of the iteration.
+    /// For each second, the available vCPUs are the job's usage plus the node's idle CPU, or its allocation if that is
+    /// larger. Counting usage alone would hide the serial part of the iteration.
     package var vcpus: VCPUCount
     /// CPU time that it consumed.
     package var consumed: Duration

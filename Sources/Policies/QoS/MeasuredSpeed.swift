@@ -2,8 +2,9 @@ import JobModel
 
 /// How fast a job runs when it gets all the CPU that it wants.
 ///
-/// Its clock counts *unhindered* time: a second in which the job got half of the CPU that it wanted counts as half a
-/// second. A job that waits behind earlier deadlines is thus not mistaken for one that waits for I/O.
+/// Times in this type are *unhindered* seconds: a second in which the job got half of the CPU that it wanted counts as
+/// half a second. A job that waits for CPU behind earlier deadlines is thus not mistaken for a job that waits for I/O.
+/// `frame` is always the number of seconds from the job's submission to its deadline.
 struct MeasuredSpeed: Sendable, Codable, Equatable {
     /// The unhindered seconds that were observed.
     private(set) var seconds = 0.0
@@ -11,7 +12,7 @@ struct MeasuredSpeed: Sendable, Codable, Equatable {
     private var startup = 0.0
     /// The moving average of the vCPUs used.
     private(set) var mean = 0.0
-    /// The most vCPUs that the job has used, at least one; nil until it has computed unhindered.
+    /// The most vCPUs that the job has used, at least 1; nil until the job has been busy without lacking CPU.
     private var peak: Double?
     /// The part of its allocation that the job has used in the last few seconds.
     private var utilization = 1.0
@@ -19,7 +20,7 @@ struct MeasuredSpeed: Sendable, Codable, Equatable {
     private var idle = 0.0
     /// The longest idle time after which the job continued.
     private var longestIdle = 0.0
-    /// The job's reports, with run times on this clock.
+    /// The job's progress reports, with their run times in unhindered seconds.
     private(set) var progress: ReportedProgress?
     /// The longest time between two reports.
     private(set) var longestStep = 0.0
@@ -29,18 +30,19 @@ struct MeasuredSpeed: Sendable, Codable, Equatable {
     /// Notes a sample, and returns whether the job uses all of its allocation.
     mutating func exhausts(_ allocation: Double, usage: Double) -> Bool {
         utilization += (min(2, usage / max(allocation, 1e-6)) - utilization) / 5
-        // The kernel delivers the smallest allocations too unevenly for one sample to show that a job wanted less.
+        // The kernel delivers tiny allocations unevenly, so for those the moving average counts as well as this sample.
         return usage >= 0.85 * allocation || allocation < 0.04 && utilization > 0.5
     }
 
     /// Adds `elapsed` seconds in which the job used `usage` vCPUs.
     ///
-    /// `width` is the most that it may have wanted if it was short of CPU, and otherwise nil.
+    /// If the job was short of CPU, `width` is the most vCPUs that it could have wanted; otherwise `width` is nil.
     mutating func add(usage: Double, shortOf width: Double?, elapsed: Double, frame: Double) {
         if peak != nil || width == nil && usage > 0.5 { peak = max(peak ?? 1, usage) }
         let wanted = max(usage, min(width ?? 0, peak ?? .infinity))
         let time = wanted > usage ? elapsed * usage / wanted : elapsed
         guard time > 0 else { return }
+        // If usage jumps fivefold within the first quarter of `frame`, treat the time so far as startup.
         if startup == 0, seconds < frame / 4, wanted > max(0.3, 5 * mean) { startup = seconds }
         if wanted < max(0.0005, 0.02 * mean) {
             idle += time
@@ -68,15 +70,15 @@ struct MeasuredSpeed: Sendable, Codable, Equatable {
     /// The seconds since the reported fraction changed.
     var sinceReport: Double { progress.map { seconds - $0.latest.runTime.inSeconds } ?? 0 }
 
-    /// The weight of `mean` in predictions, which reaches 1 after a sixth of the job's time or five minutes.
+    /// The weight of `mean` in predictions, which reaches 1 after a sixth of `frame` or at most five minutes.
     ///
-    /// It rises slowly at first, because many programs begin by reading their input.
+    /// The weight rises slowly at first, because many programs begin by reading their input.
     func confidence(frame: Double) -> Double {
         let observed = min(1, (seconds - startup) / min(300, max(5, frame / 6)))
         return observed * observed
     }
 
-    /// The mean vCPUs to expect of a job that was assumed to use `assumed`.
+    /// The expected mean vCPUs: the initial assumption, blended with the measured mean as confidence grows.
     func rate(assuming assumed: Double, frame: Double) -> Double {
         assumed + (mean - assumed) * confidence(frame: frame)
     }

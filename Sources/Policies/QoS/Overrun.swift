@@ -1,6 +1,6 @@
 import JobModel
 
-/// The time that a job needs and the time that it has, rounded alike so that the numbers in a message add up.
+/// A job's remaining run time and its time to the deadline, rounded to one unit so that a message's numbers add up.
 struct Overrun {
     private let needed: Double
     private let left: Double

@@ -17,13 +17,13 @@ package enum PaperPolicy {
         desired > .zero ? consumed.inSeconds / desired.inSeconds : 1
     }
 
-    /// Equation 2.1 and the branches of algorithm 1.
+    /// Classifies a job as ahead, behind or on time, by equation 2.1 and the branches of algorithm 1.
     package static func condition(performance: Double, maxOverprogress: Double, under: Double) -> JobCondition {
         if performance > 1 + maxOverprogress { return .overprogress }
         return performance < under ? .underprogress : .ontime
     }
 
-    /// The fixed steps of algorithm 1, clamped as the prototype does.
+    /// The next CPU allocation, after one fixed step of algorithm 1 and clamped as in the prototype.
     package static func share(after share: Double, condition: JobCondition, configuration: QoSConfiguration) -> Double {
         let moved: Double =
             switch condition {
@@ -44,7 +44,7 @@ package enum PaperPolicy {
         now + (expected + startOverhead) * remainingIterations
     }
 
-    /// The target window for the job's end: `[registered + desv * W, deadline - 0.05 * W]`, where `W` is `frame`.
+    /// The target window for the job's end: `[registered + maxOverprogress * frame, deadline - 0.05 * frame]`.
     ///
     /// This follows the prototype, because equation 2.2 is unusable as published.
     ///

@@ -1,4 +1,4 @@
-/// The tuning parameters of the published policy and of the deadline policy.
+/// The tuning parameters of the two CPU allocation policies: the published baseline (`PaperPolicy`) and `deadline`.
 package struct QoSConfiguration: Sendable, Codable, Equatable {
     // MARK: The published policy
 
@@ -49,9 +49,9 @@ package struct QoSConfiguration: Sendable, Codable, Equatable {
     package var keepQuantile = 0.1
     /// A job shares spare CPU with best-effort jobs while it is ahead by this factor.
     ///
-    /// A job is ahead if its time left exceeds its worst-case run time by a factor of `aheadFactor * (1 +
-    /// maxOverprogress)`. With infinity, deadlines always come first. Compared with that, simulated workloads miss 0.1
-    /// % more deadlines with a factor of 3, and 0.4 % more with 1.
+    /// A job is ahead if its time left is more than `aheadFactor * (1 + maxOverprogress)` times its worst-case run
+    /// time. An infinite factor means that deadlines always come first. In simulations, a factor of 3 misses 0.1 % more
+    /// deadlines than an infinite factor, and a factor of 1 misses 0.4 % more.
     package var aheadFactor = 3.0
 
     // The keys of the saved state. A property that is missing here is not saved.

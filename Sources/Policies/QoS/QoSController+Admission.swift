@@ -55,7 +55,9 @@ extension QoSController {
         )
     }
 
-    /// The capacity left after the services' guarantees, which yield only to admitted deadlines.
+    /// The capacity that is left after subtracting the vCPUs guaranteed to services.
+    ///
+    /// Admitted deadlines take precedence, so services get no more than those deadlines leave free.
     static func capacity(
         _ capacity: Double,
         besideServicesAmong jobs: [JobView],
@@ -161,7 +163,7 @@ private struct Headroom {
         return high
     }
 
-    /// The mean vCPUs that a job could have until `deadline` without making another late.
+    /// The mean vCPUs that a job could have until `deadline` without making another job late.
     func meanRate(until deadline: Double, limit: Double) -> Double {
         var low = 0.0
         var high = limit

@@ -19,7 +19,7 @@ extension QoSController {
     /// 5. Give the rest to admitted deadlines that were given up, then earliest deadline first, then to overdue and
     ///    unadmitted deadlines, and finally to best-effort jobs by weight.
     ///
-    /// The allocations never add up to more than `free`, and a later step never reduces an earlier one's.
+    /// The allocations never add up to more than `free`, and no step reduces an allocation from an earlier step.
     mutating func plan(_ indices: [Int], free: Double, _ context: Context, _ outcomes: inout [Outcome]) {
         let jobs = context.jobs
         var candidates: [Candidate] = []
@@ -85,13 +85,13 @@ extension QoSController {
         share(unallocated, among: services, limits: guarantees, jobs, &allocations, &unallocated)
 
         // The kept deadlines already have their reserve, so spare CPU goes first to admitted deadlines that were given
-        // up. It may still save them.
+        // up. With that CPU they may still be met.
         func isUnadmitted(_ index: Int) -> Bool { jobs[index].isUnadmitted ?? false }
         for index in dropped.map(\.index) where jobs[index].isRunning && !isUnadmitted(index) {
             allocate(usable(index) - allocations[index], to: index)
         }
-        // A deadline without an estimate does not wait for jobs that only run ahead. It is limited to its share by
-        // weight, so that adding a deadline takes nothing from a best-effort job's share.
+        // A deadline job without a work estimate gets CPU before other jobs may use spare CPU to run ahead. It gets
+        // only its weighted fair share, so that adding a deadline to a job takes nothing from best-effort jobs.
         let allRunning = indices.filter { jobs[$0].isRunning }
         let unestimated = bestEffort.filter { index in
             jobs[index].unestimatedFrame.map { jobs[index].submitted + $0 > context.now } ?? false
@@ -113,7 +113,8 @@ extension QoSController {
             let wanted = min(usable(candidate.index), needed[position] * candidate.work.width / rate)
             allocate(wanted - allocations[candidate.index], to: candidate.index)
         }
-        // A job whose progress will give an estimate runs at full speed until then, but only for a short time.
+        // Run a job at full speed until its progress reports yield an estimate, for at most five minutes or a quarter
+        // of the time between its submission and its deadline.
         for index in unestimated where jobs[index].isRunning && jobs[index].reportsProgress == true {
             guard (jobs[index].runTime ?? .zero).inSeconds < min(300, (jobs[index].frame ?? 0) / 4) else { continue }
             allocate(usable(index) - allocations[index], to: index)
@@ -172,9 +173,10 @@ extension QoSController {
         predict(candidates.map { ($0.index, $0.work, $0.isKept) }, overdue, capacity: capacity, context, outcomes)
     }
 
-    /// Plans without the measured waits if they do not fit, because admission has not counted them.
+    /// Ignores the jobs' measured waiting, such as for I/O, if the deadlines do not fit with that waiting included.
     ///
-    /// Otherwise a job that waits, or prints slow progress, could cost another job its guarantee.
+    /// Admission did not count the waiting. A job that waits, or that prints slow progress, could otherwise cost
+    /// another job its guarantee.
     private func ignoreWaitsIfOverloaded(_ candidates: inout [Candidate], capacity: Double, _ jobs: [JobView]) {
         let kept = candidates.filter { jobStates[jobs[$0.index].id]?.isDeadlineDropped != true }
         let demands = kept.map { $0.work.demand(quantile: 0.5) }
@@ -201,7 +203,8 @@ extension QoSController {
     /// Whether a job is far enough ahead to share spare CPU with best-effort jobs.
     ///
     /// The measure is the time left divided by the worst-case run time, which works for every kind of job. The
-    /// threshold is well above 1, because an unexpected arrival can make earlier sharing costly.
+    /// threshold is well above 1, because a job that gave CPU away may become late when another job arrives
+    /// unexpectedly.
     private func isAhead(_ job: JobView, _ outcome: Outcome, wasAhead: Bool) -> Bool {
         guard let work = outcome.work, let forecast = outcome.forecast else { return false }
         let ratio = work.secondsLeft / max(forecast.seconds, work.work(quantile: 1) / work.limit(quantile: 1))
@@ -232,7 +235,7 @@ extension QoSController {
         }
         func isUnadmitted(_ candidate: Candidate) -> Bool { jobs[candidate.index].isUnadmitted ?? false }
         func allFit() -> Bool {
-            // Unadmitted deadlines may not use the reserve of admitted ones.
+            // Count admitted deadlines at their worst case, so that unadmitted deadlines cannot use their reserve.
             let demands = candidates.map { $0.work.demand(quantile: isUnadmitted($0) ? 0.5 : 1) }
             return FluidSchedule.latest(demands, capacity: capacity).isFeasible
         }
@@ -318,7 +321,8 @@ extension QoSController {
                 FluidDemand(work: $0.work, deadline: candidate.work.due, limit: $0.rate)
             } ?? candidate.work.demand(quantile: 0.5)
         }
-        // Work far beyond the plan has no guarantee, so it does not make other jobs late.
+        // Simulate a job last if it needs 50 % more than its planned worst case. That work has no guarantee, so it does
+        // not delay other jobs.
         let isLast = zip(all, demands).map { !$0.isKept || $1.work > 1.5 * $0.work.work(quantile: 1) }
         let ends = FluidSchedule.ends(demands, last: isLast, capacity: unallocated)
         for (candidate, end) in zip(all, ends) {

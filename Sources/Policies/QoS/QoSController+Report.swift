@@ -64,7 +64,7 @@ extension QoSController {
         }
     }
 
-    /// Predicts the end of a pinned job or one under the published policy, from its current rate.
+    /// Predicts the end of a job that is pinned or uses the `paper` policy, from its current CPU rate.
     private func prediction(_ job: JobView, _ outcome: Outcome, _ context: Context) -> Timestamp? {
         if job.policy == .paper, case .iterations(let count, let expected, let startOverhead, _) = job.objective {
             return PaperPolicy.predictedEnd(
@@ -107,7 +107,7 @@ extension QoSController {
         let isGivenUp = state.isDeadlineDropped && (late || !forecast.isMeasured)
         let isWithinError = forecast.isMeasured && predicted - work.secondsLeft < 0.04 * forecast.seconds
         let looksLate = (isGivenUp || (late && job.isRunning)) && !isWithinError
-        // A long job's speed varies for longer.
+        // Wait longer before warning about a long job, because its speed fluctuates over longer periods.
         let settling = Duration.seconds(isGivenUp && !forecast.isMeasured ? 0 : min(60, (job.frame ?? 0) / 30))
         if looksLate {
             state.safeSince = nil
@@ -145,7 +145,7 @@ extension QoSController {
 
     /// Classifies progress by the time left until the deadline divided by the predicted remaining run time.
     ///
-    /// Dividing absolute timestamps would always give about 1.
+    /// The ratio uses durations from now, because the ratio of two absolute timestamps would always be about 1.
     private func pace(_ job: JobView, _ work: RemainingWork, _ state: JobState, _ now: Timestamp) -> JobCondition {
         guard let end = state.predictedEnd else { return .ontime }
         let ratio = work.secondsLeft / max((end - now).inSeconds, 1e-3)

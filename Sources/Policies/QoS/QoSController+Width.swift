@@ -19,7 +19,7 @@ extension JobView {
 }
 
 extension QoSController.JobState {
-    /// Adds the latest sample to the speed of a job with a deadline.
+    /// Updates the measured speed of a job with a deadline from the latest CPU sample.
     mutating func measureSpeed(of job: JobView, limit: Double, elapsed: Double) {
         guard let frame = job.frame, job.isRunning, let usage = job.recentUsage?.rawValue,
             let allocation = job.allocation?.rawValue
@@ -27,9 +27,10 @@ extension QoSController.JobState {
         if case .iterations = job.objective, job.iterationStarted == nil { return }
         var measured = speed ?? MeasuredSpeed()
         let usesAllocation = measured.exhausts(allocation, usage: usage) && allocation < 0.95 * limit
-        // Pressure is an average, which stays high for some seconds after a job has begun to wait for I/O.
+        // Also require some CPU use, because pressure is an average that stays high for a while after I/O waiting
+        // begins.
         let isStarved = job.cpuPressure ?? 0 > 0.3 && usage > 0.02 * allocation
-        // A learned width includes a tenth of headroom.
+        // A learned `width` (sustained parallelism) includes 10 % of headroom, which is removed here.
         let peak = width < limit ? width / 1.1 : limit
         measured.add(
             usage: usage,

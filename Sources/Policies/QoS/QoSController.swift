@@ -40,7 +40,7 @@ package struct QoSController: Sendable, Codable, Equatable {
         /// Nil for a job without a deadline.
         var speed: MeasuredSpeed?
         var isBottleneckReported: Bool?
-        /// The job's limit at the last call; an increase resets what was learned.
+        /// The most vCPUs that the job could use at the last call; an increase resets `usable`, `width` and `speed`.
         var limit: Double?
         /// The factor by which the allocation is raised so that the job really gets the intended CPU.
         var boost = 1.0
@@ -129,7 +129,7 @@ package struct QoSController: Sendable, Codable, Equatable {
             let share = outcomes[index].allocation
             if job.isRunning { reserved += job.pinnedAllocation != nil ? share : min(share, limit) }
         }
-        // Fixed shares come first, but never starve the others altogether.
+        // Fixed allocations come first, but the other jobs always get at least 5 % of the node.
         let free = max(context.capacity - reserved, 0.05 * context.capacity)
         let others = jobs.indices.filter { !isOutsidePlan[$0] }
         plan(others, free: free, context, &outcomes)
@@ -216,7 +216,7 @@ package struct QoSController: Sendable, Codable, Equatable {
             now: now,
             isChanged: isChanged,
             outside: outside,
-            // Capped, because a sample after a long gap says nothing about the gap.
+            // Capped at 5 s, because a sample that follows a long gap does not describe the usage during the gap.
             elapsed: min(5, max(0, lastDecision.map { (now - $0).inSeconds } ?? 0)),
             effectiveCapacity: capacity
         )

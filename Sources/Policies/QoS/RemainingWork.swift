@@ -16,7 +16,7 @@ struct RemainingWork {
     private var medianWork: Double?
     /// vCPUs that the job can use at once.
     let width: Double
-    /// The mean vCPUs that a batch job was measured to use, including its waits.
+    /// The measured mean vCPUs of a batch job, averaged over both computing and waiting.
     var sustainedRate: Double?
     /// Seconds until the deadline, less the safety margin.
     let due: Double
@@ -55,7 +55,8 @@ struct RemainingWork {
         case .cpuTime(let amount, _):
             let expected = amount.inSeconds
             let used = view.consumed.inSeconds
-            // A gang's objective is the vCPUs that it holds, and not its estimated CPU time.
+            // Use the estimate's range only if the objective came from it. For a gang (multi-node job), the objective
+            // is instead the CPU time of all the vCPUs that it holds.
             let range = view.estimate.flatMap { $0.cpuTime.expected == amount ? $0.cpuTime : nil }
             let low = max(used, range?.low.inSeconds ?? (1 - configuration.workUncertainty) * expected)
             let high = max(
@@ -115,22 +116,23 @@ struct RemainingWork {
 
     func demand(quantile: Double) -> FluidDemand {
         var demand = FluidDemand(work: work(quantile: quantile), deadline: due, limit: limit(quantile: quantile))
-        // A job that waits cannot catch up later, so it is served earlier. That alone never costs it its guarantee.
+        // A job that often waits, such as for I/O, cannot catch up later. Lower its limit so that it gets CPU earlier,
+        // but never so far that the lower limit alone makes its deadline infeasible.
         if let sustainedRate, due > 0 { demand.limit = min(demand.limit, max(sustainedRate, demand.work / due)) }
         return demand
     }
 
-    /// The seconds that the expected work takes at full width, including the waits within measured iterations.
+    /// The seconds that the expected work takes on `width` vCPUs, including any waiting within measured iterations.
     var shortestRunTime: Double {
         let computing = work(quantile: 0.5) / limit(quantile: 0.5)
         guard let iterations, let speed, speed.observations > 0 else { return computing }
         return max(computing, iterations.count * speed.seconds(on: width))
     }
 
-    /// The highest mean rate, which start overheads and serial work keep below `width` for an iterative job.
+    /// The highest mean vCPUs that the job can use, which for an iterative job is below `width`.
     ///
-    /// The declared start overhead is an upper bound, so quantile 0 assumes half of it. The serial part has the
-    /// uncertainty of the whole model.
+    /// Container starts and serial work cause the difference. The declared start overhead is an upper bound, so
+    /// quantile 0 assumes half of it. The serial part has the uncertainty of the whole model.
     func limit(quantile: Double) -> Double {
         guard let iterations, let speed, iterations.count > 0 else { return width }
         let work = work(quantile: quantile)

@@ -1,6 +1,6 @@
 import JobModel
 
-/// Amdahl's law fitted to a job's iterations: one takes `t(c) = fixed + divisible / c` on `c` vCPUs.
+/// Amdahl's law fitted to a job's iterations: an iteration takes `t(c) = fixed + divisible / c` on `c` vCPUs.
 ///
 /// The iteration's CPU time gives the lower bound `t(c) >= cpu / c`. That matters below one vCPU, where the serial part
 /// slows down too.

@@ -55,7 +55,7 @@ struct JobMap<Value: Sendable>: Sendable {
     /// The values, in no particular order.
     var values: [Value] { shards.flatMap(\.values) }
 
-    /// Picks a shard with a cheap hash, since the shard computes `hashValue` anyway.
+    /// Picks a shard with a cheap hash, because the shard's dictionary computes the full `hashValue` anyway.
     ///
     /// An uneven spread only makes some copies larger.
     private func shardIndex(_ id: JobID) -> Int {

@@ -8,7 +8,7 @@ package struct Estimate: Sendable, Equatable {
     package var start: Double?
     /// Whether the estimate relies on guessed durations or on extrapolation.
     package var isRough = false
-    /// The most recent jobs that moved ahead of this one and delayed it.
+    /// The jobs that most recently moved ahead of this job and delayed it.
     package var overtakers: [JobID] = []
 }
 
@@ -143,7 +143,7 @@ package struct Forecast: Sendable {
         func earlierPosition(_ item: Item) -> (Int, Int64) {
             ((earlier[item.id] ?? earlier[item.arrayOrJob])?.position ?? .max, item.submitted)
         }
-        // The jobs visited so far that were furthest back in the earlier forecast.
+        // Possible overtakers: of the jobs that are now ahead, those that were furthest back in the earlier forecast.
         var candidates: [(item: Item, earlierPosition: (Int, Int64))] = []
         for item in running.filter({ !wasRunning.contains($0.id) }) + order {
             let oldPosition = earlierPosition(item)

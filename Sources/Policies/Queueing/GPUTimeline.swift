@@ -21,7 +21,7 @@ struct GPUTimeline: Sendable {
         func overlaps(_ start: Double, _ end: Double, now: Double) -> Bool { from < end && self.end(now: now) > start }
     }
 
-    /// The most devices that a queue node may use during an interval, so that a reservation finds whole devices.
+    /// The most devices that a queue node may use during an interval, which keeps whole devices free for a reservation.
     struct Limit {
         var from: Double
         var until: Double

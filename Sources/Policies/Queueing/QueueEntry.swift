@@ -4,7 +4,7 @@ package import ClusterModel
 ///
 /// Times and durations are in seconds.
 package struct QueueEntry: Sendable {
-    /// The members of a gang, which start together and each request the entry's `size`.
+    /// The members (containers) of a multi-node job, which start together and each request the entry's `size`.
     package struct Gang: Sendable, Hashable {
         /// The number of members.
         package let count: Int
@@ -44,7 +44,7 @@ package struct QueueEntry: Sendable {
     package var deadline = Double.infinity
     /// Whether admission has guaranteed the deadline, which puts the job ahead of all priorities.
     package var hasAdmittedDeadline = false
-    /// Whether the job needs dedicated vCPUs, and may book capacity; other jobs share a node's vCPUs.
+    /// Whether the job needs dedicated vCPUs, and may get a backfill reservation; other jobs share a node's vCPUs.
     package var holdsCPU = true
     /// Whether the job may overlap a distant reservation, because it can be moved before that begins.
     package var isPreemptible = false
@@ -58,7 +58,7 @@ package struct QueueEntry: Sendable {
     package var guaranteedMilliCPUs: Int64 = 0
     /// Whether the entry counts against the quota of jobs.
     ///
-    /// In a running gang, only the first member does.
+    /// Of the members of a running gang, only the first counts.
     package var countsAsJob = true
     /// The gang, or nil for a job on one node.
     package var gang: Gang?

@@ -49,8 +49,8 @@ package struct QueueSimulator: Sendable {
         let ends = queue.runningJobs.values.filter { !$0.entry.neverEnds }.map { run in
             // A job that has outlasted its guessed duration is assumed to be half done.
             let end = run.since + queue.expectedDuration(of: run.entry)
-            let backlog = run.entry.hasUnknownDuration ? now - run.since : 0
-            return Event(time: end > now ? end : now + max(backlog, Timeline.overdueDelay), job: run.entry.id)
+            let timeLeft = run.entry.hasUnknownDuration ? now - run.since : 0
+            return Event(time: end > now ? end : now + max(timeLeft, Timeline.overdueDelay), job: run.entry.id)
         }
         events = Heap(ends + [Event(time: now)])
     }
@@ -64,7 +64,7 @@ package struct QueueSimulator: Sendable {
         events.push(Event(time: time, job: entry.id))
     }
 
-    /// Adds `count` further tasks of an array: `allowed` may start now, and another whenever one ends.
+    /// Adds `count` further tasks of an array, of which `allowed` may start now and one more whenever a task ends.
     package mutating func expect(_ count: Int, like entry: QueueEntry, allowed: Int) {
         guard let array = entry.array else { return }
         backlogs[array] = ArrayBacklog(entry: entry, count: count, allowed: allowed)

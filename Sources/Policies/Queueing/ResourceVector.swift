@@ -25,7 +25,7 @@ package struct ResourceVector: Sendable, Hashable {
 
     /// Whether this request fits into `resources`.
     ///
-    /// A resource that is not requested may be overcommitted.
+    /// A resource that this request does not need is ignored, even if its free amount is negative.
     package func fits(_ resources: ResourceVector) -> Bool {
         (milliCPUs <= resources.milliCPUs || milliCPUs == 0)
             && (memoryBytes <= resources.memoryBytes || memoryBytes == 0)
@@ -96,7 +96,7 @@ package struct Usage: Sendable, Equatable {
         jobs = Double(resources.jobs) * seconds
     }
 
-    /// The seconds that `resources` would need to supply this usage, which the dominant resource determines.
+    /// The seconds that `resources` would need to supply this usage, as determined by the dominant (scarcest) resource.
     func dominantSeconds(of resources: ResourceVector) -> Double {
         func part(_ work: Double, _ amount: Int64) -> Double { amount > 0 ? work / Double(amount) : 0 }
         return max(

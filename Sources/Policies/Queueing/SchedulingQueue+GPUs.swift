@@ -14,7 +14,7 @@ extension SchedulingQueue {
 
     /// Sets a node's GPUs; call it after ``setNode(_:capacity:site:reserved:)``.
     ///
-    /// The queue nodes of one machine share its devices.
+    /// A machine with reservations is split into several queue nodes, which all share the machine's devices.
     package mutating func setGPUs(_ devices: [GPUDevice]?, of node: Int, machine: Int, reserved: [Booking] = []) {
         gpuMachines[node] = devices == nil ? nil : machine
         guard let devices else { return }
@@ -67,7 +67,7 @@ extension SchedulingQueue {
 
     /// The earliest time at which both the GPUs and the other resources are free.
     ///
-    /// `gap` returns the first time, from its argument on, at which the other resources are free.
+    /// `gap(t)` returns the first time at or after `t` at which the other resources are free.
     func firstTime(
         with query: GPUQuery,
         on node: Int,
@@ -86,7 +86,7 @@ extension SchedulingQueue {
         return nil
     }
 
-    /// Allocates or books devices for a job, and returns the most GPU units that they amount to on one node.
+    /// Allocates or books devices for a job, and returns its largest use on any one node, in millionths of a GPU.
     @discardableResult
     mutating func hold(
         _ ids: [[String]],

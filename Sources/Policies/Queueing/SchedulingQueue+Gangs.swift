@@ -128,8 +128,8 @@ extension SchedulingQueue {
 
     /// The usable slots in order of preference.
     ///
-    /// Members spread over nodes first. Nodes that were opened later come later, so that autoscaling starts no machine
-    /// in place of a running one. Among the rest, GPU nodes come last for a job that needs no GPU.
+    /// Members spread over nodes first. Nodes that were added with `open` rank last, so that an autoscaling simulation
+    /// prefers a running machine to a new machine. After that, GPU nodes come last for a job that needs no GPU.
     private func slots(
         for need: ResourceVector,
         among set: NodeSet,

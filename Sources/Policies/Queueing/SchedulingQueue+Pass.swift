@@ -54,7 +54,9 @@ package struct SchedulingPass: Sendable {
         }
     }
 
-    /// Upper bounds on the resources that any candidate node of a size class has free, and on how long they stay free.
+    /// Upper bounds on the resources that any candidate node has free, and on how long they stay free.
+    ///
+    /// There is one bound for each size class, which groups the waiting jobs of a pool that have similar requests.
     fileprivate struct FreeBound {
         var resources = ResourceVector()
         var until = -Double.infinity
@@ -206,7 +208,8 @@ extension SchedulingQueue {
                     now: pass.now
                 )
                 guard until > pass.now else { continue }
-                // An unused resource satisfies any request, because requests are clamped to the node.
+                // Treat a completely unused resource as unlimited, because a larger request is clamped to the node's
+                // size.
                 if free.milliCPUs == nodes[node].capacity.milliCPUs {
                     free.milliCPUs = ResourceVector.unlimited.milliCPUs
                 }
@@ -412,7 +415,7 @@ extension SchedulingQueue {
         case nodes
         /// Only CPU is missing; this node has the most free, in thousandths of a vCPU.
         case vcpus(node: Int, free: Int64)
-        /// The node is at its job limit, or either this job or a running one is exclusive.
+        /// The node is at its job limit, or either this job or a job on the node is exclusive.
         case jobs(node: Int)
         /// The node has capacity now, but the job would overlap a reservation.
         case reservation(node: Int, from: Double)

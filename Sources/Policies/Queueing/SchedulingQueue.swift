@@ -177,7 +177,8 @@ package struct SchedulingQueue: Sendable {
         accounts[account].averageRunTime = 0.8 * (accounts[account].averageRunTime ?? seconds) + 0.2 * seconds
     }
 
-    /// The duration assumed for a job that declares none: its account's average, or an hour before there is one.
+    /// The duration assumed for a job that declares none: its account's average run time, or an hour if that is
+    /// unknown.
     func guessedDuration(for account: Int) -> Double { accounts[account].averageRunTime ?? 3600 }
 
     /// A job's expected run time in seconds, guessed if the job declares none.
@@ -192,7 +193,7 @@ package struct SchedulingQueue: Sendable {
     package mutating func accrueUsage(seconds: Double) {
         let logOfTwo = 0.693_147_180_559_945_3
         let meanLifetime = halfLife / logOfTwo
-        // exp(-x) by squaring its Padé approximant: pure targets have no libm.
+        // Compute exp(-x) as exp(-x / 256) squared eight times, with a Padé approximant, as this module has no libm.
         let exponent = min(seconds / meanLifetime, 100) / 256
         var decay = (2 - exponent) / (2 + exponent)
         for _ in 0..<8 { decay *= decay }
@@ -330,7 +331,7 @@ package struct SchedulingQueue: Sendable {
         return sizeClass
     }
 
-    /// The sort key of an admitted job: earliest deadline first, as far as that endangers no earlier admission.
+    /// The sort key of an admitted job: its deadline, postponed if overtaking would endanger a job admitted earlier.
     ///
     /// A new job overtakes older admitted jobs only if they would still be on time when run one by one after the new
     /// job's deadline. Array tasks sort behind all other admitted jobs, because they would otherwise take every vCPU.
@@ -339,7 +340,7 @@ package struct SchedulingQueue: Sendable {
         guard entry.array == nil else { return entry.deadline + 1000 * QueueEntry.unknownDuration }
         var latest = Double.infinity
         for (overtakenCount, other) in admittedEntries.reversed().drop(while: { $0.array != nil }).enumerated() {
-            // The limit bounds the cost of one insertion.
+            // Overtake at most 256 jobs, which bounds the cost of one insertion.
             if overtakenCount < 256 {
                 guard other.rank.submitted <= entry.rank.submitted else { continue }
                 latest = min(latest, other.deadline) - other.expectedDuration

@@ -1,6 +1,6 @@
 package import ClusterModel
 
-/// The node capacity and quota that service instances hold, which waiting will not free.
+/// The node capacity and quota that service instances hold, which does not become free however long a job waits.
 struct ServiceHoldings: Sendable {
     /// The resources that the instances on one node hold.
     struct Node {

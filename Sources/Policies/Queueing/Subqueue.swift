@@ -1,6 +1,6 @@
 import ClusterModel
 
-/// The waiting jobs that share an account, priority, pool and kind of request.
+/// The waiting jobs that share an account, a priority, a pool (set of eligible nodes) and a kind of request.
 ///
 /// Fair share never reorders the jobs within a subqueue, so a pass sorts subqueues instead of jobs.
 struct Subqueue: Sendable {
@@ -141,7 +141,7 @@ struct SizeBucket: Sendable {
     }
 }
 
-/// The waiting jobs of one pool whose requests are within a factor of two, and the nodes that may fit one of them.
+/// The waiting jobs of one pool whose requests differ by less than a factor of two, and their candidate nodes.
 struct SizeClass: Sendable {
     struct Key: Hashable {
         var pool: Int

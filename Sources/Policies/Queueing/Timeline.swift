@@ -20,8 +20,8 @@ package struct Booking: Sendable, Equatable {
 
 /// The free resources of a node or a quota as a step function of time.
 ///
-/// `free` is always the capacity minus the running jobs. Later values follow by adding the ends of those jobs and the
-/// bookings, both of which are kept sorted by time.
+/// `free` is always the capacity minus the resources of the running jobs. The free resources at a later time are
+/// computed from the ends of those jobs and from the bookings, both of which are kept sorted by time.
 struct Timeline: Sendable {
     /// An overdue job is assumed to end in this many seconds.
     static var overdueDelay: Double { 0.001 }
@@ -57,7 +57,7 @@ struct Timeline: Sendable {
     /// Whether a request fits now, ignoring bookings.
     func hasCapacity(for need: ResourceVector) -> Bool { clamped(need).fits(free) }
 
-    /// Whether the running job that ends last is enough to block a request until `limit`.
+    /// Whether the running job that ends last would, on its own, block a request until `limit`.
     ///
     /// This quick test rules out most nodes.
     func isTooFull(for need: ResourceVector, before limit: Double) -> Bool {

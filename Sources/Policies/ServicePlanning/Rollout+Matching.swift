@@ -2,8 +2,8 @@ import JobModel
 import ClusterState
 import Placement
 
-// Compares a service's desired instances (slots) with its actual ones. Instances claim the slots of their version and
-// node in order of preference, one each. Instances without a slot are surplus, and unclaimed slots are missing.
+// Compares a service's desired instances (slots) with its actual instances. In order of preference, each instance
+// claims one slot of its version and node. Instances without a slot are surplus, and unclaimed slots are missing.
 extension Rollout {
     /// An instance that should exist.
     struct Slot: Hashable {
@@ -51,8 +51,8 @@ extension Rollout {
         }
         matching.surplus.reverse()
         guard service.bounds == .everyNode else { return matching }
-        // Keep every node served: remove first where a successor is available, and add first where there is no
-        // instance.
+        // Keep an instance on every node: remove old instances first on nodes where a successor is available, and add
+        // new instances first on nodes that have none.
         let served = Set(matching.kept.filter(isAvailable).map(boundNode))
         let wanted = Set(targetNodes)
         let occupied = Set((matching.kept + matching.surplus).map(boundNode))
@@ -73,7 +73,7 @@ extension Rollout {
 
     /// One entry for each instance that should be available.
     ///
-    /// The entry is its node with `everyNode`, and otherwise nil.
+    /// The entry is the instance's node if the service runs on every node, and otherwise nil.
     private func targetNodes(of candidates: [JobRecord]) -> [NodeID?] {
         guard !service.isRemoving else { return [] }
         guard service.bounds == .everyNode else { return Array(repeating: nil, count: max(0, status.desired)) }

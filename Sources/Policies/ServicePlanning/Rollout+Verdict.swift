@@ -25,7 +25,7 @@ extension Rollout {
             guard let wait = policy.promoteAfter, new.allSatisfy({ now - ($0.instance?.readySince ?? now) >= wait })
             else { return nil }
             return .promoteService(service: id, version: version, by: nil, time: now)
-        // Without a fallback, a paused update still finishes if its instances become available after all.
+        // If there is no earlier version to return to, a paused update still finishes once its instances are available.
         case .paused where fallbackVersion != nil || new.isEmpty: return nil
         case .rolling, .paused:
             let isReplaced = service.instances.allSatisfy {
@@ -101,8 +101,9 @@ extension ServiceLoad.Counts {
 
     /// Whether this error rate is both substantially and significantly higher than the other.
     ///
-    /// The rate must be higher by two percentage points and by a factor of two. The two-proportion z-test requires four
-    /// standard deviations, because it is repeated in every pass.
+    /// The rate must be higher by two percentage points and by a factor of two. It must also pass a two-proportion
+    /// z-test at four standard deviations, a strict threshold because repeating the test in every pass invites false
+    /// alarms.
     func isClearlyWorse(than other: Self) -> Bool {
         guard errors >= 5, other.requests >= 10, errorRate >= max(other.errorRate + 0.02, 2 * other.errorRate) else {
             return false

@@ -4,10 +4,10 @@ import Placement
 
 /// Reconciles a service's instances with its desired version and count, like a Kubernetes Deployment controller.
 ///
-/// Each pass matches instances to slots (desired instances), adds missing instances within `surge`, and retires surplus
-/// ones, which then get no new traffic. An available instance is retired only if enough others remain for
-/// `unavailable`, and is stopped only after its requests have drained or timed out. Rolling updates, canaries and scale
-/// to zero differ only in their slots.
+/// Each pass matches instances to slots (desired instances), adds missing instances within the `surge` limit, and
+/// retires surplus instances, which then get no new traffic. An available instance is retired only if that keeps the
+/// service within its `unavailable` limit, and is stopped only after its requests have drained or timed out. Rolling
+/// updates, canaries and scale to zero differ only in their slots.
 ///
 /// The rollout is stateless, so a new leader continues where the last one stopped.
 struct Rollout {
@@ -40,7 +40,8 @@ struct Rollout {
     func steps() -> [ServiceCommand] {
         if service.record.lock != nil, !service.isRemoving { return service.instances.compactMap(stepWhileLocked) }
         let matching = matchInstances()
-        // A change of target or phase invalidates the matching, so it is the only step of its pass.
+        // These commands change the target version or the update's phase, which invalidates the matching. Such a
+        // command is therefore the only step of its pass.
         if !service.isRemoving, let verdict = verdict(matching) ?? restartForSecret() { return [verdict] }
         let retired = retirements(matching)
         let instanceToSleep = retired.first { shouldSleep($0) }?.id
@@ -85,7 +86,8 @@ struct Rollout {
         var remaining = matching.kept.count(where: isAvailable) + matching.surplus.count
         return matching.misplaced
             + matching.surplus.filter { job in
-                // An instance that is being restored, migrated or checkpointed goes to sleep afterwards.
+                // An instance that is being restored, migrated or checkpointed is put to sleep only when that has
+                // finished.
                 if mustKeepMemory(job) { return job.state == .running && job.request == nil }
                 if isAvailable(job) {
                     guard available > minimumAvailable else { return false }
@@ -106,7 +108,7 @@ struct Rollout {
         isDisplaced(job) || job.instance?.version == status.stable && status.stable != status.target
     }
 
-    /// Whether the instance belongs to an idle work space, whose memory holds its owner's work.
+    /// Whether the instance belongs to an idle work space (an interactive session), whose memory must not be lost.
     private func mustKeepMemory(_ job: JobRecord) -> Bool {
         isIdle && !job.isReplaceable && job.instance?.wasReady == true && job.instance?.version == status.target
     }
@@ -154,8 +156,8 @@ struct Rollout {
         if mustKeepMemory(job), job.state != .running || job.request != nil { return nil }
         let proxies = service.settings.routes.isEmpty ? [] : nodes.ingress
         let isDrained = load.isDrained(job.id, of: service.record.id, on: proxies, since: since)
-        // A proxy that has not confirmed the drain may still send requests directly to the instance, which would not
-        // wake it.
+        // Do not put the instance to sleep until all proxies have confirmed the drain. A proxy could otherwise send a
+        // request directly to the sleeping instance, and such a request does not wake it.
         if job.isDormant, !isDrained { return nil }
         let isUnused = load.hasNoConnections(job.id, since: job.isDormant ? since : since + Self.dnsGracePeriod)
         // Only HTTP routes distinguish a request in flight from an idle connection.

@@ -12,7 +12,7 @@ struct ServiceMetrics {
     let guarantee: Double
     /// The largest guarantee that one instance may have, in vCPUs.
     let maximumVCPUs: Double
-    /// Why the target was last found to be out of reach.
+    /// The reason why the scaling target could not be met when it was last checked, if any.
     let limit: ScalingLimit?
     let serving: Int
     /// The number of desired instances that keep failing, and are not expected to become ready.
@@ -108,7 +108,7 @@ struct ServiceDemand {
     private(set) var missesTarget = false
     /// Why the target is missed for a cause other than the maximum instance count.
     private(set) var limit: ScalingLimit?
-    /// Why the target is missed if no instance may be added.
+    /// The reason to report for a missed target when the service is already at its maximum instance count.
     private(set) var limitAtMaximum = ScalingLimit.maximumInstances
 
     init(_ metrics: ServiceMetrics, target: ScalingTarget?, model: inout LatencyModel) {
@@ -184,7 +184,7 @@ struct ServiceDemand {
             }
             if busiestThreadUsage >= 0.85, metrics.maximumVCPUs > 1.1 { limitAtMaximum = .singleThread }
         }
-        // If the largest guarantee did not help, lower it, so that jobs with deadlines get the unused CPU.
+        // If even the largest CPU guarantee did not help, lower the guarantee so that deadline jobs get the unused CPU.
         let cause = limit ?? limitAtMaximum
         let isFutile = cause == metrics.limit && (cause == .notCPUBound || cause == .singleThread)
         guarantee = isFutile ? min(guarantee, max(1, 1.2 * metrics.peak)) : metrics.maximumVCPUs

@@ -67,8 +67,9 @@ package struct ServiceLoad: Sendable {
 
     package init(since: Timestamp) { self.since = since }
 
-    /// Adds a report, and returns true if it needs an immediate pass: a request has begun to wait or a server has
-    /// drained.
+    /// Adds a report, and returns whether it calls for an immediate reconcile pass.
+    ///
+    /// That is the case if a request has begun to wait, or an instance has finished draining.
     @discardableResult
     package mutating func receive(_ report: ServiceReport, from node: NodeID, now: Timestamp) -> Bool {
         for (instance, usage) in report.usage {
@@ -96,8 +97,8 @@ package struct ServiceLoad: Sendable {
             traffic.byInstance[instance] = Counts(requests: bounded(server.requests), errors: bounded(server.errors))
         }
         let busy = proxy.servers.values.reduce(bounded(proxy.waiting)) { $0 + bounded($1.inFlight) }
-        // Cap the period: the first report after an idle time spans all of that time, but its in-flight count describes
-        // only the end.
+        // Cap the period at 2 s. The first report after an idle time spans all of that time, but its in-flight count
+        // describes only the end of the period.
         traffic.busySeconds = Double(busy) * min(max(0, period.inSeconds), 2)
         guard busy > 0 || !traffic.byInstance.isEmpty || !traffic.latencies.isEmpty else { return }
         activity[service] = now

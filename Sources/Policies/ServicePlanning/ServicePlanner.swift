@@ -2,7 +2,7 @@ package import JobModel
 package import ClusterState
 import Placement
 
-/// The leader's reconcile pass for all services, which scales each and then plans its rollout.
+/// The leader's reconcile pass for all services, which scales each service and then plans its rollout.
 package struct ServicePlanner: Sendable {
     /// How long a node must be suspect before its instances are replaced; most suspicions clear sooner.
     private static let suspectTimeout = Duration.seconds(3)
@@ -26,7 +26,8 @@ package struct ServicePlanner: Sendable {
         lazy var called = state.calledServices
         for var service in state.services {
             let hasRoutes = !service.settings.routes.isEmpty
-            // Nothing would wake a service that has neither a route nor a function.
+            // Keep one instance of a service that has no route and is not called by a function, because no request
+            // could wake it from zero instances.
             if !hasRoutes, service.settings.workspace == nil, case .range(0, let maximum) = service.bounds, maximum > 0,
                 !called.contains(service.record.id)
             {

@@ -3,9 +3,9 @@ package import JobModel
 
 /// Decides how many instances a service should have, and how much CPU each is guaranteed.
 ///
-/// The scaler raises the CPU guarantee before it adds instances, because a cgroup weight is free to change and takes
-/// effect at once. Both values rise quickly and fall slowly. The scaler's state is not replicated, so scale-down delays
-/// restart under a new leader.
+/// The scaler raises the CPU guarantee before it adds instances, because changing a cgroup weight costs nothing and
+/// takes effect at once. Both values rise quickly and fall slowly. The scaler's state is not replicated, so scale-down
+/// delays restart under a new leader.
 package struct ServiceScaler: Sendable {
     /// The stabilization window for adding instances.
     static let scaleUpDelay = Duration.seconds(2)
@@ -13,7 +13,8 @@ package struct ServiceScaler: Sendable {
     static let guaranteeDelay = Duration.seconds(30)
     /// The stabilization window for removing instances.
     static let instanceDelay = Duration.seconds(60)
-    /// The least time for which a ``ScalingLimit`` is shown, so that it does not flood the history.
+    /// The minimum time for which a ``ScalingLimit`` stays reported, so that changes do not flood the service's
+    /// history.
     private static let limitDelay = Duration.seconds(10)
     /// The minimum guarantee in vCPUs.
     ///
@@ -87,7 +88,8 @@ package struct ServiceScaler: Sendable {
         var cause = ServiceCommand.ScalingCause.measured(demand.value)
         if case .range(0, let maximum) = service.bounds {
             if status.desired == 0 {
-                // An idle proxy reports a long connection, such as a WebSocket, only once its instance retires.
+                // Count requests in flight too: an otherwise idle proxy reports a long-lived connection, such as a
+                // WebSocket, only after the connection's instance has been retired.
                 let hasRequests = load.waiting(for: id) + load.inFlight(of: id) > 0
                 // The service may only have seemed idle because a proxy's agent stopped reporting.
                 let staysAwake = !isLoadKnown && service.instances.contains { $0.state.mayHaveContainer }
@@ -135,7 +137,7 @@ package struct ServiceScaler: Sendable {
             for: guaranteeDelay,
             now: now
         )
-        // Add a margin, so that each small further rise does not need another write.
+        // Add a margin of 20 %, so that each small further rise does not need another write to the Raft log.
         if need > currentGuarantee { return clamped(1.2 * demand.guarantee) }
         return min(metrics.maximumVCPUs, lower ?? currentGuarantee)
     }

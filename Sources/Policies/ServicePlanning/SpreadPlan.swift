@@ -15,7 +15,7 @@ package struct SpreadPlan: Sendable {
 
     /// Returns at most one migration; `suspects` are the nodes that currently do not respond.
     package mutating func command(_ state: ClusterState, suspects: Set<NodeID>, now: Timestamp) -> Command? {
-        // Never migrate to an autoscaled machine, because the instance would keep it running.
+        // Never migrate to an autoscaled machine, because the instance would keep that machine from being stopped.
         let eligibleNodes = state.members.filter {
             $0.acceptsAssignments && $0.takesJobs && $0.machineRank == nil && !suspects.contains($0.node)
         }

@@ -17,7 +17,8 @@ struct Alarm {
         mutating func set(_ time: Int64, _ signal: Int64) {
             self.time = time
             self.signal = Int32(clamping: signal)
-            // A restarted agent repeats a past time, which is ignored; an extended time limit rearms the signal.
+            // Rearm the signal only for a future time, as after the time limit is extended. A restarted agent sends the
+            // old time again, which must not repeat the signal.
             if time > wallClockNanoseconds() { wasSent = false }
         }
 

@@ -33,7 +33,7 @@ final class CgroupEmulator: Sendable {
 
     /// Starts the thread once the container runs, so that the runtime's CPU time is not charged to the job.
     ///
-    /// `runtime` is Apptainer's process.
+    /// `runtime` is the PID of a container runtime that stays in the foreground, as Apptainer does.
     func start(runtime: pid_t?) {
         thread.store(startThread { [self] in run(runtime: runtime) }, ordering: .relaxed)
     }
@@ -74,7 +74,8 @@ final class CgroupEmulator: Sendable {
             let isLast = isEnding.load(ordering: .acquiring)
             let began = microseconds
             let table = ProcessTable(runtime: runtime)
-            // Take the maximum: /proc misses children that nobody waits for, and the counter misses setuid programs.
+            // Take the larger reading: /proc misses children that nobody reaps, and the perf counter misses setuid
+            // programs.
             let total = max(used, perfCPUTime - firstCount, table.cpuTime + ProcessTable.reapedTime - firstTime)
             self[GODWIT_CPU_TIME] = total * 1000
             if isLast { return }
@@ -94,8 +95,8 @@ final class CgroupEmulator: Sendable {
             lastSampleTime = now
             var pause = limit == 0 ? Self.unlimitedInterval : max(Self.limitedInterval, 10 * (now - began))
             if freeze != 0 {
-                // Do not signal again after the freeze has completed, because CRIU runs its parasite code in the
-                // processes.
+                // Do not send SIGSTOP again once the freeze has completed. CRIU may be dumping the processes, and the
+                // signal would interrupt the code that it injects into them.
                 if self[GODWIT_FROZEN] != freeze {
                     if table.stop() { self[GODWIT_FROZEN] = freeze } else { pause = 2000 }
                 }

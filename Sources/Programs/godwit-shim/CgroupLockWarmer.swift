@@ -5,10 +5,10 @@ internal import CPOSIX
 ///
 /// After a quiet period, the first move of a process into a cgroup waits for an RCU grace period, 8 to 20 ms at 250 Hz
 /// (`cgroup_threadgroup_rwsem`). Moves that follow closely do not wait. A child process therefore requests moves while
-/// runc is still loading. It writes the PID of a zombie, so nothing really moves. If it moved itself, newer kernels
-/// would skip the lock.
+/// runc is still loading. The child writes the PID of a zombie, so nothing really moves. It cannot use its own PID,
+/// because newer kernels skip the lock when a process moves itself.
 struct CgroupLockWarmer {
-    /// The interval between moves; a grace period lasts at least two ticks.
+    /// The interval between moves, which is shorter than an RCU grace period of at least two timer ticks.
     private static let pauseMicroseconds: UInt32 = 4000
     /// Enough moves to cover the 30 ms that runc needs on an idle machine.
     private static let moveLimit = 8

@@ -16,7 +16,9 @@ final class Fence: Sendable {
     /// Either kill happens within the 5 s that the leader allows for stopping a container
     /// (`FencingConfiguration.stopTime`).
     private static let graceSeconds: UInt32 = 2
-    /// How often a freeze is repeated: CRIU thaws what it dumps, and a cgroup v1 freeze can miss a forking process.
+    /// The interval at which the freeze is repeated.
+    ///
+    /// One freeze is not enough: CRIU thaws a container to dump it, and a cgroup v1 freeze can miss a forking process.
     private static let repeatMicroseconds: UInt32 = 100_000
 
     private enum Phase: UInt8, AtomicRepresentable {

@@ -68,14 +68,14 @@ func replaceFile(_ path: String, from temporary: String, with bytes: [UInt8], du
 
 /// The fields of a /proc `stat` file, starting at field 3, the state (proc(5)); nil if the process is gone.
 func statusFields(_ path: String) -> [ArraySlice<UInt8>]? {
-    // The name in field 2 may hold blanks and brackets: count from the last bracket.
+    // The command name in field 2 may contain spaces and parentheses, so count fields from the last `)`.
     guard let text = readFile(path, limit: 4096), let bracket = text.lastIndex(of: UInt8(ascii: ")")) else {
         return nil
     }
     return text[text.index(after: bracket)...].split(separator: UInt8(ascii: " "))
 }
 
-/// When a process started, in clock ticks since boot: field 22; 0 when it is gone.
+/// A process's start time in clock ticks since boot (field 22 of its `stat` file); 0 if the process is gone.
 func startTime(of process: pid_t) -> UInt64 {
     let fields = statusFields("/proc/\(process)/stat") ?? []
     return fields.count > 19 ? UInt64(String(decoding: fields[19], as: UTF8.self)) ?? 0 : 0
@@ -97,7 +97,7 @@ func nanoseconds(_ clock: clockid_t) -> Int64 {
     return Int64(moment.tv_sec) * 1_000_000_000 + Int64(moment.tv_nsec)
 }
 
-/// Reports a startup error to the agent and on stderr, and exits.
+/// Reports a startup error to the agent (descriptor 3) and on stderr, and exits.
 func fail(_ reason: String) -> Never {
     writeAll(Array("failed -1 \(reason)\n".utf8), to: 3)
     writeAll(Array("godwit-shim: \(reason)\n".utf8), to: 2)

@@ -1,4 +1,6 @@
-/// The expiry of the node's lease, as last read from the agent's file; times are nanoseconds of CLOCK_BOOTTIME.
+/// The expiry of the node's lease, which is the node's time-limited permission to run containers.
+///
+/// The expiry is read from a file that the agent writes. Times are nanoseconds of CLOCK_BOOTTIME.
 struct Lease {
     /// The longest interval between reads of the file.
     static let interval: Int64 = 5_000_000_000

@@ -1,7 +1,9 @@
 internal import CLinux
 internal import CPOSIX
 
-/// The lines of one read, in the log's format: `<unix ns> <stdout|stderr> <F|P> text`.
+/// The lines from one read of a pipe, in the log's format: `<unix ns> <stdout|stderr> <F|P> text`.
+///
+/// `F` marks a full line and `P` a partial line, as in the CRI log format.
 struct LogBatch {
     private let prefix: [UInt8]
     private(set) var bytes: [UInt8] = []
@@ -26,8 +28,8 @@ struct LogBatch {
 ///
 /// The files are named `0000000001.log`, `0000000002.log` and so on.
 ///
-/// No file is ever renamed, so a following reader keeps its position. A full disk must not stop the container, so lines
-/// that cannot be written are dropped, and their count is logged once writing works again.
+/// No file is ever renamed, so a reader that follows the log keeps its position. A full disk must not stop the
+/// container, so lines that cannot be written are dropped, and their count is logged once writing works again.
 struct LogWriter {
     private let folder: String
     private let fileBytes: Int

@@ -1,16 +1,17 @@
 internal import CLinux
 internal import CPOSIX
 
-/// Holds a container still while it uses more memory than is reserved for it, so that the agent can reserve more.
+/// Freezes a container while it uses more memory than is reserved for it, so that the agent has time to reserve more.
 ///
-/// The kernel's own means do not serve: without its OOM killer, cgroup v1 fails system calls, and `memory.high` of v2
-/// only slows a program down. `MemoryReservation` in the module Containers describes the shared file.
+/// The kernel's own mechanisms are unsuitable: with the OOM killer disabled, cgroup v1 makes system calls fail, and
+/// `memory.high` of v2 only slows a program down. The shim and the agent communicate through the file `memory`, which
+/// `MemoryReservation` in the module Containers describes.
 final class MemoryGuard: Sendable {
-    /// The nanoseconds after which a hold ends, unless the agent renews it.
+    /// The nanoseconds after which the container is thawed again, unless the agent extends the freeze.
     private static let holdLimit: Int64 = 30_000_000_000
-    /// The fastest allocation that the sampling interval allows for, in bytes per microsecond.
+    /// The assumed maximum allocation rate in bytes per microsecond, from which the sampling interval is computed.
     private static let assumedRate: Int64 = 16_000
-    /// The lines of `memory.stat` that the kernel cannot reclaim; the first two include shared memory.
+    /// The `memory.stat` keys for memory that the kernel cannot reclaim; the first two include shared memory.
     private static let countedKeys: [[UInt8]] = [
         "active_anon", "inactive_anon", "unevictable", "sock", "pagetables", "slab_unreclaimable",
     ].map { (key: String) in Array(key.utf8) }
@@ -32,7 +33,7 @@ final class MemoryGuard: Sendable {
     /// The reserved bytes.
     var reservation: Int64 { self[GODWIT_MEMORY_LIMIT] }
 
-    /// Tells the agent of a use above the reservation, and returns whether the container has to stand still.
+    /// Reports memory usage above the reservation to the agent, and returns whether the container must be frozen.
     func mustHold(using used: Int64) -> Bool {
         let reservation = reservation
         guard used > reservation, !isCRIUAttached else { return false }
@@ -43,7 +44,9 @@ final class MemoryGuard: Sendable {
         return now - self[GODWIT_FREEZE] < Self.holdLimit
     }
 
-    /// CRIU runs code in the container's processes, and its memory may be charged to them.
+    /// Whether CRIU is dumping or restoring the container, according to the agent's marker files.
+    ///
+    /// The guard must not act then: CRIU runs code in the container's processes, and its memory may be charged to them.
     private var isCRIUAttached: Bool { Self.exists("frozen") || Self.exists("restoring") }
 
     private static func exists(_ path: String) -> Bool { unsafe access(path, F_OK) == 0 }
@@ -65,11 +68,12 @@ final class MemoryGuard: Sendable {
         }
     }
 
-    /// Freezes or thaws the cgroup, but never ends a freeze that the agent or the lease needs.
+    /// Freezes or thaws the cgroup, but never thaws a container that was frozen by the agent or by an expired lease.
     private func update(_ freezer: CgroupFreezer, used: Int64, leaseMark: String?) {
         guard flock(file, LOCK_EX) == 0 else { return }
         defer { flock(file, LOCK_UN) }
-        // Read before the markers: when CRIU has thawed the cgroup, the marker of its dump exists.
+        // Read the freezer before the marker files. If CRIU has thawed the cgroup for a dump, the dump's marker already
+        // exists, so the check below sees it and does not freeze the cgroup again.
         let wasFrozen = freezer.isSet
         if mustHold(using: used) {
             if !wasFrozen, freezer.set(true) { self[GODWIT_FROZEN] = 1 }

@@ -14,7 +14,7 @@ struct OutputStream {
     /// The start of a line whose end has not come yet.
     private var pending: [UInt8] = []
     private var lastRead: Int64 = 0
-    /// Whether the current line has a carriage return, so that its parts are logged as they come.
+    /// Whether the current line has a carriage return, as a progress bar does, so that it is logged without buffering.
     private var isRedrawn = false
 
     init(name: String, descriptor: Int32) {
@@ -85,7 +85,8 @@ struct OutputStream {
             close(descriptor)
             descriptor = -1
         }
-        // A container that is killed while frozen for a dump continues its line after the restore.
+        // If the container was killed after a checkpoint, log its last line as partial: the restored container finishes
+        // it.
         let isDumped = ["frozen", "frozen.killed"].contains { (mark: String) in unsafe access(mark, F_OK) == 0 }
         endLine(in: &log, isPartial: isDumped)
     }

@@ -4,8 +4,9 @@ internal import CPOSIX
 /// Supervises `criu lazy-pages`, the daemon that fetches a container's memory during a post-copy restore.
 ///
 /// Once the daemon is gone, missing pages read as zeros, so the container must not outlive a failed daemon. The shim
-/// therefore traces it: ptrace holds it at its exit with its userfaultfds still open, and faulting threads keep
-/// waiting. It is released only after all of the container's processes have been killed.
+/// therefore traces the daemon with ptrace, which stops it at its exit with its userfaultfds still open, so that
+/// faulting threads keep waiting. The daemon may finish exiting only after all of the container's processes have been
+/// killed.
 struct PageFetcher {
     /// The descriptor of the page server socket that the agent passed.
     private static let pageServerDescriptor: Int32 = 4

@@ -53,7 +53,8 @@ struct ProcessTable {
     func stop() -> Bool {
         // States: T and t stopped, Z zombie, X dead, D in uninterruptible sleep.
         let running = entries.filter { states(of: $0).contains { !"TtZX".utf8.contains($0) } }
-        // A parent of vfork(2) waits in the kernel for its stopped child, and would never count as stopped.
+        // Count state D as stopped too. After vfork(2), a parent waits in that state for its child, and cannot stop
+        // while the child is stopped.
         let waiting = running.filter { states(of: $0).allSatisfy { "TtZXD".utf8.contains($0) } }
         for entry in running { kill(entry.pid, SIGSTOP) }
         return running.count == waiting.count

@@ -201,8 +201,9 @@ struct Shim {
             fetcher?.handleEvents()
             let hasLostPages = fetcher?.hasFailed == true
             if isKillDue || hasLostPages {
-                // Kill the init first, so that it cannot see the others die and exit normally. Then kill the others
-                // too: under the v1 freezer the kernel would kill them only after a thaw, and they could run briefly.
+                // Kill the init process first, so that it cannot see the other processes die and then exit normally.
+                // Kill those explicitly too: under the v1 freezer the kernel would kill them only after a thaw, and
+                // they could run briefly.
                 if pidfd < 0 || godwit_pidfd_send_signal(pidfd, SIGKILL) != 0 { kill(child, SIGKILL) }
                 _ = killContainer()
             }
@@ -237,7 +238,8 @@ struct Shim {
 
     /// Recovers the wait status of the job's program from that of godwit-init.
     ///
-    /// PID 1 cannot kill itself with a signal, so it exits with 128 + N after renaming itself to `signal N`.
+    /// PID 1 cannot kill itself with a signal. If the program dies of signal N, godwit-init therefore renames itself to
+    /// `signal N` and exits with 128 + N.
     private static func programStatus(_ status: Int32, name: [UInt8]) -> Int32 {
         let signal = exitCode(status) - 128
         return terminatingSignal(status) == 0 && signal > 0 && name == Array("signal \(signal)\n".utf8)

@@ -16,7 +16,7 @@ struct ShimSpecification {
     var memoryEvents: String?
     /// The cgroup's `memory.stat`, if the container has a ``MemoryGuard``.
     var memoryStatistics: String?
-    /// The node's lease file; nil if the container is not fenced.
+    /// The file with the expiry of the node's lease; nil if the container may keep running without a lease.
     var lease: String?
     /// The cgroup file that freezes the container (`cgroup.freeze` or `freezer.state`).
     var freezer: String?
@@ -31,7 +31,7 @@ struct ShimSpecification {
     /// Whether the container runs one task after another; see ``TaskRelay``.
     var relaysTasks = false
 
-    /// Parses the file; nil for an unknown line, because ignoring a setting could start the wrong thing.
+    /// Parses the file; nil for an unknown key, because ignoring a setting could start a misconfigured container.
     init?(parsing text: [UInt8]) {
         for line in text.split(separator: UInt8(ascii: "\n")) {
             guard let blank = line.firstIndex(of: UInt8(ascii: " ")) else { return nil }

@@ -3,8 +3,8 @@ internal import CPOSIX
 
 /// Detects a shutdown of the machine from the SIGTERM that the shim receives.
 ///
-/// An init system sends that signal to every process at once. A container that ends then has not failed or completed by
-/// itself, whatever its exit code.
+/// At shutdown, the init system sends SIGTERM to every process at once. A container that exits at that time was
+/// interrupted, and so counts as neither failed nor completed, whatever its exit code.
 struct ShutdownNotice {
     /// How long a SIGTERM counts as a sign of shutdown.
     ///

@@ -26,7 +26,9 @@ struct StreamRecorder {
         if bytesLeft < 0 || !writeAll(bytes, to: isErrors ? errors : output) { markIncomplete() }
     }
 
-    /// Flushes the files; call it before writing the exit record, which must not survive a crash without the output.
+    /// Syncs the output files to disk.
+    ///
+    /// Call this before writing the exit record, so that a crash cannot leave an exit record with incomplete output.
     func finish() {
         for file in [output, errors] where lseek(file, 0, SEEK_END) > 0 && fsync(file) != 0 { markIncomplete() }
     }

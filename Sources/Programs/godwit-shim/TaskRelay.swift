@@ -1,7 +1,7 @@
 internal import CLinux
 internal import CPOSIX
 
-/// Relays tasks from the agent to the init of a reused container, and their exit statuses back.
+/// Relays array tasks from the agent to the init process of a reused container, and relays their exit statuses back.
 ///
 /// `TaskChannel` in `Containers` describes the two named pipes and the journal.
 struct TaskRelay {

@@ -1,7 +1,7 @@
 internal import CLinux
 internal import CPOSIX
 
-/// Runs a closure on a new thread with all signals blocked, so that they reach the main thread (see `PageFetcher`).
+/// Runs a closure on a new thread that blocks all signals, which leaves them to the main thread (see `PageFetcher`).
 @discardableResult
 func startThread(_ body: @escaping @Sendable () -> Void) -> pthread_t {
     final class Work {

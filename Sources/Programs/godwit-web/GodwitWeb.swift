@@ -151,7 +151,7 @@ struct GodwitWeb: AsyncParsableCommand {
             settings = WebSettings(audience: .owner(load), cluster: cluster, pages: try pageFolder())
         }
         settings.workspaceDomain = workspaceDomain
-        // /tmp is often in memory.
+        // Default to /var/tmp, because /tmp is often a tmpfs and large uploads would then use memory.
         settings.temporaryFolder = environmentVariable("TMPDIR") ?? "/var/tmp"
         settings.uploadLimitBytes = Int(uploadLimit) << 20
         return settings

@@ -33,7 +33,8 @@ final class OwnerLink: Sendable {
     ///
     /// Passing the link as an argument would expose its token to other users.
     private static func open(_ link: String) -> String? {
-        // Browsers in a snap can read the home folder, but none of its hidden files and no temporary ones.
+        // Use a visible file in the home folder, because a browser installed as a snap cannot read hidden files or
+        // /tmp.
         guard let home = environmentVariable("HOME"),
             ["DISPLAY", "WAYLAND_DISPLAY", "BROWSER"].contains(where: { environmentVariable($0) != nil })
         else { return nil }

@@ -15,7 +15,9 @@ struct CommandContext: Sendable {
     var diagnostics: OutputChannel
     /// Seconds since 1970.
     var now: @Sendable () -> Double
-    /// Sleeps; it must suspend, because progress indicators call it in a loop until they are cancelled.
+    /// Sleeps for a duration.
+    ///
+    /// A replacement in tests must really suspend, because progress indicators call this in a loop until cancelled.
     var sleep: @Sendable (Duration) async throws -> Void
     var environment: @Sendable (String) -> String?
     /// The names of all environment variables.

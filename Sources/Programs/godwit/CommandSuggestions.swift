@@ -2,7 +2,7 @@ import Reports
 import ArgumentParser
 import JobModel
 
-/// Suggests the Godwit command for a mistyped one, or for one from another system.
+/// Suggests the right Godwit command when the user mistypes a command, or types a command from another system.
 ///
 /// These are deliberately not aliases, which would have to be supported forever and would give a command two names.
 enum CommandSuggestions {

@@ -2,7 +2,7 @@
 ///
 /// It has no seconds, because `07:00:00` is a duration.
 package struct TimeOfDay: Sendable, Equatable {
-    /// The text that it was read from.
+    /// The text from which this time was parsed.
     package let text: String
     /// The offset from UTC in seconds; nil if the text has none.
     package let offset: Int64?
@@ -19,20 +19,23 @@ package struct TimeOfDay: Sendable, Equatable {
         secondsAfterMidnight = parsed.clock.rawValue / 1_000_000_000
     }
 
-    /// Its first occurrence after a moment, at its own offset, or else in `zone`, or else in UTC.
+    /// The first occurrence of this time of day after `moment`.
+    ///
+    /// The time is interpreted at its own UTC offset if it has one, otherwise in `zone`, and otherwise in UTC.
     package func next(after moment: Timestamp, in zone: ZoneRules? = nil) -> Timestamp {
         let rules = offset.map { ZoneRules(offset: $0) } ?? zone ?? ZoneRules()
         let seconds = moment.rawValue / 1_000_000_000
-        let clock = (seconds + rules.offset(at: seconds)) / 86400 * 86400 + secondsAfterMidnight
-        let today = rules.moment(reaching: clock)
-        return .epoch + .seconds(today > seconds ? today : rules.moment(reaching: clock + 86400))
+        let localTime = (seconds + rules.offset(at: seconds)) / 86400 * 86400 + secondsAfterMidnight
+        let today = rules.moment(reaching: localTime)
+        return .epoch + .seconds(today > seconds ? today : rules.moment(reaching: localTime + 86400))
     }
 }
 
 extension JobSpecification {
     /// The time of day by which each run of a schedule must end.
     ///
-    /// The schedule's own objective then has a frame of one day, which each run replaces.
+    /// If this is set, the schedule's objective holds a placeholder deadline of one day. Each run replaces the
+    /// placeholder with its actual deadline.
     package var dailyDeadline: TimeOfDay? {
         get { extraKeys["objective.deadline"].flatMap { TimeOfDay(text: $0.text) } }
         set { extraKeys["objective.deadline"] = newValue.map { ExtraKey($0.text, version: 11, isPrivate: false) } }

@@ -8,7 +8,7 @@ package struct ZoneRules: Sendable, Codable, Equatable {
         var offset: Int64
     }
 
-    /// A change on the same weekday of every year; week 5 is the last.
+    /// An offset change that recurs every year, such as on the second Sunday of March; week 5 means the month's last.
     private struct Yearly: Sendable, Codable, Equatable {
         var month: Int64
         var week: Int64
@@ -50,6 +50,7 @@ package struct ZoneRules: Sendable, Codable, Equatable {
         }
         guard let block32 = block(0, timeSize: 4), let block64 = block(block32.end, timeSize: 8) else { return nil }
         let times = block32.end + headerSize
+        // Each change takes 9 bytes: an 8-byte time and a 1-byte index into the 6-byte local time type records.
         let types = times + 9 * block64.changes
         firstOffset = number(types, 4)
         for position in 0..<block64.changes {
@@ -90,6 +91,7 @@ package struct ZoneRules: Sendable, Codable, Equatable {
             let halves = text.dropFirst().split(separator: "/", omittingEmptySubsequences: false)
             let date = halves[0].split(separator: ".").compactMap { UInt8($0).map(Int64.init) }
             guard text.first == "M", date.count == 3 else { return nil }
+            // By POSIX, a change without a time happens at 02:00 local time (7200 s).
             let time = (halves.count > 1 ? seconds(halves[1]) : 7200) - before
             result.append(Yearly(month: date[0], week: date[1], weekday: date[2], time: time, offset: after))
         }
@@ -109,7 +111,9 @@ package struct ZoneRules: Sendable, Codable, Equatable {
         return last.offset
     }
 
-    /// The moments with this local time: none if daylight saving skips it, and two if it repeats it.
+    /// The Unix times at which the local time is `clock`.
+    ///
+    /// There are none if a daylight saving change skips that local time, and two if a change repeats it.
     func moments(showing clock: Int64) -> [Int64] {
         Set([clock - 86400, clock + 86400].map { clock - offset(at: $0) }).filter { $0 + offset(at: $0) == clock }
             .sorted()

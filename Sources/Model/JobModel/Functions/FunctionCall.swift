@@ -19,7 +19,7 @@ package struct FunctionCall: Sendable, Codable, Equatable {
             self.digest = digest
         }
 
-        /// Whether a name stays below the folder that it is appended to, and fits into a path.
+        /// Whether `text` is a relative path within the length limits, with no empty, `.` or `..` component.
         package static func isName(_ text: String) -> Bool {
             let parts = text.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
             return text.utf8.count <= 1024 && !text.utf8.contains(0)
@@ -53,7 +53,7 @@ extension JobSpecification {
 
     /// The job of one call of this function.
     ///
-    /// The results of a direct call belong to its caller, so it has neither the trigger nor the output.
+    /// The job of a direct call has no trigger and no output destination, because its results belong to the caller.
     package func call(_ call: FunctionCall, parameters values: [String: String] = [:]) -> JobSpecification {
         var job = self
         let parameters = (function?.parameters ?? []).map {

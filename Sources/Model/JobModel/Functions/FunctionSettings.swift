@@ -30,15 +30,15 @@ package struct FunctionSettings: Sendable, Codable, Equatable {
     package var batchWait = Duration.zero
     package var results = Results.byInput
     package var input = Input.required
-    /// The accounts whose users may call it, beside its owner.
+    /// The accounts whose users may call the function, in addition to its owner.
     package var callers: [String] = []
     /// The owner's service to which each file is posted instead of starting a container.
     ///
-    /// This makes it a warm function.
+    /// A function that has such a service is called a warm function.
     package var service: String?
     /// The HTTP path to which a warm function posts its files.
     package var servicePath = "/"
-    /// The heading in the catalogue; empty means the name.
+    /// The heading in the catalogue of functions; if it is empty, the function's name is shown.
     package var title = ""
     package var description = ""
     package var parameters: [FunctionParameter] = []
@@ -87,6 +87,6 @@ package struct FunctionParameter: Sendable, Codable, Equatable {
 }
 
 extension JobSpecification {
-    /// Whether it is a warm function or a call of one; such a job has no image and no container.
+    /// Whether this job is a warm function or a call of a warm function, and so has no image and no container.
     package var isWarm: Bool { function?.service != nil }
 }

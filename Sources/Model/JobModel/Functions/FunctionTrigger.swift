@@ -4,9 +4,9 @@ package struct FunctionTrigger: Sendable, Codable, Equatable {
     package enum Source: Sendable, Codable, Equatable, CustomStringConvertible {
         /// An absolute path on the nodes, with the folders below it.
         case folder(path: String)
-        /// The objects below `KEY/`.
+        /// The S3 objects whose keys begin with the location's key and a slash.
         case storage(S3Location)
-        /// The studies of an Orthanc server; the URL has no slash at its end.
+        /// The studies on an Orthanc DICOM server; the URL has no trailing slash.
         case dicom(url: String)
 
         package var description: String {
@@ -25,14 +25,16 @@ package struct FunctionTrigger: Sendable, Codable, Equatable {
     package var source: Source
     /// The owner's secret with the credentials for S3, or with `USER:PASSWORD` for Orthanc.
     package var login: String?
-    /// Only names that end with one of these count; empty means all names.
+    /// The file name suffixes that start a call; an empty list accepts all names.
     package var suffixes: [String] = []
     package var existing = Existing.process
     /// The time between two listings when no event arrives.
     package var interval = Duration.seconds(10)
     /// How long a file in a folder must be unchanged, unless its writer is known to have finished.
     package var settleTime = Duration.seconds(5)
-    /// If set, a file in a folder counts only once a file of this name is beside it or in a folder above it.
+    /// The name of a marker file that signals that an upload to a folder is complete.
+    ///
+    /// If set, a file starts a call only once the marker exists in the file's folder or in a parent folder.
     package var marker: String?
 
     package init(_ source: Source) { self.source = source }
@@ -64,7 +66,9 @@ extension JobOutput.Destination {
 package struct SourceObject: Sendable, Equatable {
     /// The path below the trigger's folder or prefix, or Orthanc's ID of a study; it may name a patient.
     package var name: String
-    /// Changes when the content does, and at no other time: an ETag, size and modification time, or a count of images.
+    /// A value that changes exactly when the content changes.
+    ///
+    /// It is an object's ETag, a file's size and modification time, or the number of images in a study.
     package var version: String
     /// The object's size; 0 if it is unknown.
     package var size: ByteCount
@@ -72,7 +76,8 @@ package struct SourceObject: Sendable, Equatable {
     package var arrived: Timestamp
     /// The file's creation time.
     ///
-    /// It is set only if it is known and the modification time may have been copied from another file.
+    /// It is set only if the creation time is known and the modification time is unreliable, because that time may have
+    /// been copied from another file.
     package var created: Timestamp?
 
     package init(name: String, version: String, size: ByteCount, arrived: Timestamp) {

@@ -4,7 +4,7 @@ package struct SkippedFiles: Sendable, Equatable {
     package enum Cause: String, Sendable, CaseIterable {
         case forgotten, suffixCase, name, unlistedFolder, sameVersion, existing, suffix, special, temporary
 
-        /// Whether the function's owner probably expects a call.
+        /// Whether the function's owner probably expected the skipped entry to start a call.
         package var needsAttention: Bool { [.forgotten, .suffixCase, .name, .unlistedFolder].contains(self) }
 
         /// A message with the cause and the remedy, without a full stop.

@@ -4,13 +4,13 @@
 /// too, but tries each instruction at most once at each position, like the "bit state" engine of RE2.
 package struct BoundedRegex: Sendable {
     private enum Instruction: Sendable {
-        /// Consumes one byte whose entry is true.
+        /// Consumes one byte if its entry in this 256-element lookup table is true.
         case byte([Bool])
         case anchor(RegexParser.Anchor)
         /// Continues at the first offset, and at the second if that fails; offsets are relative.
         case branch(Int, Int)
         case jump(Int)
-        /// Stores the position as the start (even slots) or end of a group.
+        /// Stores the current position as the start (even slot) or the end (odd slot) of a capture group.
         case save(slot: Int)
     }
 
@@ -68,7 +68,7 @@ package struct BoundedRegex: Sendable {
         return code
     }
 
-    /// The groups of the leftmost match, without those that took no part in it.
+    /// The capture groups of the leftmost match, omitting groups that did not participate in the match.
     ///
     /// Each step lowers `budget`. The result is nil if there is no match, or if the budget runs out.
     package func groups(in text: [UInt8], budget: inout Int) -> [ArraySlice<UInt8>]? {

@@ -2,7 +2,7 @@
 package enum ProgressFormat: Sendable {
     /// A line with only `3/10`, `30%`, or a number that counts up to `total`.
     case plain(total: Double)
-    /// Two groups are the work done and all work; a single group counts up to `total`.
+    /// A regular expression that captures the work done and the total work, or only the work done out of `total`.
     case pattern(BoundedRegex, total: Double)
     case tqdm
 
@@ -32,7 +32,9 @@ package enum ProgressFormat: Sendable {
         }
     }
 
-    /// The fraction that a line reports by itself; tqdm's bars depend on earlier lines.
+    /// The completed fraction that a single line reports.
+    ///
+    /// The result is always nil for tqdm, whose progress bars can be interpreted only together with earlier lines.
     func fraction(in line: [UInt8], budget: inout Int) -> Double? {
         switch self {
         case .plain(let total):
@@ -50,7 +52,7 @@ package enum ProgressFormat: Sendable {
         }
     }
 
-    /// Divides the first number by the second, or by `total` if there is only one; nil unless that is from 0 to 1.
+    /// Divides the first number by the second, or a single number by `total`; nil if the result is outside 0...1.
     static func fraction(_ numbers: [ArraySlice<UInt8>], total: Double) -> Double? {
         guard (1...2).contains(numbers.count), let done = number(numbers[0]),
             let whole = numbers.count == 2 ? number(numbers[1]) : total, whole > 0, whole.isFinite, done >= 0,

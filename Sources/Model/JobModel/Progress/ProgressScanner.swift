@@ -2,20 +2,20 @@
 ///
 /// A line ends at a newline or a carriage return, with which programs redraw a progress bar.
 package struct ProgressScanner: Sendable {
-    /// The rest of a longer line is ignored.
+    /// The number of bytes that are scanned in each line; the rest of a longer line is ignored.
     private static let lineLimit = 2048
-    /// The steps that a pattern may take in one call, which is enough for any pattern on the longest line.
+    /// The budget of regex matching steps for one scan, which is enough for any pattern on one line of maximum length.
     private static let stepLimit = 2_000_000
 
     private let format: ProgressFormat
     private var bars = TqdmBars()
     private var unfinishedLine: [UInt8] = []
-    /// Whether the unfinished line follows a newline, so that the program will end it with one too.
+    /// Whether the previous line ended in a newline, in which case the unfinished line is expected to do so too.
     private var expectsNewline = false
 
     package init(_ format: ProgressFormat) { self.format = format }
 
-    /// Takes the next bytes, and returns the fraction of the last report among the lines that they finish.
+    /// Consumes the next output bytes, and returns the last progress fraction in the lines that these bytes complete.
     package mutating func take(_ bytes: [UInt8]) -> Double? {
         var lines = bytes.split(omittingEmptySubsequences: false, whereSeparator: Self.endsLine)
         lines[0] = (unfinishedLine + lines[0].prefix(Self.lineLimit))[...]
@@ -26,7 +26,7 @@ package struct ProgressScanner: Sendable {
 
     /// The fraction in the line that is not finished, such as a bar that stays until it is redrawn.
     ///
-    /// Ask only once the program has stopped writing, because `1/1` may be the start of `1/10`.
+    /// Read this only after the program has stopped writing, because `1/1` may be the start of `1/10`.
     package var unfinishedFraction: Double? {
         var copy = self
         return expectsNewline ? nil : copy.lastFraction(in: [unfinishedLine[...]])

@@ -1,7 +1,7 @@
 /// Follows the outermost of the progress bars that Python's tqdm draws.
 ///
 /// tqdm moves the cursor up after it has drawn an inner bar. When it closes an inner bar, however, it draws that bar
-/// once more in the place of the outer one, so the inner bars must be remembered.
+/// once more on the outer bar's line. This type tracks the inner bars so as not to mistake that line for the outer bar.
 struct TqdmBars: Sendable {
     /// A line such as `epoch:  30%|###       | 3/10 [00:03<00:07,  1.00it/s]`.
     private struct Bar {
@@ -18,7 +18,7 @@ struct TqdmBars: Sendable {
                 case let counts = words[countIndex].split(separator: UInt8(ascii: "/")), counts.count == 2,
                 let rounded = ProgressFormat.fraction([percent.dropLast()], total: 100)
             else { return nil }
-            // The counts are more exact, unless they have units as in 1.2M/3.0G.
+            // Prefer the counts to the rounded percentage, unless they have unit suffixes as in 1.2M/3.0G.
             fraction = ProgressFormat.fraction(counts, total: 1) ?? rounded
             total = Array(counts[1])
         }

@@ -4,7 +4,7 @@
 package struct ServiceReport: Sendable, Codable, Equatable {
     /// The time that the counts cover.
     package var period = Duration.zero
-    /// The traffic of the node's proxy and of its warm function calls, by service; nil if the node has neither.
+    /// The traffic that the node's proxy and its function calls sent to each service; nil if the node has neither.
     package var proxy: [JobID: ProxyTraffic]?
     /// The resource usage of each instance on the node.
     package var usage: [JobID: InstanceUsage] = [:]

@@ -1,4 +1,5 @@
-// Validates hosts and paths, which are written into the proxy's configuration and must not contain its syntax.
+// Validates hosts and paths. They are written into the proxy's configuration file, so they must not contain characters
+// that have a meaning there.
 extension ServiceRoute {
     /// The maximum number of routes per service.
     package static let countLimit = 16

@@ -15,16 +15,17 @@ package struct ServiceSettings: Sendable, Codable, Equatable {
     package var instances = Instances.range(minimum: 1, maximum: 1)
     /// Decides whether an instance gets traffic.
     ///
-    /// Without one, an instance is ready when its port accepts connections, or as soon as it runs if it has no port.
+    /// Without this check, an instance is ready when its port accepts connections. An instance that has no port is
+    /// ready as soon as it runs.
     package var readiness: HealthCheck?
-    /// Decides whether an instance is restarted; without one, only an exit restarts it.
+    /// Decides whether an instance is restarted; without this check, an instance is restarted only when it exits.
     package var liveness: HealthCheck?
     package var routes: [ServiceRoute] = []
     package var update = UpdatePolicy()
     /// The metric for autoscaling; nil means CPU use.
     package var target: ScalingTarget?
     package var sleep = SleepPolicy()
-    /// Set for a work space, from its template.
+    /// The settings of a work space (one user's interactive service), from its template; nil for other services.
     package var workspace: WorkspaceSettings?
 
     package init() {}
@@ -108,13 +109,13 @@ package enum ServiceRoute: Sendable, Codable, Equatable {
     case tcp(port: Int, sendsProxyProtocol: Bool)
 }
 
-/// How a new version replaces the one that runs.
+/// How a new version of a service replaces the running version.
 package struct UpdatePolicy: Sendable, Codable, Equatable {
     /// Instances that may exist beyond the desired number.
     package var surge = 1
     /// Instances that may be missing from the desired number; this and ``surge`` are not both 0.
     package var unavailable = 0
-    /// Instances of the new version that serve beside the old ones until it is promoted; 0 is a rolling update.
+    /// The number of new instances that serve alongside the old version until promotion; 0 means a rolling update.
     package var canaries = 0
     /// How long the canaries must be ready before they are promoted; nil waits for `service promote`.
     package var promoteAfter: Duration?

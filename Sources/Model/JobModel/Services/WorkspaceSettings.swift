@@ -1,6 +1,6 @@
 /// The settings of a work space, which is a single-instance service that only its owner can reach.
 ///
-/// Its memory is preserved while it sleeps.
+/// An idle work space sleeps: it is checkpointed and stopped, so that its memory is preserved.
 package struct WorkspaceSettings: Sendable, Codable, Equatable {
     /// The work space's name, unique per owner.
     ///
@@ -8,7 +8,7 @@ package struct WorkspaceSettings: Sendable, Codable, Equatable {
     package var name: String
     /// The name of the template that it was made from.
     package var template: String
-    /// The URL path of the first page, perhaps with a query.
+    /// The URL path that the browser opens first, optionally with a query string.
     package var path = "/"
     /// A command that exits with 0 while the work space must not sleep.
     package var busyCommand: [String]?

@@ -2,11 +2,13 @@ import JobModel
 import ClusterState
 import QoS
 
-/// Admission control for a job that is already submitted, by the rules for a submission.
+/// Repeats admission control for a job that is already submitted, with the same rules as for a new submission.
 struct EstimateAdmission: Sendable {
     private var scheduler = Scheduler()
 
-    /// Whether a job runs on one set of nodes, or waits only for its first turn.
+    /// Whether a job can be checked now: it has been started, or it is ready and waits for its first placement.
+    ///
+    /// A job that is on hold, is migrating or has a pending request cannot be checked.
     static func canCheck(_ job: JobRecord, at now: Timestamp) -> Bool {
         guard !job.isOnHold, job.request == nil, job.migration == nil else { return false }
         return job.state.mayHaveContainer || job.awaitsFirstPlacement && !job.isGated && job.notBefore ?? now <= now
@@ -25,7 +27,9 @@ struct EstimateAdmission: Sendable {
         return verdict(on: update.job, admittedBy: .job(.estimate(admitting)), in: state, suspects: suspects, now: now)
     }
 
-    /// The verdict on a job's deadline, with declared or estimated work, as a command would admit it.
+    /// The verdict on the deadline that a job would have after `command` is applied.
+    ///
+    /// The job's amount of work may be declared or estimated.
     mutating func verdict(
         on id: JobID,
         admittedBy command: Command,
@@ -64,7 +68,7 @@ struct EstimateAdmission: Sendable {
         in state: ClusterState,
         now: Timestamp
     ) -> AdmissionSummary {
-        // A job that is planned by its run time already has all of its vCPUs.
+        // A job with a declared run time already holds all of its vCPUs, so only the remaining time matters.
         if let timeLeft = job.declaredRunTimeLeft(at: now) {
             let end = now + timeLeft
             let reason = "It is expected to end by \(end.secondsText)."
@@ -87,23 +91,26 @@ struct EstimateAdmission: Sendable {
         suspects: Set<NodeID>,
         now: Timestamp
     ) -> AdmissionSummary {
-        var without = state
-        _ = without.apply(.job(.requestCancel(job: job.id, grace: nil, by: job.submitter, time: now)))
+        var withoutJob = state
+        _ = withoutJob.apply(.job(.requestCancel(job: job.id, grace: nil, by: job.submitter, time: now)))
         var specification = job.specification
         specification.setDeadline(frame: timeLeft)
         specification.after = nil
         specification.extraKeys[JobSpecification.StartKey.hold.rawValue] = nil
-        scheduler.sync(to: without, suspects: suspects, now: now)
+        scheduler.sync(to: withoutJob, suspects: suspects, now: now)
         let trial = scheduler.dryRun(of: specification, by: job.submitter, limit: Scheduler.submissionLimit)
         let view = JobView(id: job.id, specification: specification, submitted: now)
         let node = trial.start?.node ?? trial.laterNode
-        let onNode = Self.verdict(on: view, node: node, beside: trial.competitors, in: without, now: now)
+        let onNode = Self.verdict(on: view, node: node, beside: trial.competitors, in: withoutJob, now: now)
         var forecast = SubmissionForecast(onNode, trial)
-        forecast.complete(for: specification, by: job.submitter, in: without, suspects: suspects, now: now)
+        forecast.complete(for: specification, by: job.submitter, in: withoutJob, suspects: suspects, now: now)
         return forecast.admission
     }
 
-    /// One node's verdict; other deadlines that are not admitted do not count, or they would keep each other out.
+    /// The admission verdict for a job on one node.
+    ///
+    /// Other jobs' deadlines are ignored unless they are admitted. Otherwise two jobs that await admission could block
+    /// each other forever.
     private static func verdict(
         on candidate: JobView,
         node: NodeID?,

@@ -1,10 +1,10 @@
 package import JobModel
 package import ClusterState
 
-/// Keeps the estimates of jobs with a bare deadline current, and admits their deadlines once they fit.
+/// Updates the work estimates of jobs that have a deadline but declare no work, and admits deadlines that can be met.
 ///
-/// A larger estimate passes admission again, so a guarantee never grows at the expense of another one. A new leader can
-/// start with an empty plan.
+/// When an estimate grows, the job must pass admission again, so that it never takes capacity that is guaranteed to
+/// another job. This type holds no durable state, so a new leader can start with a new instance.
 package struct EstimatePlan: Sendable {
     /// The most jobs that one pass examines.
     private static let jobLimit = 256
@@ -37,6 +37,7 @@ package struct EstimatePlan: Sendable {
             guard let latest = state.estimator(for: job, at: now).estimate ?? stored else { continue }
             let isNew = stored.map { Self.differs(latest, from: $0, for: job) } ?? true
             var update = EstimateUpdate(job: job.id, estimate: isNew ? latest : stored, time: now)
+            // Wait 2 % of the job's age before its next update, but at least 2 s and at most 60 s.
             var delay = min(.seconds(60), max(.seconds(2), (now - job.submitted) / 50))
             if job.awaitsFirstPlacement, !state.isDeadlineAdmitted(of: job), !gate.isOpen(to: job.shareAccount) {
                 update.estimate = nil
@@ -67,7 +68,8 @@ package struct EstimatePlan: Sendable {
 
     /// Whether an update needs a verdict from this plan.
     ///
-    /// Shared deadlines, and the first verdict on a run or a dependent job, are decided when those become ready.
+    /// Two verdicts are made elsewhere, when the jobs become ready to start: that on a deadline which several jobs
+    /// share, and the first verdict on a scheduled run or on a job with dependencies.
     private func needsCheck(_ job: JobRecord, with update: EstimateUpdate) -> Bool {
         guard let deadline = job.deadline, deadline > update.time, !job.sharesDeadline,
             job.admission?.deadline != nil || job.flow == nil
@@ -83,7 +85,7 @@ package struct EstimatePlan: Sendable {
         job.specification.hasFixedCPUs ? estimate.runTime ?? estimate.cpuTime : estimate.cpuTime
     }
 
-    /// Whether an estimate has changed enough to be worth a write to the log.
+    /// Whether an estimate has changed enough to be worth a write to the Raft log.
     private static func differs(_ new: WorkEstimate, from old: WorkEstimate, for job: JobRecord) -> Bool {
         let before = plannedTime(old, for: job)
         let after = plannedTime(new, for: job)
@@ -92,7 +94,9 @@ package struct EstimatePlan: Sendable {
             || job.role.startsJobsRepeatedly && new.source == .history && new.runs != old.runs
     }
 
-    /// Adds the messages; only a new verdict, a new source or a large change enters the job's history.
+    /// Adds the user-facing messages to an update.
+    ///
+    /// Only a new verdict, a new source of the estimate or a change of more than 25 % is recorded in the job's history.
     private static func explained(_ update: EstimateUpdate, for job: JobRecord) -> EstimateUpdate {
         guard let estimate = update.estimate else { return update }
         var result = update

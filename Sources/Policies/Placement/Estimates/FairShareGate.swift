@@ -1,10 +1,10 @@
 package import JobModel
 package import ClusterState
 
-/// Keeps a bare deadline from overtaking accounts that have used less of their share.
+/// Keeps a job with a bare deadline (a deadline without declared work) from bypassing fair share.
 ///
-/// An admitted deadline goes to the head of the queue. A job that has no node yet therefore gets no estimate, and so no
-/// admission, while such an account waits.
+/// A job with an admitted deadline goes to the head of the queue, and admission requires an estimate of its work. A job
+/// that has no node yet therefore gets no estimate while an account that has used less of its share is waiting.
 struct FairShareGate {
     /// The number of waiting jobs that are examined at each end of the queue.
     private static let scanLimit = 1000
@@ -34,9 +34,11 @@ struct FairShareGate {
             / state.shares.effectiveSettings(of: account).weight
     }
 
-    /// The accounts that wait for capacity; a job that no node could run must not hold up other accounts' deadlines.
+    /// The accounts that have a job waiting for capacity.
+    ///
+    /// Jobs that no node could ever run are ignored, so that they do not block other accounts' deadlines.
     private static func waitingAccounts(in state: ClusterState, now: Timestamp) -> [AccountID] {
-        // The oldest and the newest job stand for their account, because each is tried on every node.
+        // Sample only the oldest and the newest job of each account, because testing a job on every node is expensive.
         var candidates: [JobRecord] = []
         for newestFirst in [false, true] {
             var seen: Set<AccountID> = []
@@ -62,7 +64,9 @@ struct FairShareGate {
 }
 
 extension ClusterState {
-    /// A job as it is submitted: a bare deadline gets an estimate from the user's runs, if fair share allows that.
+    /// Prepares a job for submission by estimating its work from the user's earlier runs.
+    ///
+    /// Only a job with a bare deadline gets an estimate, and only if `FairShareGate` allows it.
     package func estimated(_ job: JobSpecification, of user: UserID, at now: Timestamp) -> JobSpecification {
         var result = job
         result.estimate = nil

@@ -12,7 +12,7 @@ extension NodeView {
         job.heldGPUs[record.node] ?? job.claims(on: freeGPUs(for: job).prefix(job.devices).map(\.id))
     }
 
-    /// Whether a fractional request would be placed on an unused GPU.
+    /// Whether a request for part of a GPU would be placed on a GPU that is still completely free.
     func splitsGPU(for job: PlacementCandidate) -> Bool {
         guard job.gpuRequest?.share != nil, let best = freeGPUs(for: job).first else { return false }
         return !gpuClaims.contains { $0.device == best.id }

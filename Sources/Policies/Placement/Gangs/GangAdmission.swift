@@ -17,7 +17,7 @@ struct GangAdmission {
         var after = state
         var admitted = submission
         admitted.admission = AdmissionSummary(verdict: .feasible, reason: "")
-        // A dry run may use a name that is already taken.
+        // Use a placeholder name, because a dry run may have a name that is taken, and the submission would fail.
         admitted.specification.name = "(candidate)"
         _ = after.apply(.job(.submit(admitted)))
         let job = submission.specification
@@ -62,7 +62,7 @@ struct GangAdmission {
 
     static let unknownGPUWait = "It is not known when a node and its GPUs will be free for it."
 
-    /// The message for a deadline that is refused because it would delay an admitted one.
+    /// The message for a deadline that is refused because it would delay a job with an admitted deadline.
     static let conflict = "The admitted deadline of a waiting job needs the capacity that it would take."
 
     /// Whether a new job, started on `node` or left waiting, would endanger a waiting gang's admitted deadline.

@@ -3,8 +3,9 @@ import ClusterState
 
 /// Chooses the gangs (multi-node jobs) to preempt on a node so that an admitted deadline is met.
 ///
-/// A member cannot be throttled like other best-effort jobs, so its whole gang is checkpointed and requeued. The search
-/// starts with all eligible gangs, and then spares each one that is not needed, largest first.
+/// A gang's member cannot be throttled like other best-effort jobs, so the whole gang is checkpointed and requeued. The
+/// search starts with all eligible gangs as victims. It then removes, largest first, each gang whose preemption is not
+/// needed.
 struct GangPreemption {
     /// The victims, smallest first.
     let gangs: [JobRecord]

@@ -3,7 +3,7 @@ import ClusterState
 import Queueing
 
 // Places the members of a gang (multi-node job). A waiting gang has one queue entry. After placement, each member has
-// its own.
+// its own entry.
 extension Scheduler {
     /// Completes the queue entry of a gang, of an array or schedule of gangs, or of a member.
     func gangEntry(_ baseEntry: QueueEntry, for record: JobRecord, _ settings: GangSettings) -> QueueEntry {
@@ -89,13 +89,15 @@ extension Scheduler {
         return nil
     }
 
-    /// Sorts placements by their worst site, so that a multi-site placement stays last.
+    /// Sorts placements by the rank of their least preferred site, so that a multi-site placement stays last.
     private func sorted(_ choices: [[Int]], by ranking: SiteRanking) -> [[Int]] {
         let ranks: [Int] = choices.map { $0.map { ranking.rank(of: nodeCache.views[$0].record.site) }.max() ?? 0 }
         return choices.indices.sorted { ranks[$0] < ranks[$1] }.map { choices[$0] }
     }
 
-    /// Assigns each member the best free slot, checking what the queue does not track: disks, addresses, checkpoints.
+    /// Assigns each member the best free slot.
+    ///
+    /// This also checks the constraints that the queue does not track: disk space, IP addresses and checkpoints.
     private func match(
         _ members: [PlacementCandidate],
         to slots: [Int],

@@ -45,7 +45,8 @@ extension Placement {
         let asBestEffort = stateAfterSubmitting(as: .bestEffort)
         guard let array = asBestEffort.job(id), let deadline = array.deadlineOfTasks else { return nil }
         var simulation = ScalingSimulation(asBestEffort, suspects: suspects, now: now)
-        // A scheduled run may be on time only because its machines were started in advance.
+        // An array that is on time needs no new machines. The exception is a run of a schedule (it has an `index`),
+        // which may be on time only because its machines were started in advance.
         guard let endWithoutScaling = simulation.projection(of: array)?.end,
             endWithoutScaling > deadline.seconds || array.index != nil
         else {
@@ -87,7 +88,7 @@ extension Placement {
                 deadline: deadline
             )
         }
-        // The simulation does not model disk space.
+        // Guarantee nothing for an array that requests disk space, which the simulation does not model.
         if mayGuarantee, array.specification.container.disk == nil, !array.specification.hasFixedCPUs,
             mayAdmitArray(in: state, now: now)
         {

@@ -41,7 +41,7 @@ struct ArrayDeadlines: Sendable {
         return batch.compactMap { warning(for: $0, demand, pass.inventory) } + withdrawals(demand, pass.inventory)
     }
 
-    /// Withdraws guarantees that have expired, or whose pinned vCPUs no node will provide.
+    /// Withdraws an array's guarantee if its deadline has passed, or no node will have the vCPUs that a task reserves.
     ///
     /// The tasks would otherwise wait forever.
     private mutating func withdrawals(_ demand: Demand, _ inventory: MachineInventory) -> [Command] {
@@ -83,7 +83,7 @@ struct ArrayDeadlines: Sendable {
 }
 
 extension MachineInventory {
-    /// Pads a predicted time for variation in boots and for the latency of the leader and the provider.
+    /// Adds 10 % and 3 s to a predicted time, to cover varying boot times and the latency of the leader and provider.
     static func withSafetyMargin(_ seconds: Double) -> Double { 1.1 * seconds + 3 }
 
     /// Predicts the end of an array whose tasks wait only for capacity; nil if the array waits for something else.

@@ -5,9 +5,9 @@ import QoS
 
 /// Finds machines for deadlines that the existing nodes would miss.
 ///
-/// The queue cannot show this demand, because a job with a deadline has no dedicated vCPUs and so never waits for them.
-/// Jobs are placed one at a time, on an existing node if possible and otherwise on the cheapest machine that is ready
-/// in time. Each placement is recorded, so two jobs never count on the same capacity.
+/// The scheduling queue does not reveal this demand, because a job with a deadline has no dedicated vCPUs and so never
+/// queues for CPU. Jobs are placed one at a time, on an existing node if possible and otherwise on the cheapest machine
+/// that is ready in time. Each placement is recorded, so two jobs never count on the same capacity.
 struct DeadlineProvisioner {
     /// Where a job can meet its deadline.
     enum Target {
@@ -162,7 +162,7 @@ extension NodeView {
         let free = record.vcpus.rawValue - pinned
         guard let demand = job.demand, free > 0 else { return nil }
         let time = max(demand.work / min(demand.limit, free), demands.reduce(demand.work) { $0 + $1.work } / free)
-        // Pinned jobs may leave so little CPU that the end would overflow a timestamp.
+        // Jobs with fixed CPU allocations may leave so little CPU that the predicted end would overflow a timestamp.
         return time < 1e9 ? time : nil
     }
 }

@@ -23,7 +23,8 @@ struct InactiveMachines: Sendable {
     /// The machines as nodes without jobs.
     var views: [NodeView] { machines.map(\.view) }
 
-    /// The classes that a job waits for, or nil if none suits it or an existing node will have capacity later.
+    /// The machine classes that a job waits for; nil if no class suits it, or an existing node will have capacity
+    /// later.
     func reason(for job: PlacementCandidate, beside existingNodes: [NodeView]) -> WaitReason? {
         let classes = classes(for: job)
         let isTemporarilyFull = { (view: NodeView) in
@@ -41,7 +42,7 @@ struct InactiveMachines: Sendable {
 
     /// Returns a planned pilot (a node that runs as a batch job) whose allocation would be too short for the job.
     ///
-    /// Returns none if a running pilot already provides that explanation.
+    /// The result is empty if a running pilot is also too short for the job, because that already explains the wait.
     func pilots(tooShortFor job: PlacementCandidate, beside existingNodes: [NodeView]) -> [NodeView] {
         let isTooShort = { (view: NodeView) in
             view.capacity.isPilot && UnschedulableReason.first(to: job, on: view) == .allocationEnds
@@ -50,7 +51,7 @@ struct InactiveMachines: Sendable {
             ? [] : Array(machines.lazy.map(\.view).filter(isTooShort).prefix(1))
     }
 
-    /// Extends a wait reason with why autoscaling cannot help, if every class that suits the job is blocked.
+    /// Adds to a wait reason the cause that prevents autoscaling, if every class that suits the job is blocked.
     func explaining(_ wait: WaitReason, of job: PlacementCandidate) -> WaitReason {
         let classes = classes(for: job)
         let blocked = classes.compactMap { status[$0] }.filter { $0.kind != .booting }
@@ -63,7 +64,7 @@ struct InactiveMachines: Sendable {
     }
 }
 
-/// The machine that a class is booting, or what keeps the class from starting one.
+/// The scale-up status of a machine class: either a machine is booting, or something prevents a start.
 package struct ClassStatus: Sendable {
     enum Kind: String { case booting, paused, stopped, unavailable, overBudget, backoff }
 

@@ -69,8 +69,8 @@ struct MachineInventory {
     /// Why a machine must stop regardless of demand, or nil if it need not.
     func forcedReason(toStop number: Int) -> Order.Reason? {
         if records[number].reclaimed != nil { return .reclaimed }
-        // Check the maximum before a manual stop: a manually stopped machine may keep its disk, which keeps its class
-        // in use.
+        // Report `maximum` even if the machine was also stopped manually. A manual stop may only suspend the machine,
+        // and a suspended machine would keep its class in use.
         return isSurplus(number) ? .maximum : records[number].manualOverride == .stopped ? .asked : nil
     }
 
@@ -169,9 +169,8 @@ struct MachineInventory {
 
     /// The class's most recently joined node, as a template for new machines.
     ///
-    /// Nodes from before the class was last configured do not count.
-    ///
-    /// Without it, a job that does not fit the real nodes would start one machine after another.
+    /// Without this template, a job that fits the class's settings but not its real nodes would start one machine after
+    /// another. Nodes from before the class was last configured do not count.
     private func lastNode(of classIndex: Int) -> NodeRecord? {
         guard classes[classIndex].nodes.isEmpty, state.machines.histories[classes[classIndex].name]?.vcpus != nil else {
             return nil

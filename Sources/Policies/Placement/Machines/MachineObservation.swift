@@ -9,7 +9,7 @@ package struct MachineObservation: Sendable {
     package var suspects: Set<NodeID> = []
     /// The Raft voters, which must not be stopped.
     package var voters: Set<NodeID> = []
-    /// The providers' reports, each valid only while its machine is at the same step.
+    /// The providers' reports, each valid only while its machine remains in the same lifecycle phase (`MachineStep`).
     package var reports: [MachineStep: MachineReport] = [:]
 
     /// Whether to decide as if no class were paused, to see what would be done.
@@ -48,6 +48,6 @@ package enum MachineReport: Sendable, Equatable {
     case suspended
     /// The machine does not exist at the provider.
     case gone
-    /// The output of the machine's jobs was moved to `keeper`, which is nil if it could not be fetched.
+    /// The output of the machine's jobs was moved to the node `keeper`; nil means that the output could not be fetched.
     case emptied(keeper: NodeID?)
 }

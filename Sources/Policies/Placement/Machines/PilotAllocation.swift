@@ -3,7 +3,7 @@ import ClusterState
 
 /// Decides whether a job may run on a pilot, a node that disappears when its batch allocation ends.
 enum PilotAllocation {
-    /// A job must end this long before the allocation, so that its output can still be fetched.
+    /// A job must end this long before the allocation ends, so that its output can still be fetched.
     private static let margin = Duration.seconds(5)
     /// The label that holds the allocation length of a planned pilot, whose end is not known yet.
     private static let plannedKey = "godwit-allocation-length"

@@ -5,9 +5,9 @@ import Queueing
 
 /// Drains pilots (nodes that run as batch jobs) before their allocations end, and requests successors for their jobs.
 ///
-/// Planning begins ahead of the drain by the expected wait in the batch queue. Each job that must migrate is assigned a
-/// destination that drains later or never. If there is none, a new pilot is requested. The drain begins on time even
-/// without a successor.
+/// Planning starts early enough before the drain to cover a successor's expected wait in the batch queue. Each job that
+/// must migrate is assigned a destination that drains later or never. If there is no such destination, a new pilot is
+/// requested. The drain begins on time even without a successor.
 struct PilotSuccession {
     /// An existing node or a planned machine, with the jobs that count on it.
     private struct Target {

@@ -4,14 +4,15 @@ import Elasticity
 
 /// The working state of one autoscaling pass, which turns observations and orders into machine records and messages.
 ///
-/// A running machine is drained before it is stopped, unless it is lost. It stops only when it has no jobs, no vote and
-/// no last copy of a needed checkpoint or data set, and after an attempt to fetch its jobs' output.
+/// A running machine is drained before it is stopped, unless it is lost. It stops only when it has no jobs, is not a
+/// Raft voter and does not hold the last copy of a needed checkpoint or data set. An attempt must also have been made
+/// to fetch its jobs' output.
 struct ScalingPass {
     /// A node is reachable if it renewed its lease within this time; it renews once a second.
     private static let heartbeatTimeout = Duration.seconds(4)
     /// The seconds between writes of a class's spending while nothing else changes.
     ///
-    /// A new price applies from the last write.
+    /// A change of price applies retroactively from the last write.
     private static let chargePeriod = 300.0
 
     var inventory: MachineInventory
@@ -119,9 +120,11 @@ struct ScalingPass {
         inventory.fleet.change(number, to: power, now: now.seconds)
         inventory.records[number].power = power
         inventory.records[number].since = now
-        // This pass may request a new machine of the same name, which the provider must not mistake for the old one.
+        // Clear the token that identifies the machine at the provider. This pass may request a new machine of the same
+        // name, which the provider must not mistake for the old machine.
         if power == .off { inventory.records[number].token = "" }
-        // After an ordinary transition, the reason for the start or stop is more useful than this message.
+        // Store the message only after a failure or a manual action. Otherwise keep the reason for the start or stop,
+        // which is more useful.
         if failures[inventory.records[number].name] != nil || inventory.records[number].manualOverride != nil {
             inventory.records[number].reason = message
         }
@@ -167,7 +170,8 @@ struct ScalingPass {
 
     /// Whether to wake a suspended machine to renew its certificate.
     ///
-    /// If it was awake after the renewal was due, the renewal failed. Retrying at once would keep it on forever.
+    /// If the machine has been awake since the renewal became due, then the renewal has failed. The next attempt is
+    /// delayed, because retrying at once would keep the machine on forever.
     private func isDueForRenewal(_ number: Int) -> Bool {
         let record = inventory.records[number]
         let settings = inventory.settings(of: number)

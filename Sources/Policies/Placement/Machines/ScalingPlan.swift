@@ -5,9 +5,9 @@ import Queueing
 
 /// The leader's autoscaler, which applies the `Elasticity` policy to the replicated state.
 ///
-/// Each pass loads the machines, applies observations and forced actions, provisions for deadlines and expiring pilots,
-/// and then scales for the queue. Everything that costs money is in the replicated state. Idle and overload timers are
-/// kept here, and start again under a new leader.
+/// Each pass loads the machines, and applies observations and forced actions. It then provisions for deadlines and for
+/// expiring pilots (nodes that run as batch jobs), and finally scales for the queue. Every decision that costs money is
+/// recorded in the replicated state. Idle and overload timers are kept only here, and restart under a new leader.
 package struct ScalingPlan: Sendable {
     /// The result of one pass.
     package struct Outcome: Sendable {

@@ -14,7 +14,7 @@ extension Scheduler {
         let machines = inventory.records.map(\.name)
         let absent = machines.indices.filter(inventory.isHypothetical).map { machines[$0] }
         sync(to: hypothetical, suspects: suspects.subtracting(absent), now: inventory.now)
-        // Make the entries before copying the queue, because that may add accounts and pools to it.
+        // Create the entries before copying the queue, because creating them may add accounts and pools to the queue.
         let backlogs = backlogs()
         let end = now + .seconds(saturating: inventory.fleet.lookahead)
         var upcoming = delayedJobs().filter { $0.moment <= end }.map { (entry: $0.entry, time: $0.moment.seconds) }
@@ -67,7 +67,7 @@ extension Scheduler {
             } else if queue.isRunning(record.id), copy.hasUnknownEnd(record) {
                 copy.assumeRunsIndefinitely(record)
             } else if queue.isRunning(record.id), record.isGuaranteed, !admittedArrays.isEmpty {
-                // The next job of its array or workflow takes over its vCPUs.
+                // Its vCPUs never become free, because the next job of its array or workflow takes them over.
                 copy.assumeRunsIndefinitely(record)
             }
         }

@@ -18,7 +18,8 @@ extension Scheduler {
 
     /// Decides on one array that has become ready.
     ///
-    /// This precedes the start of its first task, because a guarantee changes the vCPUs that tasks hold.
+    /// The decision must come before the array's first task starts, because a guarantee changes the vCPUs that tasks
+    /// hold.
     mutating func admissionOfArray() -> (command: Command, isAdmitted: Bool)? {
         arraysAwaitingAdmission = arraysAwaitingAdmission.filter { state.job($0).map(awaitsAdmission) == true }
         guard let id = arraysAwaitingAdmission.compactMap(state.job).min(by: { $0.sortKey < $1.sortKey })?.id else {
@@ -43,7 +44,7 @@ extension Scheduler {
         return (.machine(.admitDeadline(job: id, sentence: sentence, end: nil, time: now)), false)
     }
 
-    /// Admits each at-risk job with a new machine, or lets it run without a guarantee.
+    /// Decides on each job whose deadline no existing node meets: admit it with a new machine, or run it unguaranteed.
     ///
     /// `starts` are the earlier commands of the same plan.
     mutating func admissions(after starts: [Command]) -> [Command] {

@@ -186,7 +186,7 @@ struct NodeCache: Sendable {
     ) -> Int {
         let scheduling = record.specification.scheduling
         let resources = record.specification.resources
-        // A running job's pool only shows which jobs it competes with, so its key has fewer details.
+        // The pool of a running job is used only to find the jobs that it competes with, so its key has fewer details.
         let isWaiting = record.state == .queued
         let entry = isWaiting ? record.resumption.flatMap { record.checkpoint($0.generation) } : nil
         let key = PoolKey(
@@ -281,7 +281,8 @@ struct NodeCache: Sendable {
 
     /// Rebuilds the stale views before a job is placed.
     ///
-    /// Deadline work changes with time, and free addresses change with the jobs of any node.
+    /// A view becomes stale because the CPU demand of its deadline jobs changes with time. Its count of free IP
+    /// addresses also depends on the jobs of other nodes.
     mutating func refresh(_ numbers: [Int], for job: PlacementCandidate, _ state: ClusterState, now: Timestamp) {
         let used = job.specification.network == nil ? nil : state.usedAddresses
         for number in numbers where freshUntil[number] <= now || used != nil {

@@ -39,12 +39,12 @@ package struct DryRun: Sendable {
 }
 
 extension Scheduler {
-    /// The most jobs that may be ahead of a submission for its estimate to be simulated before the reply.
+    /// The longest queue ahead of a new job for which the reply to its submission includes a simulated start estimate.
     package static let submissionLimit = 1000
 
     /// Creates a simulator from the queue as of the last sync.
     package mutating func makeSimulator() -> QueueSimulator {
-        // Make the entries before copying the queue, because that may add accounts and pools to it.
+        // Create the entries before copying the queue, because creating them may add accounts and pools to the queue.
         let backlogs = backlogs()
         let delayedJobs = delayedJobs()
         var simulator = QueueSimulator(queue, now: now.seconds)
@@ -70,7 +70,8 @@ extension Scheduler {
             }
             let throttled = state.count(of: .throttled(by: array.id))
             let live = state.count(of: .children(of: array.id)) - throttled
-            // A function with a backlog always has throttled calls. If it has none, the stored backlog count is stale.
+            // A function with a backlog always has calls that wait for its concurrency limit (throttled calls). Without
+            // such calls, the stored backlog count is stale.
             let backlog = throttled > 0 ? array.function?.backlog ?? 0 : 0
             let count = (array.tasks?.implicitCount ?? backlog) + throttled
             let atOnce = array.specification.array?.atOnce ?? array.specification.function?.atOnce ?? 1 << 30
@@ -108,7 +109,7 @@ extension Scheduler {
         let record = JobRecord(
             Submission(id: id, specification: specification, submitter: user, time: now, admission: admission)
         )
-        // Do this before copying, so that the next dry run finds the pool and the views cached.
+        // Fill the caches before copying the scheduler, so that the next dry run can reuse the pool and the views.
         let entry = makeEntry(for: record)
         let job = PlacementCandidate(record, now: now)
         nodeCache.refresh(nodeCache.present, for: job, state, now: now)
@@ -132,7 +133,7 @@ extension Scheduler {
             }
             dryRun.isHardBlocked = copy.queue.blocker(to: entry, now: now.seconds) != .nodes
             dryRun.lacksOnlyNodes = RescuePlan.lacksOnlyCapacity(record, state, now: now)
-            // This precedes reading `queue`, because it may add accounts and pools.
+            // Call `backlogs()` before reading `queue`, because the call may add accounts and pools to the queue.
             let backlogs = backlogs().map { ($0.entry, $0.count) }
             var estimate = queue.roughEstimate(for: entry, backlogs: backlogs, now: now.seconds)
             if estimate.position <= limit, estimate.start != nil {

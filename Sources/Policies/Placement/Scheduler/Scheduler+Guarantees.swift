@@ -9,8 +9,8 @@ import Queueing
 extension ClusterState {
     /// Withdraws the guarantees of jobs that resume after being halted, or that repeat work.
     ///
-    /// Such a job needs more CPU than it was admitted with, and others may have been admitted in its place. The
-    /// guarantee stays if it is the only one in the cluster.
+    /// Such a job needs more CPU than it was admitted with, and other jobs may have been admitted in its place. A job
+    /// keeps its guarantee if no other job in the cluster has a guarantee.
     package func withdrawals(ofReturning returning: [JobID], now: Timestamp) -> [Command] {
         let affected = returning.compactMap(job).filter {
             $0.hasAdmittedDeadline && !$0.sharesDeadline && !$0.state.isFinal
@@ -29,7 +29,7 @@ extension ClusterState {
 }
 
 extension Scheduler {
-    /// Finds an admitted job that these commands would make late, and the changed job that most likely causes it.
+    /// Finds an admitted job that these commands would make late, and the changed job that is the most likely cause.
     ///
     /// The changed jobs' own deadlines are not checked, since their owners asked for the change.
     package func admittedJob(brokenBy commands: [Command]) -> (admittedJob: JobRecord, cause: JobRecord)? {
@@ -95,7 +95,10 @@ extension Scheduler {
         }.first
     }
 
-    /// Whether `RescuePlan` would preempt a job for a deadline of this weight; it never preempts to free quota.
+    /// Whether `RescuePlan` would preempt this job in favour of a deadline job with the given weight.
+    ///
+    /// A job whose account has a quota does not count as preemptible, because `RescuePlan` never preempts to free
+    /// quota.
     private func isPreemptible(_ record: JobRecord, for weight: Double) -> Bool {
         let job = record.specification
         return record.plannedDeadline == nil && record.fixedAllocation == nil && job.weight <= weight
@@ -126,7 +129,9 @@ extension Scheduler {
         queue.run(entry, on: queueNodes, gpus: heldGPUs(of: record, on: queueNodes), since: now.seconds)
     }
 
-    /// Simulates the queue, and returns the node of each given job that ends in time on the unpinned vCPUs.
+    /// Simulates the queue, and returns the node of each of `admittedJobs` that meets its deadline.
+    ///
+    /// A job is assumed to get only the vCPUs that are not pinned to other jobs.
     private mutating func nodes(keeping admittedJobs: [JobRecord]) -> [JobID: NodeID] {
         var unstartedJobs = Dictionary(admittedJobs.map { ($0.id, PlacementCandidate($0, now: now)) }) { first, _ in
             first

@@ -88,7 +88,8 @@ extension Scheduler {
             start.gpus = gpus(of: offer, on: nodes)
             run(record, on: nodes, gpus: start.gpus)
             dirtyJobs.append(record.id)
-            // An at-risk job holds its capacity in this pass, but starts only after its late admission.
+            // A job that would miss its deadline here holds its capacity in this pass, but does not start until late
+            // admission has decided whether to start a machine for it.
             guard !atRiskJobs.contains(record.id) else {
                 awaitingAdmission += 1
                 continue
@@ -195,8 +196,9 @@ extension Scheduler {
             return wait.isReported(in: record)
                 ? nil : .job(.waiting(job: record.id, reason: wait.message, time: now, cause: wait.reason))
         }
-        // A job stays assigned to a suspect node if no other can take it, and to a node that reports a more precise
-        // obstacle itself. It is unassigned if it holds vCPUs, GPUs or quota, which the queue may have given to others.
+        // The job is assigned but cannot start. Keep the assignment if the node is merely suspect, or if the node
+        // itself reports a more precise obstacle. However, always unassign a job that holds vCPUs, GPUs or quota,
+        // because the queue may have given those to other jobs.
         if let nodeRecord = state.node(node), nodeRecord.acceptsAssignments, !takesCPUOrQuota(record),
             record.assignment?.gpus == nil,
             !UnschedulableReason.isDiskFull(nodeRecord) || record.restoreObstacle != nil

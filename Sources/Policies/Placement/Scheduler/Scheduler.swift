@@ -9,12 +9,13 @@ import Queueing
 /// ``plan(limit:)`` then runs a pass, in which the queue offers jobs in order and ``Placement`` chooses among the
 /// offered nodes.
 ///
-/// The scheduler is only a cache, so a new leader can start with an empty one. Every job that a pass changes is marked
-/// dirty and reloaded at the next sync, so a lost proposal leaves no trace.
+/// The scheduler's state is only a cache, so a new leader can start with an empty scheduler. Every job that a pass
+/// changes is marked dirty and reloaded at the next sync, so a Raft proposal that is lost leaves no trace in the cache.
 package struct Scheduler: Sendable {
-    /// The most waiting jobs whose reasons are written to the log, since each reason scans every node.
+    /// The maximum number of waiting jobs whose wait reasons are written to the Raft log.
     ///
-    /// The reasons of other jobs are computed on request.
+    /// Computing a reason scans every node, so the limit allows about 4000 node checks. The reasons of other jobs are
+    /// computed on request.
     private var explainedLimit: Int { min(64, 1 + 4000 / max(1, nodeCache.present.count)) }
 
     @Boxed private(set) var state = ClusterState()
@@ -65,12 +66,12 @@ package struct Scheduler: Sendable {
     /// `new` may be any state, but should include the proposals of the last plan. `suspects` are the nodes that gossip
     /// suspects or that the leader does not hear from.
     package mutating func sync(to new: ClusterState, suspects: Set<NodeID> = [], now moment: Timestamp) {
-        // Pool keys depend on the set of node owners.
+        // A pool is a cached set of eligible nodes that similar jobs share. Pools depend on the set of node owners.
         let hasNewOwners = new.nodes != nodeCache.records && NodeCache.owners(among: new.nodes) != nodeCache.owners
         // Waiting fractional GPU requests are measured against the largest GPU.
         let hasLargestGPUChanged =
             new.nodes != nodeCache.records && NodeCache.largestGPUMemory(among: new.nodes) != nodeCache.largestGPUMemory
-        // Jobs that have shared a pool may differ in a mount that has just failed.
+        // When a mount fails, the jobs that need it can no longer share a pool with the jobs that do not.
         let hasNewFaults =
             new.nodes != nodeCache.records
             && !NodeCache.faultyMounts(among: new.nodes).isSubset(of: nodeCache.faultyMounts)
@@ -90,7 +91,7 @@ package struct Scheduler: Sendable {
         now = moment
         var changed = new.changedJobs(since: old) + dirtyJobs
         dirtyJobs = []
-        // Instances take their guarantee from their service.
+        // Reload the instances of each changed service, because their CPU guarantee is stored in the service.
         if new.count(of: .services) > 0 { changed += changed.flatMap { new.service($0)?.instances.map(\.id) ?? [] } }
         if suspects != nodeCache.suspects || new.nodes != nodeCache.records || now >= nodeCache.poolsValidUntil {
             nodeCache.update(new.nodes, suspects: suspects, shares: new.shares, queue: &queue, now: now)
@@ -171,7 +172,8 @@ package struct Scheduler: Sendable {
         // Like a single job with a deadline, a guaranteed task takes its vCPUs from best-effort jobs. It must still
         // respect the booking of an admitted gang.
         if record.isGuaranteed, !record.needsFreeCPUs, !waitingGangs.values.contains(true) { entry.holdsCPU = false }
-        // Admission counted on its planned run time, which may fit before a reservation or a booking.
+        // Use the planned run time, as admission did, so that the job can be backfilled before a reservation or
+        // booking.
         if record.isGuaranteed { entry.duration = entry.expectedDuration }
         queue.add(entry, like: before)
         noteIfUnschedulable(record)
@@ -185,7 +187,7 @@ package struct Scheduler: Sendable {
         queue.run(entry, on: queueNodes, gpus: gpus ?? heldGPUs(of: record, on: queueNodes), since: since.seconds)
     }
 
-    /// The GPUs of a placed job, or all GPUs of a node that has not reported its choice yet.
+    /// The GPUs that a placed job holds on each node; all of a node's GPUs until the node reports which it chose.
     func heldGPUs(of record: JobRecord, on queueNodes: [Int]) -> [[String]]? {
         guard record.specification.resources.gpus > 0 else { return nil }
         return queueNodes.map(nodeCache.node).map { node -> [String] in
@@ -306,7 +308,7 @@ package struct Scheduler: Sendable {
         let rules = state.shares.effectiveSettings(of: account)
         let number = queue.addAccount(weight: rules.weight, quota: ResourceVector(rules.quota))
         accounts[account] = number
-        // Load the first account's usage too, since `sync` skips it while there is only one.
+        // Load the first account's usage too, because `sync` does not load usage while there is only one account.
         for (name, other) in accounts where other == 0 || other == number { readUsage(of: name, other) }
         return number
     }

@@ -4,10 +4,13 @@ package import QoS
 
 /// The admission verdict and the expected placement of a job that is being submitted.
 ///
-/// It starts from one node's verdict, and adds the wait in the queue. An infeasible deadline may still be admitted with
-/// a new machine or with preemption. A deadline that would make an admitted gang or array late is refused.
+/// The forecast starts from the verdict for a single node, and adds the wait in the queue. An infeasible deadline may
+/// still be admitted with a new machine or with preemption. A deadline is refused if it would make an admitted gang
+/// (multi-node job) or array late.
 package struct SubmissionForecast: Sendable {
-    /// The verdict, whose reason begins with any obstacle; a permanent obstacle makes it infeasible.
+    /// The admission verdict, which is infeasible if a permanent obstacle blocks the job.
+    ///
+    /// If there is an obstacle, the verdict's message describes it first.
     package var admission: AdmissionSummary
     package var dryRun: DryRun
     /// Whether the verdict is infeasible for lack of time.
@@ -15,7 +18,7 @@ package struct SubmissionForecast: Sendable {
     /// The node on which the job would start, if known.
     package var node: NodeID?
 
-    /// Why the job would wait, if the admission's reason begins with that.
+    /// Why the job would wait; set only if the message in `admission.reason` begins with this wait reason.
     package private(set) var obstacle: WaitReason?
     /// The text after the obstacle in the admission's reason.
     private var addendum = ""

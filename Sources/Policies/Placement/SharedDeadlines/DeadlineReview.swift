@@ -1,14 +1,14 @@
 package import ClusterState
 package import JobModel
 
-/// The leader's admission of deadlines after their submission.
+/// Runs admission control on the leader for deadlines that must be checked after their submission.
 ///
-/// It judges a scheduled run or a dependent job once, when that becomes ready. It judges arrays and workflows again
-/// and again, because their estimates and the nodes change. A new leader starts with an empty value.
+/// A scheduled run or a job with dependencies is checked once, when it becomes ready. Arrays and workflows are checked
+/// periodically, because their estimates and the nodes change. A new leader starts with a new instance of this type.
 package struct DeadlineReview: Sendable {
     /// The interval between simulations of the same array or workflow.
     private static let interval = Duration.seconds(5)
-    /// The most single jobs, and the most arrays and workflows without a guarantee, that one pass looks at.
+    /// The batch size of one pass, applied separately to single jobs and to unguaranteed arrays and workflows.
     private static let batchLimit = 16
 
     private var admission = EstimateAdmission()
@@ -29,7 +29,8 @@ package struct DeadlineReview: Sendable {
         }
         if now >= nextReviewOfAdmitted {
             nextReviewOfAdmitted = now + Self.interval
-            // A suspect node recovers or is declared lost within seconds, so it ends no guarantee.
+            // Ignore suspect nodes: they recover or are declared lost within seconds, so suspicion alone must not end a
+            // guarantee.
             for (owner, verdict) in SharedAdmission(state: state, suspects: [], now: now).reviews() {
                 record(verdict, on: owner)
             }
@@ -69,7 +70,7 @@ package struct DeadlineReview: Sendable {
         return due.prefix(Self.batchLimit).compactMap { state.job($0.key) }
     }
 
-    /// Whether a verdict is worth a log entry.
+    /// Whether a verdict has changed enough to be worth an entry in the Raft log.
     private static func differs(_ new: AdmissionSummary, from old: AdmissionSummary?, now: Timestamp) -> Bool {
         guard let old, old.verdict == new.verdict else { return true }
         guard let oldEnd = old.predictedEnd, let newEnd = new.predictedEnd else { return old.reason != new.reason }

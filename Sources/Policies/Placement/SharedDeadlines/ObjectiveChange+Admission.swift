@@ -2,7 +2,7 @@ package import ClusterState
 package import JobModel
 
 extension ObjectiveChange {
-    /// The verdict on the changed deadline; nil if the leader judges it later.
+    /// The admission verdict on the changed deadline; nil if there is none to check now, as when it is checked later.
     ///
     /// Throws if the change does not apply to the job.
     package func admission(in state: ClusterState, suspects: Set<NodeID> = []) throws(Refusal) -> AdmissionSummary? {

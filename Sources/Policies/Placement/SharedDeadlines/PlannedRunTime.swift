@@ -1,16 +1,18 @@
 import ClusterState
 import JobModel
 
-/// How long one task or step takes while it has all of its vCPUs.
+/// How long one array task or workflow step takes while it has all of its vCPUs.
 struct PlannedRunTime {
     /// The seconds allowed for placing a job, and for creating and removing its container.
     private static let overhead = 0.25
 
     /// The vCPUs that the job holds on each of its nodes.
     let vcpus: Double
-    /// The time that admission counts.
+    /// The run time that admission control assumes.
     let seconds: Double
-    /// The time that pacing counts, which is at least the measured run time, even if that was spent waiting for CPU.
+    /// The run time that is assumed when deciding how many jobs need guaranteed vCPUs now (pacing).
+    ///
+    /// It is at least the measured run time, even if part of that time was spent waiting for CPU.
     let cautiousSeconds: Double
     private let cpuSeconds: Double
 
@@ -31,12 +33,14 @@ struct PlannedRunTime {
         }
         var measured = 0.0
         if job.hasBareDeadline, !job.hasFixedCPUs, let estimate = job.estimate {
-            // The deviations of many tasks cancel out, as far as enough of them were measured.
+            // Add a margin towards the upper estimate. Deviations average out over many tasks, so the margin shrinks
+            // with the square root of the number of tasks that were measured or remain, whichever is smaller.
             let samples = max(1, min(estimate.runs, record.tasks?.counts.left ?? 1))
             work += (estimate.cpuTime.high.inSeconds - work) / Double(samples).squareRoot()
             time = work / max(0.01, min(vcpus, estimate.parallelism?.rawValue ?? vcpus))
             measured = estimate.runTime?.expected.inSeconds ?? 0
-            // An array learns from its guaranteed tasks whether more CPU makes them faster; a single job cannot.
+            // Assume that a single job or a GPU job is no faster than measured. An array needs no such caution, because
+            // its first guaranteed tasks show whether more CPU makes them faster.
             if record.role.isRunnable || job.resources.gpus > 0 { time = max(time, measured) }
         }
         time = max(time, record.flow?.taskRunTime?.inSeconds ?? 0)
@@ -51,7 +55,9 @@ struct PlannedRunTime {
         seconds * max(0.05, 1 - job.progress(at: now).inSeconds / cpuSeconds)
     }
 
-    /// Whether a job has used more than twice its planned work, so that a low figure cannot buy a lasting guarantee.
+    /// Whether a job has used more than twice its planned CPU time, plus 5 s.
+    ///
+    /// Such a job loses its guarantee, so that a user cannot get a lasting guarantee by declaring too little work.
     func isExceeded(by job: JobRecord, at now: Timestamp) -> Bool {
         job.progress(at: now).inSeconds > 2 * cpuSeconds + 5
     }

@@ -1,14 +1,15 @@
 import ClusterState
 import JobModel
 
-// Pacing of admitted arrays and workflows. Only as many of their jobs are guaranteed as the deadline needs. The others
-// wait for their fair share, so a distant deadline does not take the cluster from other users.
+// Pacing of arrays and workflows with admitted deadlines. Only as many of their jobs get guaranteed vCPUs as are needed
+// to meet the deadline. The other jobs wait for their fair share, so that a distant deadline does not take the whole
+// cluster from other users.
 extension Scheduler {
     /// Decides which tasks and steps are guaranteed, and syncs to the result; nil if nothing changes.
     mutating func paceSharedDeadlines() -> Command? {
         guard state.count(of: .admittedSharedDeadlines) > 0 else { return nil }
         let now = now
-        // A reservation may take the capacity that postponed work would count on.
+        // Plan to finish before the next reservation begins, because it may take the capacity that later work needs.
         let reservationStart = state.shares.reservations.map(\.start).filter { $0 > now }.min()
         var views: [NodeID: NodeView] = [:]
         var granted: [JobID] = []

@@ -23,7 +23,7 @@ package struct SharedAdmission: Sendable {
     package func verdict(onSubmitting submissions: [Submission]) -> AdmissionSummary? {
         var after = state
         var candidates = submissions
-        // A dry run may use names that are taken.
+        // Rename jobs whose names are taken, which a dry run allows but the submission below would refuse.
         for position in candidates.indices {
             let job = candidates[position]
             guard state.holder(ofName: job.specification.name, for: job.submitter) != nil else { continue }
@@ -35,7 +35,7 @@ package struct SharedAdmission: Sendable {
         return Self(state: after, suspects: suspects, now: now).verdict(on: owner)
     }
 
-    /// The verdict on an array or workflow of the state, as if it were not admitted yet.
+    /// The verdict on an array or workflow that is already submitted, ignoring any earlier admission.
     func verdict(on owner: JobRecord) -> AdmissionSummary {
         let work: SharedWork
         do { work = try SharedWork(of: owner, in: state, now: now) } catch { return undecided(owner, error.text) }
@@ -57,7 +57,9 @@ package struct SharedAdmission: Sendable {
         )
     }
 
-    /// New verdicts on the admitted arrays and workflows, which may use up their margins.
+    /// New verdicts on the admitted arrays and workflows.
+    ///
+    /// Unlike a first admission, a review requires no safety margin.
     func reviews() -> [(owner: JobRecord, verdict: AdmissionSummary)] {
         let works = state.admittedSharedWork(at: now)
         let ends = ends(of: works, in: state)
@@ -68,13 +70,13 @@ package struct SharedAdmission: Sendable {
         for work in works {
             let end = ends[work.owner.id] ?? .infinity
             result.append((work.owner, summary(of: work, end: end, isOnTime: end <= work.deadline.seconds)))
-            // The later deadlines may hold once this one has lost its guarantee.
+            // Stop here, because the later deadlines may be met once this work has lost its guarantee.
             if end > work.deadline.seconds { break }
         }
         return result
     }
 
-    /// An admitted array or workflow that loses its margin in a changed state.
+    /// Finds an admitted array or workflow that the state `new` delays so much that it loses its safety margin.
     package func owner(lateIn new: ClusterState, except excludedIDs: Set<JobID> = []) -> JobRecord? {
         guard state.count(of: .admittedSharedDeadlines) > 0 else { return nil }
         let ends = ends(of: new.admittedSharedWork(at: now), in: new).filter { !excludedIDs.contains($0.key) }
@@ -119,7 +121,7 @@ package struct SharedAdmission: Sendable {
         )
     }
 
-    /// Names the first estimates that a verdict rests on.
+    /// Describes up to three of the work estimates on which a verdict is based.
     private static func basis(of work: SharedWork) -> String {
         let sentences: [String] = work.stages.compactMap { stage in
             let job = stage.record.specification

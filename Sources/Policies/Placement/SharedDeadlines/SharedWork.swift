@@ -3,7 +3,7 @@ import JobModel
 
 /// The work that is left of an array or workflow with a deadline; times are in seconds.
 struct SharedWork {
-    /// Why the end of the work cannot be predicted, as a clause.
+    /// Why the end of the work cannot be predicted, as a clause for a user-facing message.
     struct Obstacle: Error {
         var text: String
     }
@@ -86,7 +86,7 @@ struct SharedWork {
         )
     }
 
-    /// The vCPUs that finish the work in half of the time until `end`; infinite if no number does.
+    /// The number of vCPUs that finishes the work in half of the time until `end`; infinity if that is impossible.
     ///
     /// A list schedule takes at most the work divided by the vCPUs, plus the critical path (Graham's bound). The result
     /// is zero while `end` is so distant that the work can wait for its fair share.

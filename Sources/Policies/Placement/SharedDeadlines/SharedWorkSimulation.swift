@@ -4,8 +4,8 @@ import Queueing
 
 /// Predicts when arrays and workflows end if all of their jobs are guaranteed, on the nodes that exist.
 ///
-/// Waiting jobs without an admitted deadline are left out, since guaranteed jobs go first. Running ones keep their
-/// memory, GPUs and quota, forever if nothing bounds their run time.
+/// Waiting jobs without an admitted deadline are left out, since guaranteed jobs go first. Running jobs keep their
+/// memory, GPUs and quota until they end, or forever if nothing bounds their run time.
 struct SharedWorkSimulation {
     /// The most starts to simulate; work that has not started by then has no prediction.
     private static let startLimit = 60_000
@@ -14,7 +14,7 @@ struct SharedWorkSimulation {
         var owner: JobID
         var entry: QueueEntry
         var unstartedCount: Int
-        /// How many jobs `atOnce` allows beside those that run.
+        /// How many more jobs may start under the array's concurrency limit (`atOnce`).
         var allowed: Int
         var openPredecessors: Int
         var successors: [Int] = []
@@ -55,7 +55,9 @@ struct SharedWorkSimulation {
         }
     }
 
-    /// Makes a job hold its guaranteed vCPUs for as long as it may run, and others only if `keepsCPUs` is set.
+    /// Makes a job hold its guaranteed vCPUs for as long as it may run.
+    ///
+    /// A job without a guarantee keeps its dedicated vCPUs only if `keepsCPUs` is set.
     private mutating func assumeWorstCase(of job: JobRecord, keepsCPUs: Bool) {
         var entry = scheduler.makeEntry(for: job)
         if !job.hasAdmittedDeadline, job.fixedAllocation == nil, !job.role.hasCPUGuarantee {
@@ -64,7 +66,7 @@ struct SharedWorkSimulation {
             entry.size.milliCPUs = scheduler.guaranteedMilliCPUs(of: job, entry)
             entry.holdsCPU = true
         }
-        // The simulator would replace `unknownDuration` itself with a guess.
+        // Stay below `unknownDuration`, because the simulator would replace that exact value with a guess.
         entry.duration = min(entry.duration, QueueEntry.unknownDuration / 2)
         if !job.sharesAdmittedArrayDeadline { entry.expectedDuration = entry.duration }
         if scheduler.queue.isRunning(job.id) { return scheduler.assumeRuns(job, as: entry) }
@@ -83,7 +85,8 @@ struct SharedWorkSimulation {
             let entry = makeEntry(for: job, of: stage, seconds: seconds, due: work.deadline)
             scheduler.assumeRuns(job, as: entry)
         }
-        // The tasks of a large array run in bundles, twenty for each that fits at once, which adds up to 5 %.
+        // Simulate the tasks of a large array in sequential bundles, with 20 bundles per task that can run at once.
+        // This overestimates the array's duration by at most 5 %.
         let slots = min(Double(stage.atOnce), Double(scheduler.queue.capacity.milliCPUs) / 1000 / stage.vcpus)
         let bundleLimit = Int(min(15_000, max(500, 20 * slots)))
         let size = max(1, (stage.waitingCount + bundleLimit - 1) / bundleLimit)

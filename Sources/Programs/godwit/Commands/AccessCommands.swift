@@ -395,7 +395,7 @@ struct AccessScripts: GodwitCommand {
         let reply = try await options.withConnection(in: context) { [request] in
             try await $0.call(.accessScripts, request)
         }
-        // A leader of an older release ignores the field.
+        // A leader of an older release silently ignores `restores`, so check that the setting took effect.
         guard restore != true || reply.restoresScripts else {
             throw CommandFailure(.failure, "the leader does not know --restore; upgrade all nodes first")
         }
