@@ -5,7 +5,7 @@ package import StateCore
 package struct WithdrawnFiles: Sendable, Codable, Equatable {
     /// The maximum number of fingerprints per withdrawal, owner and cluster.
     ///
-    /// Those of one withdrawal must fit in a message.
+    /// The limit per withdrawal exists because all fingerprints of a withdrawal must fit in one message.
     package static let limits = (withdrawal: 40_000, owner: 200_000, cluster: 1_000_000)
 
     /// The first 64 bits of the SHA-256 of each file's content.
@@ -16,7 +16,7 @@ package struct WithdrawnFiles: Sendable, Codable, Equatable {
 
 /// The result of a search for files that are to be withdrawn.
 package struct WithdrawalSearch: Sendable, Codable, Equatable {
-    /// The data set's ``Dataset/lastNumber`` when the search began.
+    /// The data set's newest version number (``Dataset/lastNumber``) when the search began.
     let lastNumber: Int
     let fingerprints: [UInt64]
 

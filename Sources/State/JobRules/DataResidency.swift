@@ -26,7 +26,7 @@ extension ServiceView {
 }
 
 extension JobChange {
-    /// Refuses a node outside the job's sites, whatever a leader proposes.
+    /// Refuses a node outside the job's `allowedSites`, even if the leader's scheduler has chosen that node.
     func requireAllowedSite(_ node: NodeRecord) throws(Refusal) {
         guard let sites = record.specification.allowedSites, !node.isInAllowedSites(sites) else { return }
         throw refuse("its data may not leave \(sites.siteNames)", "Choose a node there.")

@@ -1,9 +1,9 @@
 import JobModel
 
-/// The live jobs that depend on each job name, which form the groups ``JobGroup/after(_:)``.
+/// An index from each job name to the unfinished jobs that depend on it, which backs ``JobGroup/after(_:)``.
 ///
-/// A job is in up to a thousand of these groups, so they hold sort keys instead of records. Storing a record then
-/// touches only the groups of the dependencies that changed.
+/// A job can depend on up to a thousand names, so the index holds the job's sort key instead of a copy of its record.
+/// When the record changes, only the entries for the dependencies that changed need an update.
 struct DependencyIndex: Sendable {
     /// For each name and dependent job, the number of that job's unmet dependencies on the name.
     private var waiting = SortedMap<String, SortedMap<JobSortKey, Int>>()

@@ -25,7 +25,8 @@ package struct ExitDiagnosis: Sendable, Equatable {
         case .exited(125) where file != nil:
             sentence = "It ended with exit code 125; \(logs). If that file could not be opened, \(ownLog)."
         case .exited(let code) where file != nil:
-            // The message omits the command's name, because the command is only a launcher.
+            // The message omits the command's name: in a job that logs to a file, the command is only a launcher for
+            // the user's program.
             sentence = "It ended with exit code \(code); its own messages say why, \(logs)."
         case .exited(let code):
             sentence = "\(program) ended with exit code \(code)\(Self.meaning(ofExitCode: code, logs))."

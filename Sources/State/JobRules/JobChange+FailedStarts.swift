@@ -7,7 +7,7 @@ extension JobChange {
     ///
     /// It gives the node time to report its fault, so that the job is not placed there again.
     private static let declineDelay = Duration.seconds(5)
-    /// About a day of attempts.
+    /// The number of failed restores after which a job gives up; at one attempt a minute, this is about a day.
     private static let restoreAttemptLimit = 1440
 
     /// Requeues a job that its node could not start.
@@ -37,7 +37,8 @@ extension JobChange {
 
     /// Gives up restoring the job after about a day of attempts, and returns whether it gave up.
     ///
-    /// The job is suspended with its checkpoints. A run of a schedule fails instead, since it blocks the later runs.
+    /// The job is suspended and keeps its checkpoints. A run of a schedule fails instead, because a suspended run would
+    /// block the later runs.
     mutating func abandonRestore(after obstacle: RestoreObstacle) -> Bool {
         guard has(.restoreAttemptLimit), record.resumption != nil, !record.role.isReplacedByParent,
             obstacle.tries.isMultiple(of: Self.restoreAttemptLimit)
@@ -57,7 +58,7 @@ extension JobChange {
     ///
     /// The cause may be temporary, such as a mount that is absent after a reboot.
     mutating func waitToStartAgain(_ reason: String) {
-        // Only the backoff counts, not the time in which the job was held or had no node.
+        // Only the backoff delays count towards the timeout, not the time in which the job was held or had no node.
         let tries = record.restoreObstacle?.tries ?? 0
         let waited = (0..<tries).reduce(Duration.zero) { $0 + RestoreObstacle(reason: "", tries: $1 + 1).pause }
         let limit = record.startTimeout

@@ -16,7 +16,7 @@ package struct MirrorStatus: Sendable, Codable, Equatable {
     package var estimatedStart: Timestamp?
     /// The cores of its allocation; 0 while it has none.
     package var cpus = 0
-    /// Set while the node that monitors the batch job is lost, so that it reports the status again when it returns.
+    /// Set while the node that monitors the batch job is lost, which makes that node report again when it returns.
     var isOutdated: Bool?
 
     package init(id: String, state: String) {
@@ -70,7 +70,7 @@ extension JobChange {
         let before = record.mirror
         record.mirror = status
         if record.state != .stopping { record.message = status.sentence }
-        // Reasons and estimates change too often for the history.
+        // Record an event only for a new ID or state. The pending reason and the estimated start change too often.
         guard before?.id != status.id || before?.state != status.state else { return }
         emit(JobEvent(before == nil ? .placed : .queued, reason: status.asReason, status.sentence))
     }
@@ -99,7 +99,7 @@ extension JobChange {
             let remedy = "Raise `timeLimit`, or #SBATCH --time if it has none."
             return finish(JobEvent(.failed, code: "timeLimit", "\(name) reached its time limit. \(remedy)"))
         case _ where state == "cancelled":
-            // Somebody wanted it to end, so it is not retried.
+            // Somebody cancelled the batch job on purpose, so it is not retried.
             return finish(JobEvent(.failed, "\(name) was cancelled in the batch system. \(logs)"))
         case .notStarted: return retry(exit, ran: ran)
         case .exited(let code) where state == "failed": sentence = "\(name) ended with exit code \(code). \(logs)"

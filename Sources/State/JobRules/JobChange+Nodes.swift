@@ -51,7 +51,8 @@ extension JobChange {
         emit(.reported(.placed, reason, reason: cause))
     }
 
-    /// Refuses a start on any node but the assigned one; a single agent without a node record may start any job.
+    /// Refuses a start on any node but the assigned one; a standalone agent, which has no node table, may start any
+    /// job.
     func requireAssigned(to node: NodeID) throws(Refusal) {
         guard !nodes.all.isEmpty else { return }
         guard let target = nodes[node] else {
@@ -115,7 +116,7 @@ extension JobChange {
         }
     }
 
-    /// Restores a checkpoint from a returning node, if the job was waiting for another lost node.
+    /// Lets a job that waits for a checkpoint on a lost node use a checkpoint on the node that has returned.
     mutating func nodeReturned(_ node: NodeID) {
         guard keepsWaitingRestores, record.resumption?.origin == .recovery, let entry = newestRestorable(before: nil)
         else {
@@ -150,7 +151,7 @@ extension JobChange {
 
     /// Requeues the job to wait for the lost node that has its only checkpoint.
     ///
-    /// Only the owner can decide whether a restart is better than waiting.
+    /// The job is not restarted automatically, because only its owner can judge whether that is better than waiting.
     mutating func waitForNode(
         with entry: CatalogEntry,
         because why: String,
@@ -174,8 +175,9 @@ extension JobChange {
             && !usable.contains { entry in nodes.liveHolders(of: entry).contains { $0 != node } }
     }
 
-    /// Stops the job without a checkpoint, to start it on another node; false if its state or recovery rule forbids
-    /// that.
+    /// Stops the job without a checkpoint, so that it starts on another node.
+    ///
+    /// Returns false if the job's state or its `checkpoint.recovery` setting forbids that.
     mutating func requestEviction(
         graceLimit: Duration = ContainerSetup.gracePeriodRange.upperBound,
         by user: UserID
@@ -231,7 +233,7 @@ extension JobChange {
         emit(.reported(.preempted, reason))
     }
 
-    /// Cancels the job's eviction from a node, unless its final checkpoint or its handover has begun.
+    /// Cancels the job's eviction, unless its final checkpoint has begun or a migration has handed it to another node.
     mutating func cancelEviction() {
         if let migration = record.migration, migration.by == nil, !migration.isHandedOver {
             abandonMigration(because: "node \(migration.source) is not being drained any more")

@@ -2,8 +2,8 @@ import JobModel
 import NodeRules
 import StateCore
 
-// Users' requests to checkpoint, restore, resize and cancel a job. A request stays in the record until it is done, so
-// an agent that crashes in between resumes it.
+// Users' requests to checkpoint, restore, resize and cancel a job. A request stays in the job's record until it has
+// been carried out, so an agent that crashes midway continues with it after its restart.
 extension JobChange {
     mutating func requestCheckpoint(stops: Bool, by user: UserID) throws(Refusal) {
         try record.requireRunnable()
@@ -56,7 +56,7 @@ extension JobChange {
         case .suspended, .queued:
             // An explicit request also retries the generations that have failed before.
             if keepsWaitingRestores { record.failedRestores = [] }
-            // A job in automatic recovery stays in it, whatever the outcome of the requested attempt.
+            // If the job is in automatic recovery, it keeps that origin, so recovery continues if this attempt fails.
             let isRecovering =
                 keepsWaitingRestores && record.state == .queued && record.resumption?.origin == .recovery
             resume(from: generation, origin: generation != nil ? .named : isRecovering ? .recovery : .newest)
@@ -103,7 +103,7 @@ extension JobChange {
         )
     }
 
-    /// Refuses the restore unless a live node has the generation or, for nil, any generation.
+    /// Refuses the restore unless a live node has the given checkpoint generation, or any generation if none is given.
     private func requireReachable(_ generation: CheckpointGeneration?) throws(Refusal) {
         let wanted = record.goodCheckpoints.filter { generation == nil || $0.generation == generation }
         guard !wanted.contains(where: nodes.holds), let entry = wanted.last else { return }
@@ -139,7 +139,7 @@ extension JobChange {
         requeue("Waits to resume from checkpoint \(entry.generation).")
     }
 
-    /// Requeues the job to start from its beginning, and retires all its checkpoints.
+    /// Requeues the job to start from its beginning, and marks all its checkpoints for deletion.
     mutating func restartFromBeginning(_ event: (LostWork) -> JobEvent) {
         let lost = lostWork(since: record.iterationBase, isAlwaysReported: true)
         fallBack(to: record.iterationBase)
@@ -209,7 +209,8 @@ extension JobChange {
             try record.requireNotService("cancelled")
             throw record.templateRefusal
         }
-        // The first cancellation lets an instance finish its requests. A second one stops it at once.
+        // The first cancellation lets a service instance finish its open requests. A second cancellation stops it at
+        // once.
         if record.instance?.retirement?.purpose != .stop {
             if needsStopSignal { return try retireInstance(to: .stop) }
             if drainInstance() { return }

@@ -1,9 +1,9 @@
 package import JobModel
 import StateCore
 
-// The job keys `hold`, `notBefore` and `notAfter`.
+// The job file's keys that control when a job may start: `hold`, `notBefore` and `notAfter`.
 extension JobRecord {
-    /// The last time at which a waiting job can start and reach its time limit by `notAfter`; nil for other jobs.
+    /// The latest start at which a waiting job can run for its whole time limit before `notAfter`; nil for other jobs.
     package var latestStart: Timestamp? {
         guard state == .queued, assignment == nil, role.hasOwnLifecycle, let end = specification.notAfter,
             role.isRunnable || tasks?.implicitCount ?? 0 > 0
@@ -53,7 +53,7 @@ extension JobTable {
                 let sentence = "It did not start in time to end by \(end.secondsText)."
                 return change.finish(JobEvent(.failed, code: "expired", sentence))
             }
-            // Tasks with records expire by themselves.
+            // Fail only the array's implicit tasks, which have no job record yet. Each other task expires separately.
             for position in 0..<tasks.count where tasks[position].kind == .implicit {
                 change.record.flow?.tasks?[position].kind = .failed
             }

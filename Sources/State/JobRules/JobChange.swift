@@ -13,7 +13,7 @@ struct JobChange {
     /// The nodes at the time of the transition.
     let nodes: NodeTable
     let machines: MachineTable
-    /// See `JobContext.keepsWaitingRestores`.
+    /// Whether a job waits and retries when an external problem blocks its restore; false in old state formats.
     let keepsWaitingRestores: Bool
     let countsUsage: Bool
     /// The state format that every node supports.
@@ -47,7 +47,7 @@ struct JobChange {
         decisions.append(event.decision(for: record.id, at: time, cause: cause))
     }
 
-    /// Adds a policy's decision to the history, and records the deadline's outcome if the decision has one.
+    /// Adds a scheduling policy's decision to the history, and records a met or missed deadline that it reports.
     mutating func note(_ decision: Decision) {
         var decision = decision
         decision.job = record.id
@@ -103,7 +103,7 @@ extension JobChange {
         if let admission = record.admission {
             let isSimpleJob = submission.flow == nil && submission.specification.objective == nil
             var reason = submission.waitReason ?? (isSimpleJob ? Reason(.noDeadline) : nil)
-            // An older leader may have written the submission, without a wait reason.
+            // A submission from an older leader may have no reason code, so derive the code from the message.
             if !has(.storedReasons) { reason = LegacyMessages.reason(ofDecision: "admitted", admission.reason) }
             emit(.admitted(admission, reason: reason))
             enter(.queued, admission.reason)
@@ -210,7 +210,8 @@ extension JobChange {
         if record.state == .starting || record.state == .restoring || record.state == .migrating {
             try started(incarnation)
         }
-        // The previous agent process can no longer complete its handover, so the container may keep running here.
+        // The agent process that began the migration is gone and cannot hand the job over. So abort the migration, and
+        // let the container keep running on this node.
         if let migration = record.migration, migration.phase == .prepared {
             abandonMigration(because: "the agent of node \(migration.source) was restarted")
         }
@@ -241,9 +242,9 @@ extension JobChange {
 
     /// Decides what happens to the job after its container has ended.
     ///
-    /// A pending request to cancel, restore or evict decides first. Otherwise the exit does: success completes the job
-    /// or its iteration, a loss follows `checkpoint.recovery`, and a failure of the program uses a retry. `cause`
-    /// replaces the exit's own explanation in messages.
+    /// A pending request to cancel, restore or evict the job takes precedence. Otherwise the exit decides: success
+    /// completes the job or its iteration, a lost container is handled as `checkpoint.recovery` says, and a failure of
+    /// the program uses a retry. `cause` replaces the exit's own explanation in messages.
     mutating func ended(_ exit: ContainerExit, vcpus: VCPUCount? = nil, cause: String? = nil) {
         if let failure = takeGPUFailure(exit) { return ended(.lost, cause: failure) }
         if record.role == .member { return memberEnded(exit, cause: cause) }
@@ -251,16 +252,16 @@ extension JobChange {
         let base = record.iterationBase
         record.ledger.finishContainer()
         let keptOutput = record.keptOutput.take()
-        // The next container stores its output again.
+        // If the job runs again, its next container stores the output anew, so the old warning no longer applies.
         defer { if !record.state.isFinal { record.outputWarning = nil } }
         record.lastExit = exit
         record.openCheckpoint = nil
         if case .checkpoint = record.request { record.request = nil }
-        // Versions before 7 left a drain's request behind after interrupting a restore. A job with a current request is
-        // in the state `stopping`.
+        // Drop a stale eviction request, which state formats before 7 left behind when a drain interrupted a restore.
+        // If the request were current, the job would be in the state `stopping`.
         if keepsWaitingRestores, record.state != .stopping, case .move = record.request { record.request = nil }
-        // The container may have exited before the drain began. An exit is reported late if output is stored first, or
-        // if the task is reported together with others of its block.
+        // Also drop an eviction request that was made after the container had exited. That can happen because an exit
+        // is reported late if output is stored first, or if a batch of short tasks is reported together.
         let isReportedLate = record.specification.files.hasOutput || record.heldBlock != nil
         if isReportedLate, case .move(_, let requested, _) = record.request, time < requested { record.request = nil }
         checkObjective()
@@ -343,7 +344,8 @@ extension JobChange {
         trigger = trigger ?? exit.reason(on: record.node)
         var diagnosis = ExitDiagnosis(exit, of: record)
         if let cause { diagnosis.sentence = cause }
-        // For a function call, a failed start uses a retry, so that the call does not delay other files for minutes.
+        // A failed start is normally repeated for minutes without using a retry. A function call uses a retry instead,
+        // so that it does not delay the calls for other input files.
         if case .notStarted = exit, keepsWaitingRestores, record.firstStarted != nil, !record.role.returnsResult,
             !record.specification.execution.isExternallyManaged
         {
@@ -375,8 +377,8 @@ extension JobChange {
         let rule = record.specification.checkpoint.recovery
         let entry = rule == .restore ? newestRestorable(before: nil) : nil
         let checkpointOnLostNode = rule == .restore && keepsWaitingRestores ? self.checkpointOnLostNode : nil
-        // Repeated fencing is not the job's fault, and checkpointed work is not given up for external failures. Such a
-        // job backs off, but never reaches the limit at which it would fail.
+        // Cap the count of losses, so that the job backs off but never fails, in two cases: its node fenced it, which
+        // is not the job's fault, or it has a checkpoint, which failing the job would delete.
         if exit == .fenced || keepsWaitingRestores && (entry ?? checkpointOnLostNode) != nil {
             record.quickLosses = min(record.quickLosses, JobRecord.quickLossLimit)
         }
@@ -422,8 +424,8 @@ extension JobChange {
 
     /// The work that the job loses when its CPU time is rolled back to `consumed`.
     ///
-    /// `from` is when the lost container began the work that no checkpoint contains. A single agent without a node
-    /// record reports the loss only with `isAlwaysReported`.
+    /// `from` is when the lost container began the work that no checkpoint contains. On a standalone agent, which has
+    /// no node table, messages mention the loss only if `isAlwaysReported` is set.
     func lostWork(since consumed: Duration, from: Timestamp? = nil, isAlwaysReported: Bool = false) -> LostWork {
         LostWork(
             cpuTime: max(.zero, record.ledger.total - consumed),
@@ -476,7 +478,8 @@ extension JobChange {
     /// Rolls the CPU ledger back to `consumed`, and counts the difference as lost work.
     mutating func fallBack(to consumed: Duration) {
         let lost = record.ledger.total - consumed
-        // If the job has not run since it fell back to an older checkpoint, retrying a newer one regains that work.
+        // Moving forward to a newer checkpoint makes `lost` negative. That reduces the total of lost work only if the
+        // job has not run since it fell back to the older checkpoint.
         let mayRegainWork = keepsWaitingRestores && record.incarnationStarted == nil
         record.lost = mayRegainWork ? max(.zero, record.lost + lost) : record.lost + max(.zero, lost)
         record.ledger.rollBack(to: consumed)

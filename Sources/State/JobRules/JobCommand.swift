@@ -25,7 +25,7 @@ package enum JobCommand: SubsystemCommand {
     case reportGPUs(job: JobID, indexes: [Int], time: Timestamp)
     /// Removes a queued job's assignment; `cause` is as in `waiting`.
     case unassign(job: JobID, reason: String, time: Timestamp, cause: Reason? = nil)
-    /// Gives a queued job its next incarnation on a node.
+    /// Begins the next incarnation (numbered container) of a queued job on a node.
     ///
     /// `network` describes the node's container network, for a job with its own IP address. It needs state format 5.
     case begin(job: JobID, node: NodeID, time: Timestamp, network: NodeNetwork? = nil)
@@ -35,8 +35,9 @@ package enum JobCommand: SubsystemCommand {
     case adopted(job: JobID, incarnation: Incarnation, time: Timestamp)
     /// The container has ended.
     ///
-    /// `consumed` is the last reading of its CPU time, if there is one. `vcpus` is the mean of the vCPUs that it could
-    /// use; if that was not measured, its mean usage is taken. `peak` is ignored before state format 11.
+    /// `consumed` is the last reading of the container's CPU time, if there is one. `vcpus` is the mean number of vCPUs
+    /// that were available to the container; if it is nil, the mean usage stands in for it. `peak` is ignored before
+    /// state format 11.
     case exited(
         job: JobID,
         incarnation: Incarnation,
@@ -46,15 +47,15 @@ package enum JobCommand: SubsystemCommand {
         vcpus: VCPUCount? = nil,
         peak: PeakUsage? = nil
     )
-    /// The node cannot start or restore the job through a fault of its own, so the job is placed again.
+    /// A fault of the node keeps it from starting or restoring the job, so the job is placed again.
     ///
     /// Needs state format 11.
     case startDeclined(job: JobID, incarnation: Incarnation, reason: String, code: Reason.Code, time: Timestamp)
-    /// Holds a job that a node's agent has repeatedly crashed on.
+    /// Holds a job because a node's agent has crashed repeatedly while handling it.
     ///
     /// Its container on that node is gone. Needs state format 11.
     case quarantine(job: JobID, node: NodeID, time: Timestamp)
-    /// Sets the estimate of a job with a bare deadline, and possibly its admission.
+    /// Sets the estimated work, and optionally the admission verdict, of a job that declares a deadline but no work.
     ///
     /// Needs state format 11.
     indirect case estimate(EstimateUpdate)
@@ -186,7 +187,7 @@ package struct Submission: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 9.
     @BoxedOptional package var flow: Flow?
-    /// The reason for waiting that admission found.
+    /// Why the job must wait, as admission control determined at submission.
     ///
     /// Ignored before state format 10.
     @BoxedOptional package var waitReason: Reason?
@@ -215,7 +216,7 @@ package struct Resize: Sendable, Codable, Equatable {
     /// A change of the vCPUs that the job is guaranteed under contention.
     package enum Allocation: Sendable, Codable, Equatable {
         case pin(VCPUCount)
-        /// Returns the allocation to the policy's control.
+        /// Lets the scheduling policy set the allocation again.
         case release
     }
 
@@ -253,7 +254,7 @@ package struct LedgerReading: Sendable, Codable, Equatable {
     package var consumed: Duration
     /// The job's progress if it has changed; ignored before state format 11.
     package var progress: ReportedProgress?
-    /// The container's peaks if they have risen; ignored before state format 11.
+    /// The container's peak resource usage if it has risen; ignored before state format 11.
     package var peak: PeakUsage?
 
     package init(

@@ -11,7 +11,7 @@ package struct JobDatasets: Sendable, Codable, Equatable {
 
     /// The version for each entry of the specification's `datasets`; empty if access was denied before pinning.
     package var inputs: [DatasetVersionID]
-    /// The versions that it has written.
+    /// The data set versions that the job has written.
     package var outputs: [DatasetVersionID] = []
     /// The digests of the images that its containers had.
     package var imageDigests: [String] = []
@@ -33,7 +33,7 @@ extension JobRecord {
         zip(datasets?.inputs ?? [], specification.datasets ?? []).map { ($0, $1.target) }
     }
 
-    /// The job's key `datasets`, with the pinned version numbers filled in.
+    /// The `datasets` entries of the job's specification, with the pinned version numbers filled in.
     package var pinnedDatasets: [DatasetUse]? {
         let uses = datasetMounts.map { DatasetUse(DatasetReference($0.name, $0.number), target: $1) }
         return uses.isEmpty ? specification.datasets : uses
@@ -62,7 +62,7 @@ extension JobTable {
         return try? template(instance.version, of: service)
     }
 
-    /// Pins a job to versions, and confines it to their sites.
+    /// Pins a job to data set versions, and restricts it to the sites at which those data sets are allowed.
     package mutating func pin(
         _ job: JobRecord,
         to inputs: [DatasetVersionID],
@@ -87,7 +87,7 @@ extension JobTable {
         records[id] = record
     }
 
-    /// Fails a job at once and deletes its checkpoints.
+    /// Fails a job that may not use its data sets, and deletes its checkpoints.
     ///
     /// A service waits for usable data instead.
     package mutating func deny(

@@ -6,21 +6,23 @@ package enum JobGroup: Sendable, Comparable {
     /// Jobs that have not ended.
     case live
     case ended
-    /// Live jobs that have been placed at least once; about as many as the nodes can run.
+    /// Live jobs that have been placed at least once; their number is roughly bounded by the nodes' capacity.
     case active
     /// Jobs that await their first placement; there may be very many.
     case waiting
-    /// Waiting jobs that have an objective and are not gated.
+    /// Waiting jobs that have a deadline to plan for, and that no scheduling gate, such as a dependency, blocks.
     case waitingDeadline
-    /// Live records whose work the leader estimates; tasks and calls have the estimate of their parent.
+    /// Live jobs that declare a deadline but no work, so that the leader estimates their work.
+    ///
+    /// Tasks and function calls are left out, because they use the estimate of their parent.
     case bareDeadlines
-    /// Live arrays whose deadlines were admitted with new machines.
+    /// Live arrays whose deadlines were admitted on the assumption that autoscaling adds machines.
     case admittedArrays
     /// Live arrays and workflows with a ``JobRecord/sharedDeadline``.
     case sharedDeadlines
     /// The jobs of ``sharedDeadlines`` that are admitted on the existing nodes.
     case admittedSharedDeadlines
-    /// Scheduled runs, dependent jobs and restarted jobs that are ready, and whose deadlines have no verdict.
+    /// Scheduled runs, dependent jobs and restarted jobs that are ready, and whose deadlines await admission control.
     case undecidedDeadlines
     /// Active jobs that are back in the queue without a node.
     case interrupted
@@ -52,7 +54,7 @@ package enum JobGroup: Sendable, Comparable {
     case throttled(by: JobID)
     /// The children that are not throttled, and await their first placement.
     case queuedChildren(of: JobID)
-    /// The tasks that wait in the blocks of a node.
+    /// The array tasks that are leased to a node and wait in a block, a batch of tasks that it runs one after another.
     case leased(to: NodeID)
     /// The tasks that wait in the block with this first task.
     case blockQueue(JobID)
@@ -76,7 +78,7 @@ package enum JobGroup: Sendable, Comparable {
     case failedCalls(of: JobID)
     /// A function's ended calls that the leader is to retry.
     case dueCalls(of: JobID)
-    /// Gangs whose members have nodes.
+    /// Gangs (multi-node jobs) whose members are assigned to nodes.
     case placedGangs
     /// Placed gangs that do not run yet.
     case startingGangs
@@ -109,7 +111,7 @@ extension JobRecord {
 
     /// Whether it is in ``JobGroup/needingFiles``.
     package var needsFiles: Bool {
-        // Other children have the files of their parent.
+        // Except for function calls, children use the files of their parent, which is in the group already.
         !state.isFinal && specification.hasFiles && (index == nil || call != nil)
             && !specification.files.digests.isEmpty
     }

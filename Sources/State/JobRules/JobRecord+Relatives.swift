@@ -5,7 +5,7 @@ extension JobRecord {
     /// The array of a task; nil for other records.
     package var arrayID: JobID? { role.isTask ? parent : nil }
 
-    /// The gang of a member; nil for other records.
+    /// The gang (multi-node job) that a member belongs to; nil for other records.
     package var gangID: JobID? { role == .member ? parent : nil }
 
     /// The service of an instance; nil for other records.

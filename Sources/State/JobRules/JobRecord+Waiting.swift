@@ -2,7 +2,7 @@ package import JobModel
 import StateCore
 
 extension JobRecord {
-    /// Why the job waits; nil unless it is queued, and for a parent that only waits for its children.
+    /// Why the job waits; nil if it is not queued, or if it is a parent that only waits for its children.
     package var waitReason: Reason? {
         guard state == .queued else { return nil }
         if isOnHold { return Reason(.held) }
@@ -46,11 +46,11 @@ extension Reason.Code {
     package static let dependencyFailed = Self(rawValue: "dependencyFailed")
     /// Its array or schedule runs as many children as it may.
     package static let throttled = Self(rawValue: "throttled")
-    /// The agent that answers knows no leader, and only a leader starts jobs.
+    /// The agent that was queried knows no current leader, and only a leader starts jobs.
     package static let awaitingLeader = Self(rawValue: "awaitingLeader")
     /// It may not start before its `notBefore`.
     package static let notBefore = Self(rawValue: "notBefore")
-    /// It pauses before its next attempt.
+    /// It is backing off before its next attempt.
     package static let backoff = Self(rawValue: "backoff")
     /// Its node cannot restore checkpoints, or lacks the network that the job needs.
     package static let restoreUnsupported = Self(rawValue: "restoreUnsupported")
@@ -104,7 +104,7 @@ extension Reason.Code {
     package static let noEligibleNode = Self(rawValue: "noEligibleNode")
     /// No node can restore its checkpoint.
     package static let noCompatibleNode = Self(rawValue: "noCompatibleNode")
-    /// Only a machine that is not running can take it.
+    /// It fits only on an autoscaled machine that is not running.
     package static let machineNeeded = Self(rawValue: "machineNeeded")
     /// The job's deadline relies on an autoscaled machine that has not joined yet.
     package static let machineForDeadline = Self(rawValue: "machineForDeadline")

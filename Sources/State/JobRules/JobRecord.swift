@@ -69,13 +69,13 @@ package struct JobRecord: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 11.
     @BoxedOptional package internal(set) var reportedProgress: ReportedProgress?
-    /// The peaks over all of the job's containers; an array or a gang has those of its largest task or member.
+    /// The peak resource usage over all of the job's containers or, for an array or a gang, all its tasks or members.
     ///
     /// Stored since state format 11.
     @BoxedOptional package internal(set) var peakUsage: PeakUsage?
     /// The vCPUs that the job is guaranteed under contention.
     package internal(set) var allocation: VCPUCount = .zero
-    /// The allocation that `job resize` has set, which overrides the policy until it is released.
+    /// The allocation that `job resize` has set, which overrides the scheduling policy until a user unpins it.
     package internal(set) var pinnedAllocation: VCPUCount?
     /// Set by `job resize` and by memory growth: overrides the specification's limits.
     package internal(set) var limits = LimitOverride()
@@ -128,9 +128,9 @@ package struct JobRecord: Sendable, Codable, Equatable {
     @BoxedOptional package internal(set) var request: PendingRequest?
     /// The checkpoint that is being taken, while the state is `checkpointing`.
     @BoxedOptional package internal(set) var openCheckpoint: OpenCheckpoint?
-    /// A gang member's position at the barrier, while it is `checkpointing` or `restoring`.
+    /// Whether a member of a gang (multi-node job) waits for the others, while it is `checkpointing` or `restoring`.
     package internal(set) var barrier: GangBarrier?
-    /// The generation that the next start continues from; nil starts from the beginning.
+    /// The checkpoint that the next start restores; with nil, the job starts from the beginning.
     package internal(set) var resumption: Resumption?
     /// Checkpoints that exist or are about to be deleted, by rising generation.
     package internal(set) var catalog: [CatalogEntry] = []
@@ -138,7 +138,7 @@ package struct JobRecord: Sendable, Codable, Equatable {
     package internal(set) var failedRestores: [CheckpointGeneration] = []
     /// The external problem that blocks the job's restore or restart, if any.
     @BoxedOptional package internal(set) var restoreObstacle: RestoreObstacle?
-    /// When the last checkpoint succeeded or failed; the interval counts from this time.
+    /// When the last checkpoint succeeded or failed; the interval of periodic checkpoints counts from this time.
     package internal(set) var lastCheckpointAttempt: Timestamp?
     /// The number of consecutive failed checkpoints of the current container; nil means none.
     package internal(set) var failedCheckpoints: Int?
@@ -172,9 +172,9 @@ package struct JobRecord: Sendable, Codable, Equatable {
     @BoxedOptional package internal(set) var outputWarning: String?
     /// Warnings that the job's files may differ from those of an undisturbed run, oldest first.
     ///
-    /// They stay until the job ends, and a parent collects those of its children. Stored since state format 11.
+    /// They stay until the job ends, and a parent collects its children's warnings. Stored since state format 11.
     package internal(set) var fileWarnings: [String]?
-    /// The status in the external batch system of a mirrored job's current or last incarnation.
+    /// For a job that an external batch system such as Slurm runs (a mirrored job), its latest status there.
     ///
     /// Stored since state format 10.
     @BoxedOptional package internal(set) var mirror: MirrorStatus?
@@ -216,7 +216,8 @@ extension JobRecord {
     /// Nil if it has no deadline, the outcome is still undecided, or it was cancelled before the outcome was decided.
     package var finalDeadlineOutcome: Bool? {
         guard let deadline else { return nil }
-        // A job may get its declared CPU time before the deadline, and still end after it.
+        // The end time overrides `metDeadline`, because a job may get its declared CPU time before the deadline and
+        // still end late.
         if let ended, state != .cancelled, ended > deadline || state == .completed { return ended <= deadline }
         return metDeadline ?? (state == .failed ? false : nil)
     }
@@ -252,8 +253,8 @@ extension JobRecord {
 
     /// Whether a checkpoint must be kept even if disk space is short.
     ///
-    /// That holds for the newest complete one, the newest replicated one, the one that the job is about to restore, and
-    /// any that is being copied.
+    /// The newest complete checkpoint and the newest replicated checkpoint are needed. So is a checkpoint that the job
+    /// is about to restore, or that is being copied.
     package func isNeeded(_ entry: CatalogEntry) -> Bool {
         entry.generation == newestGoodCheckpoint?.generation || entry.generation == newestSafeCheckpoint?.generation
             || entry.generation == resumption?.generation || !entry.wantedCopies.isEmpty
@@ -349,7 +350,9 @@ package enum JobTask: Sendable, Equatable {
     case run(Incarnation)
     /// Take a checkpoint on demand: begin with `CheckpointCommand.beginCheckpoint`.
     case checkpoint(Incarnation, stops: Bool)
-    /// End the container of this incarnation, forcibly after the grace, and report its exit (`lost` if there is none).
+    /// Stop this incarnation's container, kill it after the grace period, and report its exit.
+    ///
+    /// If the container does not exist, the exit is `lost`.
     case stop(Incarnation, grace: Duration)
 }
 
@@ -358,9 +361,9 @@ package enum PendingRequest: Sendable, Codable, Equatable {
     /// Take a checkpoint.
     ///
     /// `stops` also ends the container. With `moves` the job is then requeued instead of suspended. `yieldsTo` is the
-    /// job that preempts it, or the job itself if a reservation does.
+    /// preempting job or, if a reservation preempts this job, this job's own ID.
     case checkpoint(stops: Bool, requested: Timestamp, moves: Bool? = nil, yieldsTo: JobID? = nil)
-    /// Stop the container, then restore a generation, or the newest complete one for nil.
+    /// Stop the container, then restore the given checkpoint generation or, if it is nil, the newest complete one.
     case restore(generation: CheckpointGeneration?, requested: Timestamp)
     /// End the job.
     case cancel(grace: Duration, requested: Timestamp, by: UserID)
@@ -396,7 +399,7 @@ package struct LimitOverride: Sendable, Codable, Equatable {
 
 /// The result of admission control, as it is stored with the job.
 ///
-/// It is separate from the policy's own type, so that a change there cannot change how an old log is read.
+/// This type duplicates the admission policy's result type, so that changing that type cannot break old log entries.
 package struct AdmissionSummary: Sendable, Codable, Equatable {
     /// Whether the deadline can be met.
     package enum Verdict: String, Sendable, Codable, CaseIterable {
@@ -431,7 +434,7 @@ package struct AdmissionSummary: Sendable, Codable, Equatable {
     }
 }
 
-/// The measurements of one iteration, from which the speed-up model learns.
+/// The measurements of one iteration, which are used to predict how much faster the job runs with more vCPUs.
 package struct IterationMeasurement: Sendable, Codable, Equatable {
     /// The iteration's number, from 1.
     package var index: Int
@@ -439,7 +442,7 @@ package struct IterationMeasurement: Sendable, Codable, Equatable {
     package var duration: Duration
     /// CPU time that it consumed.
     package var consumed: Duration
-    /// The mean vCPUs that it could use; `consumed / duration` if the agent did not measure them.
+    /// The mean number of vCPUs that were available; `consumed / duration` if the agent did not measure it.
     package var vcpus: VCPUCount
 
     package init(index: Int, duration: Duration, consumed: Duration, vcpus: VCPUCount) {

@@ -6,8 +6,8 @@ import JobModel
 /// of the properties below. Their switches have no default, so the compiler lists every property that a new role must
 /// define. Compare roles directly only to dispatch to role-specific code.
 ///
-/// The role combines with `JobType` and `JobExecution`, which the specification alone decides. A call, for example, may
-/// run in a container, in a batch system or in a service.
+/// The role is independent of `JobType` and `JobExecution`, which depend only on the specification. A function call,
+/// for example, may run in a container, in a batch system or in a service.
 package enum JobRole: Sendable {
     /// An ordinary job, which may be a step of a workflow or a run of a schedule.
     case job
@@ -99,7 +99,7 @@ extension JobRole {
         }
     }
 
-    /// Whether its parent starts a replacement when it can neither migrate nor be restored.
+    /// Whether the parent starts a replacement if this job can neither migrate nor be restored.
     package var isReplacedByParent: Bool {
         switch self {
         case .instance: true
@@ -153,8 +153,7 @@ extension JobRole {
         }
     }
 
-    /// Whether the record avoids sharing an autoscaled machine, so that one machine failure affects few of its
-    /// siblings.
+    /// Whether the job is spread over autoscaled machines, so that one machine failure affects few of its siblings.
     package var spreadsOverMachines: Bool {
         switch self {
         case .instance: true
@@ -227,7 +226,7 @@ extension JobRole {
         }
     }
 
-    /// Whether its parent records its outcome and reports for it, because there may be very many like it.
+    /// Whether the parent records and reports this job's outcome, because it may have very many such children.
     package var isSummarizedByParent: Bool {
         switch self {
         case .task, .gangTask: true
@@ -247,7 +246,7 @@ extension JobRole {
         }
     }
 
-    /// Whether the archive finds its children through it; see ``hasOwnNumber``.
+    /// Whether archived children are looked up through this record, rather than by number; see ``hasOwnNumber``.
     package var indexesChildren: Bool {
         switch self {
         case .array, .gang, .gangTask: true
@@ -275,7 +274,7 @@ extension JobRole {
         }
     }
 
-    /// Whether its end is reported as `notify` asks; otherwise its parent or its children report.
+    /// Whether the job's end sends the notifications in its `notify` key; if not, its parent or children send them.
     package var notifiesOfEnd: Bool {
         switch self {
         case .task, .gangTask, .schedule, .function, .stepTemplate, .serviceVersion: false
@@ -328,7 +327,8 @@ extension Flow {
         if tasks != nil { return .array }
         if schedule != nil { return .schedule }
         if steps != nil { return .workflow }
-        // Only this variable tells a stored task from a run of a schedule. `task(at:)` appends it last.
+        // Only the task index variable distinguishes a task from a run of a schedule. `task(at:)` appends that variable
+        // last.
         return variables?.last?.name == JobRecord.indexVariable ? .task : .job
     }
 }

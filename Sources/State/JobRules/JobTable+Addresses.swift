@@ -1,9 +1,9 @@
 package import JobModel
 import StateCore
 
-// Allocating IP addresses to jobs. A job gets the lowest free address of its node's range at its first start, unless it
-// requests one, and keeps it to its end. No two live jobs have or request the same address. Tasks in reused
-// containers get an `AddressLease` instead.
+// Allocating IP addresses to jobs. At its first start, a job gets the address that it requests, or else the lowest free
+// address of its node's range. It keeps the address until it ends. No two live jobs have or request the same address.
+// Tasks in reused containers get an `AddressLease` instead.
 extension JobTable {
     /// The addresses that are leased, or that live jobs have or have requested.
     package var usedAddresses: Set<IPv4Address> {

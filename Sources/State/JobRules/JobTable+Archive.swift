@@ -9,7 +9,7 @@ extension JobTable {
     /// The number of ended jobs that are due to be archived.
     package var surplusJobCount: Int { max(0, count(of: .archivable) - limits.endedJobs) + count(of: .archivableTasks) }
 
-    /// Stores and removes records directly, in a table that mirrors another one instead of applying commands.
+    /// Stores and removes records directly; this is for a copy of the job table that does not apply commands itself.
     package mutating func follow(_ changed: [JobRecord], removing removed: [JobID], limits: StateLimits) {
         for id in removed { records[id] = nil }
         for record in changed { records[record.id] = record }
@@ -33,7 +33,7 @@ extension JobTable {
     mutating func archive(_ id: JobID, into acceptance: inout Acceptance) {
         guard var record = records[id], record.isArchivable else { return }
         records[id] = nil
-        // Key rotation does not reach the archives, so they get no secrets, not even encrypted ones.
+        // Archived records are not re-encrypted when keys are rotated, so remove all secrets, even encrypted ones.
         record.specification = record.specification.withoutValues(
             JobRecord.redactedValue,
             andParts: record.hasSealedParts

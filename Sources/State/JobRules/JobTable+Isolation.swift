@@ -2,7 +2,9 @@ package import JobModel
 package import StateCore
 
 extension JobTable {
-    /// Enables isolation for the selected jobs that have never been placed, and gives them a network where allowed.
+    /// Turns on container isolation for the selected jobs that have never been placed.
+    ///
+    /// A job that would be left with only a loopback interface gets a network address, if `mayHaveAddress` allows it.
     ///
     /// This includes schedules, arrays, services and functions, whose future jobs inherit the change. A job that has
     /// run is left unchanged, because a checkpoint cannot be restored into different namespaces.

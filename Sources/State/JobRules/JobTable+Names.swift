@@ -4,16 +4,17 @@ package import StateCore
 
 // Finding the job that a user names. A job that is hidden from the user is treated exactly like a missing one.
 extension JobTable {
-    /// The live job that keeps a user from giving a new job this name.
+    /// The live job that already has this name, so that `user` cannot give the name to a new job.
     package func holder(ofName name: String, for user: UserID, in cluster: JobContext) -> JobRecord? {
         let live = records.jobs(named: name).prefix(while: \.isLive)
-        // Several users may still have jobs of this name, from a time when `privacy` was enforced.
+        // While the security setting `privacy` is enforced, names are unique only per user. So several users may have
+        // jobs of this name, even after the setting was turned off.
         return (live.first { $0.owner == user } ?? (cluster.isPrivate ? nil : live.first)).flatMap {
             records[$0.sortKey.id]
         }
     }
 
-    /// The job that `NAME` or `USER/NAME` means: the viewer's own, else a live one, else the newest.
+    /// The job that `NAME` or `USER/NAME` refers to, preferring the viewer's own job, then a live job, then the newest.
     ///
     /// Throws if the name is ambiguous because several other users have a job with it.
     package func job(named reference: String, for viewer: Visibility) throws(Refusal) -> JobRecord? {
@@ -37,7 +38,8 @@ extension JobTable {
     package func resolve(_ reference: String, for viewer: Visibility) throws(Refusal) -> JobRecord {
         func visible(_ record: JobRecord?) -> JobRecord? { record.flatMap { viewer.includes($0) ? $0 : nil } }
         let jobWithID = visible(records[JobID(rawValue: reference)])
-        // Otherwise a user could capture an ID by giving it to a job as its name.
+        // With privacy, an ID takes precedence over names. Otherwise a user could hijack references to a job by using
+        // its ID as the name of another job.
         if viewer.isPrivate, let jobWithID { return jobWithID }
         let named = try job(named: reference, for: viewer)
         if let record = named?.state.isFinal == false ? named : jobWithID { return record }
@@ -66,7 +68,7 @@ extension JobTable {
             let examples = first.map { "\($0.id) (\($0.specification.name))" }.joined(separator: ", ")
             throw Refusal(.conflict, "'\(reference)' matches \(matches.count) jobs: \(examples). Give more characters.")
         }
-        // With very many names, a suggestion is slow to find and says little.
+        // Suggest a similar name only among few jobs, because the search is otherwise slow and rarely helpful.
         let names = jobCount <= 2000 ? jobs(in: .all).filter(viewer.includes).map(\.specification.name) : []
         let hint = closestText(to: reference, among: names).map { " Did you mean '\($0)'?" } ?? ""
         throw Refusal(.notFound, "There is no job '\(reference)'.\(hint) `godwit job list --all` shows every job.")

@@ -34,7 +34,7 @@ extension JobTable {
 
     /// Refuses a second job on a node if either job is exclusive.
     ///
-    /// A submission and the scheduler may choose the same node concurrently.
+    /// The check is needed because the placement of a new submission and the scheduler may choose a node concurrently.
     func requireNoExclusiveConflict(_ node: NodeID, with job: JobRecord) throws(Refusal) {
         // An exclusive job is alone on its node, so it is enough to check the first other job.
         guard let other = jobs(in: .on(node)).first(where: { $0.id != job.id && $0.occupiedNodes.contains(node) }),
@@ -91,7 +91,7 @@ extension JobTable {
     /// Refuses to remove a node that still has containers, or a job's only checkpoints.
     package func requireSafeDeparture(_ departure: NodeDeparture, in cluster: JobContext) throws(Refusal) {
         let node = departure.node
-        // Mirrored jobs stay on a lost node, and must not keep it from being removed.
+        // Jobs that run in an external batch system stay assigned to a lost node, and must not block its removal.
         let isLost = cluster.nodes[node]?.state == .lost
         let remainingJobs = jobs(in: .on(node)).filter {
             ($0.state.mayHaveContainer && $0.node == node
@@ -161,8 +161,9 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) throws(Refusal) {
-        // Earlier releases store every active job here, which starts the run clock of jobs from before state format 9.
-        // All replicas must do the same until the cluster is upgraded.
+        // Earlier releases store every active job here, not just the jobs of this node. As a side effect, that starts
+        // the run-time clock of jobs from before state format 9. All replicas must do the same until the cluster is
+        // upgraded.
         for job in jobs(in: cluster.has(.drainsByNode) ? .on(node) : .active) {
             var change = JobChange(job, at: time, in: cluster)
             if job.state == .queued, job.assignedNode == node {
@@ -196,7 +197,8 @@ extension JobTable {
                 predictedEnd: end,
                 deadline: job.deadline ?? job.deadlineOfTasks
             )
-            // The leader evaluates every array, but a single job only when its deadline is at risk.
+            // The leader evaluates every array, but a single job only when its deadline is at risk. So a best-effort
+            // verdict is a warning only for a single job.
             if record.id == id {
                 change.emit(.reported(end != nil ? .admitted : job.role.isRunnable ? .warned : .queued, sentence))
             }
@@ -205,7 +207,7 @@ extension JobTable {
         return acceptance
     }
 
-    /// Withdraws the guarantee of an admitted deadline, for an array also from its tasks.
+    /// Withdraws the guarantee of an admitted deadline from a job and, if it is an array, from its tasks.
     ///
     /// A job that was waiting for a new machine then starts wherever it can, even if it ends late.
     package mutating func withdrawAdmission(
@@ -286,7 +288,7 @@ extension JobRecord {
         guard !sharesDeadline, sharedVerdict?.verdict.isAdmitted != true, !specification.awaitsEstimate else {
             return false
         }
-        // Any other array was evaluated at its submission.
+        // An array without a parent or dependencies was already evaluated at its submission.
         let isEvaluatedLater = parent != nil || flow?.awaited != nil
         return deadline != nil || deadlineOfTasks != nil && isEvaluatedLater && mayQueueChildren && firstStarted == nil
     }

@@ -1,7 +1,8 @@
 package import JobModel
 package import StateCore
 
-// Job numbers. The tasks of an array have the numbers that follow its own, so they need no record to be found.
+// Job numbers. An array's tasks have the consecutive numbers after the array's number, so a task can be found by its
+// number even before it has a record.
 extension JobTable {
     /// Gives the job a number if it has none.
     ///

@@ -3,9 +3,10 @@ import ShareRules
 import StateCore
 
 extension JobTable {
-    /// Holds a job until an administrator releases it, so that it does not crash another agent.
+    /// Holds a job on which an agent has crashed until an administrator releases it, so that it crashes no other agent.
     ///
-    /// The hold covers its whole gang or array, whose other jobs are copies of it.
+    /// If the job belongs to an array or a gang (multi-node job), all its siblings are held too, since they have the
+    /// same specification.
     mutating func quarantine(
         _ id: JobID,
         by node: NodeID,

@@ -3,7 +3,7 @@ package import StateCore
 package import UserRules
 
 extension JobRecord {
-    /// The job's token while it is valid, which is while the job has a container.
+    /// The token with which the job's containers act as its owner; nil while the job has no container.
     package var activeToken: UserKey? { state.mayHaveContainer ? token : nil }
 
     /// The port at which a container with a token and its own network namespace reaches its node's agent.

@@ -11,7 +11,7 @@ extension JobTable {
         throw Refusal(.stale, "Job \(job.id) cannot start yet. \(event.sentence)")
     }
 
-    /// Updates ``JobRecord/awaitedWriter`` of all jobs that wait for an exclusive volume of a changed job.
+    /// Updates ``JobRecord/awaitedWriter`` of the jobs that want an exclusive volume which a changed job also uses.
     mutating func gateVolumeWriters(at time: Timestamp, in cluster: JobContext, into acceptance: inout Acceptance) {
         var keys = Set<String>()
         for id in acceptance.changed {
@@ -23,7 +23,7 @@ extension JobTable {
             for job in Array(jobs(in: .wantingVolume(key))) {
                 var change = JobChange(job, at: time, in: cluster)
                 change.record.awaitedWriter = nil
-                // A job that waits for something else keeps that message.
+                // If the job also waits for something else, such as a dependency, its status message is left alone.
                 let isReady = job.state == .queued && !change.record.isGated && !job.isOnHold
                 if isReady, let event = volumeConflict(of: job) {
                     change.record.awaitedWriter = event.reason?.job
@@ -43,7 +43,7 @@ extension JobTable {
     private func volumeConflict(of job: JobRecord) -> JobEvent? {
         guard !job.holdsVolumes else { return nil }
         for use in job.volumeUses {
-            // An exclusive holder is alone, so it is enough to look at the first.
+            // A job that holds a volume exclusively is its only holder, so it is enough to check the first holder.
             guard let other = first(in: .holdingVolume(use.key)) ?? first(in: .claimingVolume(use.key)),
                 other.id != job.id,
                 use.isExclusive || other.volumeUses.contains(where: { $0.key == use.key && $0.isExclusive })
@@ -71,15 +71,15 @@ extension JobRecord {
 
     /// Whether the job counts as a writer of its volumes.
     ///
-    /// It does from its first assignment to its end, even while it sleeps, migrates or waits for a restart.
+    /// A job is a writer from its first assignment to its end, even while it sleeps, migrates or waits for a restart.
     package var holdsVolumes: Bool { !state.isFinal && (node != nil || assignment != nil || lease != nil) }
 
     fileprivate var volumeUses: [VolumeUse] {
         specification.volumes.compactMap { mount in
             guard !mount.isReadOnly, role.isRunnable else { return nil }
             var key = "\(submitter)/\(mount.name)"
-            // All of a user's jobs write to the home volume, so there only the instances of one service exclude each
-            // other.
+            // All of a user's jobs write to the home volume. For that volume, only instances of the same service
+            // exclude each other, so the key includes the service.
             if mount.name == VolumeMount.home {
                 guard instance != nil, let parent else { return nil }
                 key += "/\(parent)"
@@ -92,7 +92,7 @@ extension JobRecord {
         var groups: [JobGroup] = []
         for use in volumeUses {
             let own: JobGroup = holdsVolumes ? .holdingVolume(use.key) : .wantingVolume(use.key)
-            // A volume can be mounted twice.
+            // A job can mount a volume twice, so skip duplicate groups.
             for group in use.isExclusive ? [own, .claimingVolume(use.key)] : [own] where !groups.contains(group) {
                 groups.append(group)
             }

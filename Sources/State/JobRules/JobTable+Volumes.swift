@@ -2,7 +2,7 @@ package import JobModel
 package import StateCore
 
 extension JobTable {
-    /// Binds a job to the nodes that have its volumes now.
+    /// Updates a job's volume mounts after the volumes have changed nodes, so that the job is placed where they are.
     package mutating func bind(
         _ job: JobRecord,
         to mounts: [VolumeMount],
@@ -20,7 +20,7 @@ extension JobTable {
         store(change, into: &acceptance)
     }
 
-    /// Confines a job to sites, because one of its volumes may now hold restricted data.
+    /// Restricts a job to the given sites, because one of its volumes may now hold data that must stay at those sites.
     package mutating func confine(
         _ job: JobRecord,
         to sites: [SiteID]?,

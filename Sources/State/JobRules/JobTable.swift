@@ -13,7 +13,7 @@ package struct JobContext: Sendable {
     let countsUsage: Bool
     /// Whether every node lets a job wait and retry when an external problem blocks its restore.
     package let keepsWaitingRestores: Bool
-    /// Whether every node has an archive.
+    /// Whether every node supports moving ended jobs out of the replicated state into an archive.
     let archivesJobs: Bool
     /// The state format that every node supports.
     ///
@@ -21,7 +21,7 @@ package struct JobContext: Sendable {
     let stateVersion: Int
     /// Whether names are unique only per user, and messages name no jobs of other users.
     package let isPrivate: Bool
-    /// When the cluster was last recovered or restored; nil before version 11.
+    /// When the cluster's state was last recovered or restored from a backup; nil before state format 11.
     let recovered: Timestamp?
 
     /// The context of a cluster whose nodes all support this state version.
@@ -45,9 +45,9 @@ package struct JobTable: Sendable, Equatable {
     package internal(set) var limits: StateLimits
     /// The current and past resource usage of each account.
     package var usage = UsageLedger()
-    /// The run numbers that output destinations have had.
+    /// The highest run number that schedules have used for each output destination.
     package var runNumbers = RunNumbers()
-    /// What the users' completed runs have used.
+    /// The CPU time and run time of completed runs, from which the work of new jobs is estimated.
     package var runHistory = RunHistory()
     /// The objects that each function's trigger has made calls for.
     package var handled: [JobID: HandledObjects] = [:]
@@ -56,7 +56,7 @@ package struct JobTable: Sendable, Equatable {
     /// The addresses of reused containers, oldest first.
     package var addressLeases: [AddressLease] = []
     var records = RecordTable()
-    /// The number of the newest decision.
+    /// The sequence number of the newest decision, which is an entry in a job's history.
     package private(set) var lastDecision: UInt64
 
     /// The sequence number of the most recently archived job.
@@ -119,7 +119,7 @@ extension JobTable {
     /// The record of a job.
     package func job(_ id: JobID) -> JobRecord? { records[id] }
 
-    /// The job that a user's submission with this idempotency key made, while it is remembered.
+    /// The job that a user submitted with this idempotency key; nil once its record has left the state.
     package func job(submittedBy user: UserID, withKey key: String) -> JobID? {
         records.job(submittedBy: user, withKey: key)
     }
@@ -326,7 +326,7 @@ extension JobTable {
 }
 
 extension Refusal {
-    /// The CLI of 0.4.0 recognises this refusal by its first words.
+    /// Refuses a name that is in use; the first words must not change, because the CLI of release 0.4.0 matches them.
     fileprivate static func nameTaken(_ name: String, by holder: JobID) -> Refusal {
         Refusal(
             .conflict,

@@ -3,7 +3,7 @@ import StateCore
 
 // Warnings that users see in any job state: possibly inconsistent files, incomplete output and failing checkpoints.
 extension JobRecord {
-    /// The number of recent file warnings that a record keeps; the history has all.
+    /// The number of recent file warnings that a record keeps; the job's history keeps all of them.
     package static let fileWarningLimit = 8
     /// The maximum length of a warning, in Unicode scalars.
     package static let warningLengthLimit = 1000
@@ -34,7 +34,7 @@ extension JobRecord {
         return true
     }
 
-    /// Takes over the warnings of a task, a run or a step.
+    /// Copies the file warnings of a task, a run or a workflow step to this parent.
     mutating func inheritWarnings(of child: JobRecord) {
         guard let inherited = child.fileWarnings else { return }
         // Once the list is full, only ended children add to it. Running children would displace each other's warnings
@@ -44,7 +44,7 @@ extension JobRecord {
         }
     }
 
-    /// Gives a gang the warnings of its members.
+    /// Replaces the file warnings of a gang (multi-node job) with the warnings of its members.
     mutating func collectWarnings(of members: [JobRecord]) {
         fileWarnings = nil
         for member in members {

@@ -23,15 +23,17 @@ extension NodeRecord {
 
     /// Whether the node may write, read or store a job's checkpoints.
     ///
-    /// The cluster's own nodes restore all but portable checkpoints as root. A user-owned node is limited to portable
-    /// checkpoints, because its owner could otherwise forge one to become root there.
+    /// The cluster's own nodes restore a checkpoint as root unless it is portable. A user-owned node may therefore hold
+    /// only portable checkpoints. Otherwise its owner could forge a checkpoint and become root on a cluster node.
     package func mayHoldCheckpoints(of job: JobRecord) -> Bool {
         admits(job) && (owner == nil || job.specification.isPortable)
     }
 }
 
 extension JobRecord {
-    /// The record as a user's own nodes get it, without the path and isolation rules that protect the cluster's nodes.
+    /// The copy of the record that is sent to a user's own nodes.
+    ///
+    /// For that user's jobs, the copy omits the path restrictions and isolation that protect the cluster's nodes.
     package func onNodes(of owner: UserID) -> JobRecord {
         var record = self
         guard submitter == owner else { return record }

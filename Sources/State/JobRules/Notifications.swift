@@ -37,7 +37,7 @@ extension JobRecord {
 extension JobChange {
     /// Queues a mail if the decision warns about an idle GPU.
     ///
-    /// No webhook is called, since receivers would take it for the job's end.
+    /// No webhook is called, since its receiver would mistake the warning for the end of the job.
     mutating func queueWarningMail(about decision: Decision) {
         guard decision.reason?.code == .gpuIdle, record.specification.notify?.channels.contains(.mail) == true,
             !record.role.isSummarizedByParent

@@ -8,7 +8,7 @@ struct RecordTable: Sendable, Equatable {
     /// A reference to a record, which the indexes share; identical references mean that the record has not changed.
     fileprivate final class Box: Sendable {
         let record: JobRecord
-        // These are cached, since they are needed again when the record is replaced.
+        // These values are cached, since they are needed to update the indexes and totals when the record is replaced.
         let indexEntries: [(group: JobGroup, sortKey: JobSortKey)]
         let textByteCount: Int
         let listByteCount: Int
@@ -75,7 +75,7 @@ struct RecordTable: Sendable, Equatable {
             numbers.move(id, from: old?.record.indexedNumber, to: newValue?.indexedNumber)
             textByteCount += (box?.textByteCount ?? 0) - (old?.textByteCount ?? 0)
             listByteCount += (box?.listByteCount ?? 0) - (old?.listByteCount ?? 0)
-            // Users see a gang as one job.
+            // The members of a multi-node job are not counted, because users see it as one job.
             if let old, old.record.role.countsAsJob { stateCounts[old.record.state, default: 0] -= 1 }
             if let newValue, newValue.role.countsAsJob { stateCounts[newValue.state, default: 0] += 1 }
         }
@@ -83,16 +83,16 @@ struct RecordTable: Sendable, Equatable {
 
     private mutating func regroup(from old: Box?, to new: Box?) {
         let indexEntries = new?.indexEntries ?? []
-        for place in old?.indexEntries ?? [] where !indexEntries.contains(where: { $0 == place }) {
-            groups.update(place.group) { members in
-                members?[place.sortKey] = nil
+        for indexEntry in old?.indexEntries ?? [] where !indexEntries.contains(where: { $0 == indexEntry }) {
+            groups.update(indexEntry.group) { members in
+                members?[indexEntry.sortKey] = nil
                 if members?.isEmpty == true { members = nil }
             }
         }
-        for place in indexEntries {
-            groups.update(place.group) { members in
+        for indexEntry in indexEntries {
+            groups.update(indexEntry.group) { members in
                 if members == nil { members = SortedMap() }
-                members?[place.sortKey] = new
+                members?[indexEntry.sortKey] = new
             }
         }
     }
@@ -138,7 +138,7 @@ struct RecordTable: Sendable, Equatable {
 
     func job(submittedBy user: UserID, withKey key: String) -> JobID? { submissions["\(user) \(key)"] }
 
-    /// The job with the greatest number up to this one.
+    /// The job with the greatest number that is at most `number`.
     func job(numberedUpTo number: Int) -> JobID? { numbers.reversed { $0 > number }.first { _ in true }?.value }
 
     func ids(beginningWith text: String) -> [JobID] {
@@ -177,7 +177,7 @@ extension JobRecord {
     ///
     /// It counts towards the state's size limit since state format 10.
     var listByteCount: Int {
-        // A dependency is stored twice, with an ID, an owner and two names.
+        // Allow 200 bytes per dependency, which is stored twice, with an ID, an owner and two names.
         var count = 200 * (specification.after?.count ?? 0)
         for key in specification.extraKeys.values { count += key.text.utf8.count }
         for mount in specification.mounts { count += mount.source.utf8.count + mount.target.utf8.count }

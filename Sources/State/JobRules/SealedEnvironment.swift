@@ -7,7 +7,7 @@ package struct SealedEnvironment: Sendable, Codable, Equatable {
     package var key: UInt64
     /// The ciphertext, in base64.
     package var box: String
-    /// The job for which the values were encrypted, if a child has inherited them.
+    /// The job for which the values were encrypted; set if this is a child's copy of its parent's values.
     package internal(set) var job: JobID?
     /// Set if the ciphertext also contains the specification's sensitive fields (`privateParts`), after the values.
     ///
@@ -25,7 +25,7 @@ package struct SealedEnvironment: Sendable, Codable, Equatable {
 }
 
 extension JobSpecification {
-    /// A copy in which `text` replaces every environment value and, with `andParts`, every private part.
+    /// A copy in which `text` replaces every environment value and, with `andParts`, every other sensitive field.
     package func withoutValues(_ text: String = "", andParts: Bool = true) -> JobSpecification {
         var result = self
         for index in environment.indices { result.environment[index].value = text }
@@ -35,7 +35,7 @@ extension JobSpecification {
 }
 
 extension JobRecord {
-    /// Whether its specification lacks the private parts, which are encrypted with the environment.
+    /// Whether the sensitive fields (`privateParts`) were moved from the specification into the encrypted environment.
     package var hasSealedParts: Bool { sealedEnvironment?.hasParts == true }
 
     /// Whether a submission has this job's specification; the leader compares the encrypted values itself.

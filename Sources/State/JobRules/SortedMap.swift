@@ -78,7 +78,7 @@ package struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable 
         return parts.reversed().lazy.flatMap { $0.reversed() }
     }
 
-    /// The keys that only one of the maps has, or whose values are not the same; chunks that they share are not read.
+    /// The keys that only one map has, or whose values differ; chunks that both maps still share are skipped.
     package func keys(differingFrom other: Self, isSame: (Value, Value) -> Bool) -> [Key] {
         var left = makeIterator()
         var right = other.makeIterator()

@@ -37,7 +37,7 @@ extension JobRecord {
         let hours = (usage.end - usage.start).inSeconds / 3600
         let heldResources = demand
         usage.site = node.flatMap { nodes[$0] }?.site.rawValue ?? ""
-        // A call that a service answers has no container. The service's instances are charged instead.
+        // A function call that a service answers has no container. The service's instances are charged instead.
         guard !specification.execution.runsInService else { return usage }
         if specification.isMirrored {
             usage.amounts.cpuHours = Double(mirror?.cpus ?? 0) * hours
@@ -63,8 +63,8 @@ extension JobRecord {
 extension JobChange {
     /// The usage record that this transition completes, if any.
     ///
-    /// A record ends with its container. From version 10 it is also split at a resize, and at the first change of each
-    /// day, so that CPU time is counted on the right day.
+    /// A usage record ends when the job's container ends. Since state format 10 it is also split at a resize, and at
+    /// the job's first change of each day, so that CPU time is counted on the right day.
     mutating func takeUsage(after old: JobRecord?) -> UsageRecord? {
         guard time != .epoch, record.role.isRunnable else { return nil }
         let now = UsageMeter(since: time, cpuTime: record.consumedCPUTime)

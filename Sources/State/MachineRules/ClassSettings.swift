@@ -32,9 +32,9 @@ package struct ClassSettings: Sendable, Codable, Equatable {
     package var spare = 0
     /// The vCPUs that are kept available beyond the jobs' demand.
     package var spareVCPUs = VCPUCount.zero
-    /// The idle time before a scale-down; nil means the machine's start time, and at least a minute.
+    /// The idle time before a scale-down; nil means as long as a machine takes to start, and at least a minute.
     package var idle: Duration?
-    /// The estimated time from a start until the machine takes jobs, used until one has been measured.
+    /// The estimated time from a machine's start until it takes jobs, used until a real start has been measured.
     package var boot = Duration.seconds(120)
     /// Whether machines are suspended with their disks instead of being destroyed.
     package var suspends = false
@@ -52,7 +52,7 @@ package struct ClassSettings: Sendable, Codable, Equatable {
     package var dayBudget: Double?
     /// The budget for one month.
     package var monthBudget: Double?
-    /// Machines that have an agent and a certificate of their own, in the order in which they are used.
+    /// Existing machines with their own agent and certificate that form the class, in the order in which they are used.
     package var nodes: [NodeID] = []
     /// The `HOST:PORT` addresses at which new machines join.
     ///

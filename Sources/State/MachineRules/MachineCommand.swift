@@ -5,8 +5,8 @@ import StateCore
 package enum MachineCommand: SubsystemCommand {
     /// Creates or changes a machine class.
     ///
-    /// `cluster` and `draw`, which is 16 random hexadecimal digits, form the cluster's tag at providers. They are used
-    /// only when the first class is created.
+    /// `draw` is 16 random hexadecimal digits. Together with `cluster`, it forms the tag that marks this cluster's
+    /// machines at providers. Both are used only when the first class is created.
     case setClass(ClassSettings, cluster: ClusterID, draw: String, by: UserID, time: Timestamp)
     case removeClass(String, by: UserID, time: Timestamp)
     /// Scales a class or a machine manually; an empty `name` means all classes.
@@ -49,11 +49,11 @@ package enum MachineCommand: SubsystemCommand {
 
 /// A manual scaling operation.
 package enum ScaleVerb: String, Sendable, Codable {
-    /// Machines are started, and stay until they are stopped or resumed.
+    /// Starts machines, which stay on until a `stop` or `resume` operation.
     case start
-    /// A machine is drained and stopped, and stays off until it is started or resumed.
+    /// Drains and stops a machine, which stays off until a `start` or `resume` operation.
     case stop
-    /// The leader starts and stops no machine of a class.
+    /// Pauses autoscaling, so that the leader starts and stops no machine of the class.
     case pause
     /// Returns to automatic scaling, and ends the backoff after a failure.
     case resume
@@ -65,7 +65,7 @@ package struct MachineDecision: Sendable, Codable, Equatable {
     package var revision: UInt64
     /// The changed machine records.
     package var machines: [MachineRecord] = []
-    /// The changed histories, by class name.
+    /// The changed measurements, failure counts and spending, by class name.
     package var histories: [String: ClassHistory] = [:]
     /// The nodes to which the job output of stopping machines was copied.
     package var keepers: [OutputKeeper] = []

@@ -76,23 +76,23 @@ package struct ClassHistory: Sendable, Codable, Equatable {
     package var boot: Double?
     /// The measured time until a suspended machine takes jobs.
     package var wake: Double?
-    /// The allocatable vCPUs that the last machine reported.
+    /// The allocatable vCPUs, as most recently reported by a machine of the class.
     package var vcpus: VCPUCount?
-    /// The allocatable memory that the last machine reported.
+    /// The allocatable memory, as most recently reported by a machine of the class.
     package var memory: ByteCount?
-    /// The number of GPUs that the last machine reported.
+    /// The number of GPUs, as most recently reported by a machine of the class.
     package var gpus: Int?
-    /// The spending of the current day, and then of the current month.
+    /// The spending of the current day, followed by the spending of the current month.
     package var spendings: [Spending] = []
     /// The time up to which spending has been counted.
     package var chargedUntil: Double?
     /// The end of the backoff after a failure.
     package var pausedUntil = 0.0
-    /// The beginning of the last round of failures.
+    /// When the last round of failures began; machines that fail together count as one round.
     package var lastFailure = 0.0
-    /// Rounds of failed starts since a machine last joined.
+    /// The number of rounds of failed starts since a machine last joined.
     package var failureCount = 0
-    /// Rounds of machines lost soon after they joined.
+    /// The number of rounds in which machines were lost soon after they joined.
     package var flapCount = 0
     /// The message of the latest failure, which is cleared when a machine joins.
     package var complaint: String?

@@ -12,7 +12,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
     /// The label by which a node is known as a machine of a class.
     package static let classLabel = "godwit-class"
 
-    /// The random tag of this cluster's machines at their providers; empty before the first class.
+    /// The random tag that marks this cluster's machines at their providers; empty until the first class is created.
     package private(set) var owner = ""
     /// The cluster's name in certificates.
     package private(set) var cluster = ClusterID(rawValue: "")
@@ -86,7 +86,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
         return classes.count { key($0) < key(settings) } * Self.machineLimit + (settings.number(of: node) ?? 0)
     }
 
-    /// The node with a copy of the output of a job that came to a machine at this time; nil if none was made.
+    /// The node with a copy of the output of a job that was placed on `machine` at `moment`; nil if none is recorded.
     package func keeper(of machine: NodeID, since moment: Timestamp) -> NodeID? {
         keepers.first { $0.machine == machine && moment < $0.until }?.keeper
     }
@@ -118,8 +118,8 @@ package struct MachineTable: Sendable, Codable, Equatable {
         if let old {
             let isSame = old.provider == new.provider && old.site == new.site && old.nodes.isEmpty == new.nodes.isEmpty
             try removeRecords(old) { !isSame || new.number(of: $0) == nil }
-            // A manual start above the maximum would count against other machines, and take effect when the maximum is
-            // raised later.
+            // Drop the manual starts of machines whose index is beyond the new maximum. They would use up the allowance
+            // of other machines, and would start unexpectedly if the maximum were raised later.
             for position in all.indices where new.nodes.isEmpty && all[position].manualOverride == .started {
                 if new.number(of: all[position].name) ?? -1 >= new.maximum { all[position].manualOverride = nil }
             }
@@ -174,7 +174,7 @@ package struct MachineTable: Sendable, Codable, Equatable {
         throw Refusal(.conflict, "Node \(taken) has the name of a machine of this class. Give the class another name.")
     }
 
-    /// Adds core hours that were used outside of a class's machines to what it has spent today and this month.
+    /// Charges core hours that were used outside a class's machines to the class's daily and monthly spending.
     package mutating func charge(coreHours: Double, to settings: ClassSettings, at time: Timestamp) {
         let amount = coreHours * settings.price / max(1, settings.vcpus.rawValue.rounded(.up))
         let ends = [Double(time.day + 1) * 86400, time.calendarMonth.upperBound.seconds]
@@ -316,7 +316,8 @@ package struct MachineTable: Sendable, Codable, Equatable {
         guard decision.revision == revision else { throw Refusal(.stale, "The machines have changed meanwhile.") }
         for var record in decision.machines {
             if record.power == .off { record.token = "" }
-            // One pass may both destroy a machine and request the next one of that name.
+            // One autoscaler pass may both destroy a machine and request a new machine of the same name, which must not
+            // inherit the old key.
             if record.token != self[record.name]?.token { record.key = nil }
             if record.power != .draining {
                 record.drained = nil

@@ -15,8 +15,8 @@ package struct Firewall: Sendable, Equatable {
 
         /// Describes a node whose `interfaces` belong to the cluster network; their names may end with `*`.
         ///
-        /// `unforwarded` lists `ipv4` and `ipv6` if forwarding was off for them; the node then forwards only for the
-        /// cluster.
+        /// `unforwarded` lists the address families (`ipv4`, `ipv6`) for which the machine had IP forwarding off. In
+        /// these families the filter keeps the node from becoming a general router.
         package init(interfaces: [String], sitePort: Int, tunnelPort: Int, unforwarded: [String]) {
             self.interfaces = interfaces
             self.sitePort = sitePort
@@ -50,7 +50,7 @@ package struct Firewall: Sendable, Equatable {
         self.machine = machine
     }
 
-    /// The sets and chains of its table.
+    /// The sets and chains of the filter's nftables table.
     package var text: String { (sets + baseChains + policyChains).joined() }
 
     private var sets: [String] {
@@ -75,7 +75,7 @@ package struct Firewall: Sendable, Equatable {
 
     /// Prevents routing loops while nodes learn of a migration at different times.
     ///
-    /// Only a gateway may send a packet back into its site, and only a packet from a worker.
+    /// Only a gateway may forward a packet from the site's VXLAN back into it, and not if another gateway sent it.
     private var hairpinRules: [String] {
         let hairpin = "iifname \"\(NetworkMember.link)\" oifname \"\(NetworkMember.link)\""
         guard plan.own.isGateway else { return ["\(hairpin) counter drop"] }
@@ -93,7 +93,8 @@ package struct Firewall: Sendable, Equatable {
         return [false, true].flatMap { isGateway -> [String] in
             let lost = site.filter { !$0.isLive && $0.isGateway == isGateway }.map { Self.text($0.hardwareAddress) }
             guard !lost.isEmpty else { return [] }
-            // A gateway without its agent still forwards the packets of other sites.
+            // A gateway whose agent is down still forwards other sites' packets. So for a lost gateway, drop only the
+            // addresses of containers at this site.
             let live = Set<NodeID?>((isGateway ? site : plan.members).filter(\.isLive).map { $0.node })
             let placed = addresses(of: plan.containers.filter { live.contains($0.node) })
             let sender = "iifname \"\(NetworkMember.link)\" ether saddr { \(lost.joined(separator: ", ")) }"
@@ -210,7 +211,8 @@ package struct Firewall: Sendable, Equatable {
                 forEachFamily {
                     "\($0) saddr @containers_\($0) \($0) saddr != @isolated_\($0) \($0) daddr != @guarded_\($0) accept"
                 },
-                // This matches only forwarded packets, because the node itself may have public addresses.
+                // `meta oif != 0` matches only forwarded packets. It keeps isolated containers from reaching this node
+                // at a public address.
                 forEachFamily {
                     "\($0) saddr @isolated_\($0) \($0) daddr != @guarded_\($0) \(exceptNodes($0))meta oif != 0 accept"
                 }

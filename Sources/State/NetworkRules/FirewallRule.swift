@@ -16,7 +16,7 @@ package struct FirewallRule: Sendable, Codable, Equatable {
         case site(SiteID)
         /// One VPN client.
         case guest(String)
-        /// A job with its own IP address; the owner is included because anybody may reuse a free name.
+        /// A job with its own IP address; the owner is included because another user may reuse the job's name later.
         case job(String, of: UserID)
         /// The containers of an account's jobs.
         ///

@@ -2,9 +2,9 @@ package import ClusterModel
 
 /// Elects the gateway that holds a site's floating IP addresses, much as VRRP does.
 ///
-/// Each gateway sends heartbeats, and the best-ranked live one takes the addresses. Two holders at once do no harm,
-/// because every gateway can deliver packets. So the election needs no quorum, and a holder releases the addresses only
-/// after a better gateway holds them.
+/// Each gateway sends heartbeats, and the live gateway with the highest rank takes the addresses. Two holders at once
+/// do no harm, because every gateway can deliver packets. So the election needs no quorum, and a holder releases the
+/// addresses only after a higher-ranked gateway holds them.
 package struct GatewayElection: Sendable {
     /// The heartbeat interval.
     package static let period = Duration.milliseconds(40)
@@ -33,7 +33,7 @@ package struct GatewayElection: Sendable {
 
     /// The action to take on the floating addresses.
     package enum Effect: Sendable, Equatable {
-        /// Take them or renew them, and announce them.
+        /// Take or renew the addresses, and announce them on the network.
         case hold
         case release
     }
@@ -44,7 +44,7 @@ package struct GatewayElection: Sendable {
     private let startTime: ContinuousClock.Instant
     private var lastTick: ContinuousClock.Instant?
     private var lastAnnouncement: ContinuousClock.Instant?
-    /// The number of heartbeats with which the address announcement is still repeated, in case it was lost.
+    /// How many more times the addresses are announced, once per heartbeat, in case an announcement is lost.
     private var announcementsLeft = 0
 
     /// Starts the election; `holds` is true if the machine still has the addresses from an earlier run.
@@ -59,7 +59,8 @@ package struct GatewayElection: Sendable {
     /// Records the heartbeat of another gateway.
     package mutating func receive(_ heartbeat: Heartbeat, now: ContinuousClock.Instant) {
         lastHeartbeats[heartbeat.sender] = (heartbeat, now)
-        // After a conflict, the remaining holder must announce the addresses last.
+        // If two gateways hold the addresses, the gateway that keeps them must announce them last, so that the
+        // neighbours' caches point to it.
         if heartbeat.holds { announcementsLeft = 3 }
     }
 

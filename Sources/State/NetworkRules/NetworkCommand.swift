@@ -40,7 +40,7 @@ package struct SiteNetworkChange: Sendable, Codable, Equatable {
 package struct NetworkContext: Sendable {
     /// The sites that have nodes.
     package var sites: Set<SiteID> = []
-    /// The addresses that jobs have in the network, with their names.
+    /// The addresses that jobs have in the network, each with the job's name.
     package var jobs: [(address: IPv4Address, name: String)] = []
     /// The machines' own addresses, and the networks of bridges that were configured manually.
     package var machines: [(prefix: IPPrefix, owner: String)] = []

@@ -8,7 +8,7 @@ package struct NetworkMember: Sendable, Hashable {
     package var address: IPv4Address
     /// The physical address at which the nodes of its site reach it.
     package var underlay: IPAddress
-    /// See ``NetworkReport/publicAddresses``.
+    /// The node's additional public addresses, which isolated containers must not reach.
     package var publicAddresses: [IPAddress] = []
     /// Whether the node routes traffic for its site.
     ///
@@ -19,7 +19,7 @@ package struct NetworkMember: Sendable, Hashable {
     /// False once it is declared lost.
     package var isLive = true
 
-    /// The VXLAN between the nodes of a site.
+    /// The name of the VXLAN interface that connects the nodes of a site.
     package static let link = "godwit-site"
     /// The node's MAC address on the VXLAN, derived from its IP address so that no ARP is needed.
     package var hardwareAddress: [UInt8] { [0x02, 0x68] + address.bytes }
@@ -42,7 +42,8 @@ package struct PlacedAddress: Sendable, Hashable {
     package var name: String
     package var owner: UserID?
     package var account: AccountID?
-    /// Whether it reaches only its account's containers and the internet, unless a rule allows more.
+    /// Whether the container reaches only its account's containers and the internet, unless a firewall rule allows
+    /// more.
     package var isIsolated = false
     /// Whether nobody may open a TCP connection to it, whatever the rules say.
     package var refusesConnections = false

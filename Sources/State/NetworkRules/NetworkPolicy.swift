@@ -83,7 +83,9 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
     /// The gateways' VPN endpoints, sorted by node.
     package private(set) var entrances: [VPNEndpoint] = []
     private var lastRule = 0
-    /// Addresses are assigned round-robin, so that a new client does not inherit the access of a removed one.
+    /// The offset of the last address that was assigned to a VPN client.
+    ///
+    /// Addresses are assigned round-robin, so that a new client does not inherit the access of a removed client.
     private var lastGuest: UInt32 = 0
 
     package init() {}
@@ -114,10 +116,10 @@ package struct NetworkPolicy: Sendable, Codable, Equatable {
             rules = [rule] + others
             audit.add("Added rule \(rule.number): \(rule.sentence).", by: user.rawValue, at: time)
         case .removeSiteRule(let number, let user, let time):
-            guard let place = rules.firstIndex(where: { $0.number == number }) else {
+            guard let ruleIndex = rules.firstIndex(where: { $0.number == number }) else {
                 throw Refusal(.notFound, "There is no rule \(number). `godwit site firewall list` shows every rule.")
             }
-            audit.add("Removed rule \(number): \(rules.remove(at: place).sentence).", by: user.rawValue, at: time)
+            audit.add("Removed rule \(number): \(rules.remove(at: ruleIndex).sentence).", by: user.rawValue, at: time)
         case .addGuest(let name, let key, let gateway, let until, let user, let time):
             let place = try nextFreeAddress(in: network.requireEnabled().guests)
             guard gateways.contains(gateway), let entrance = entrance(at: gateway) else {

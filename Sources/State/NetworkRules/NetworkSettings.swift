@@ -28,12 +28,12 @@ package struct NetworkSettings: Sendable, Codable, Equatable {
     /// The IPv6 address that corresponds to an IPv4 address.
     package func ipv6(_ address: IPv4Address) -> IPAddress { range6.embedding(address) }
 
-    /// A network in IPv4 and in IPv6.
+    /// An IPv4 network together with its corresponding IPv6 network.
     package func both(_ prefix: IPv4Prefix) -> [IPPrefix] {
         [IPPrefix(prefix), IPPrefix(ipv6(prefix.address), length: 96 + prefix.length)]
     }
 
-    /// One address in IPv4 and in IPv6.
+    /// An IPv4 address together with its corresponding IPv6 address.
     package func both(_ address: IPv4Address) -> [IPPrefix] { both(IPv4Prefix(address, length: 32)) }
 
     /// The network configuration of a container with this address.
@@ -59,7 +59,7 @@ package struct SiteNetwork: Sendable, Codable, Equatable {
     package var subnet: IPv4Prefix
     /// The site's LANs, which contain its machines outside the cluster.
     package var lans: [IPPrefix] = []
-    /// The floating addresses through which those machines reach the cluster; one gateway holds them at a time.
+    /// The floating addresses through which machines in ``lans`` reach the cluster; one gateway holds them at a time.
     package var gatewayAddresses: [IPAddress] = []
 
     /// The floating address through which workers reach other sites; it moves with `gatewayAddresses`.
@@ -117,7 +117,7 @@ package struct NetworkReport: Sendable, Codable, Equatable {
 
 /// A node that has an address in the network.
 package struct NetworkAttachment: Sendable, Codable, Equatable {
-    /// Its number within its site.
+    /// The node's index within its site, from which its address is derived.
     package var index: Int
     /// The node's latest report.
     package var report: NetworkReport

@@ -133,7 +133,7 @@ package struct NetworkTable: Sendable, Codable, Equatable {
         attachments.insert(NetworkAttachment(index: index, report: report), at: position)
     }
 
-    /// A site's record with the given subnet, or else with its current one or the lowest free block.
+    /// A site's record with the given subnet; with nil, the site keeps its subnet or gets the lowest free block.
     private func record(of name: SiteID, subnet: IPv4Prefix?) throws(Refusal) -> SiteNetwork {
         let settings = try requireEnabled()
         let free = (1..<settings.blockCount).lazy.map(settings.block).filter { block in

@@ -5,7 +5,7 @@ import StateCore
 package enum NodeCommand: SubsystemCommand {
     /// Registers a node and its resources; it is idempotent.
     case registerNode(NodeRegistration)
-    /// Transfers the jobs and checkpoints of a single node to its new name, before it registers under that name.
+    /// Renames the node of a single-node cluster in all jobs and checkpoints, before it registers under its new name.
     ///
     /// Needs state format 10.
     case renameNode(to: NodeID, time: Timestamp)
@@ -145,12 +145,13 @@ package struct NodeRegistration: Sendable, Codable, Equatable {
         self.time = time
     }
 
-    /// The registration without the fields that this version lacks; the node registers again after an upgrade.
+    /// The registration without the fields that the given state format lacks; the node registers again after an
+    /// upgrade.
     package func reduced(to version: Int) -> NodeRegistration {
         var reduced = self
         if !StateFeature.gpuDevices.exists(in: version) { reduced.gpuDevices = nil }
-        // On a single node, registering a GPU list raises the state format, so the node must declare support for that
-        // format.
+        // In a single-node cluster, registering a GPU list raises the state format. So the node must declare support
+        // for that format.
         if reduced.gpuDevices != nil { reduced.speaks = max(speaks, StateFeature.gpuDevices.version) }
         if !StateFeature.gpuModels.exists(in: version) { reduced.gpus = nil }
         if !StateFeature.pageSizes.exists(in: version) { reduced.platform?.largePageBytes = nil }

@@ -2,9 +2,9 @@ internal import ClusterModel
 
 /// The timeouts of fencing, which must be the same on all agents.
 ///
-/// A node's lease ends `partitionTimeout` after it *sent* the last request that a leader answered. The leader counts
-/// from when it *received* that request, which is later. So no message delay can make a lease outlast the leader's
-/// wait; only clock drift and the time to stop a container need a margin.
+/// A node's lease ends `partitionTimeout` after the node *sent* the last request that a leader answered. The leader
+/// starts its own timer when it *receives* that request, which is later. So however long messages are delayed, the
+/// lease ends before the leader's timer does. Only clock drift and the time to stop a container need a margin.
 package struct FencingConfiguration: Sendable, Equatable {
     /// The length of a lease (`cluster.partitionTimeout`).
     package var partitionTimeout: Duration
@@ -26,12 +26,12 @@ package struct FencingConfiguration: Sendable, Equatable {
 
     /// How long a leader waits, on its own clock, before a node that does not answer may be declared lost.
     ///
-    /// The node's clock may be slow and the leader's fast: `timeout * (1 + drift) / (1 - drift)`, rounded up, and on
-    /// top twice the time in which the node's containers end, so that a stop that is a little late does no harm.
+    /// In the worst case the node's clock is slow and the leader's is fast, which gives `timeout * (1 + drift) / (1 -
+    /// drift)`, rounded up. Twice ``stopTime`` is added, so that a container that stops a little late does no harm.
     package var lossDelay: Duration {
         let timeout = partitionTimeout.nanoseconds
-        // (1 + d) / (1 - d) = 1 + 2d / (1 - d); nanoseconds of 292 years times two million would not fit, so divide
-        // first.
+        // With drift d, (1 + d) / (1 - d) = 1 + 2d / (1 - d). Divide before multiplying, because the timeout in
+        // nanoseconds times the drift could overflow an Int64.
         let million: Int64 = 1_000_000
         let doubleDrift = 2 * clockDriftPPM
         let divisor = million - clockDriftPPM
@@ -43,7 +43,10 @@ package struct FencingConfiguration: Sendable, Equatable {
     /// The interval at which a node renews its lease.
     package var period: Duration { min(.seconds(1), partitionTimeout / 10) }
 
-    /// The time by which a renewal `interval` exceeds ``period``; zero if the interval is over a sixth of the lease.
+    /// How much longer than ``period`` a node waits if it wants to renew its lease only every `interval`.
+    ///
+    /// The result is zero if the interval is over a sixth of the lease, so that the node keeps renewing at the normal
+    /// rate.
     package func pause(renewingEvery interval: Duration) -> Duration {
         interval * 6 <= partitionTimeout ? interval - period : .zero
     }
@@ -116,8 +119,8 @@ package struct NodeLease: Sendable, Equatable {
 
     /// Adopts the site's partition timeout, which must come from a state at least as new as the next applied index.
     ///
-    /// A shorter timeout cuts the current lease. A longer one applies only to later requests, because only the leader
-    /// that answers those is sure to know it.
+    /// A shorter timeout cuts the current lease. A longer timeout applies only to requests that are sent from now on,
+    /// because a leader that answers an earlier request may not know the new timeout yet.
     package mutating func applySiteTimeout(_ timeout: Duration, at now: Instant) {
         let timeout = max(timeout, partitionTimeout)
         defer { siteTimeout = timeout }
@@ -156,7 +159,7 @@ package struct NodeLease: Sendable, Equatable {
         pending.insert(grant, at: position)
     }
 
-    /// Records that this node's state machine has applied the entries up to here.
+    /// Records that this node's state machine has applied the log up to and including `index`.
     package mutating func applied(through index: UInt64) {
         appliedIndex = max(appliedIndex, index)
         while let first = pending.first, first.index <= appliedIndex {

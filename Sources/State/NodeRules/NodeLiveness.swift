@@ -2,8 +2,8 @@ package import ClusterModel
 
 /// The leader's side of ``NodeLease``, which tracks when each node may be declared lost.
 ///
-/// A value is valid for one term. A re-elected leader starts a new one, because other leaders may have granted leases
-/// in between. Compare ``term`` with the current term before each use.
+/// An instance is valid for one Raft term. A re-elected leader creates a new instance, because other leaders may have
+/// granted leases in between. Compare ``term`` with the current term before each use.
 package struct NodeLiveness: Sendable, Equatable {
     /// A moment of the leader's own clock.
     package typealias Instant = ContinuousClock.Instant

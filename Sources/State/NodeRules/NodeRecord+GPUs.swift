@@ -2,7 +2,7 @@ import ClusterModel
 import StateCore
 
 extension NodeRecord {
-    /// Records the devices that have failed or recovered.
+    /// Adds an audit entry for each GPU that has failed or recovered since the `old` record, for at most 64 GPUs.
     func auditGPUHealth(since old: NodeRecord?, at time: Timestamp, in audit: inout AuditLog) {
         let failedBefore = Set((old?.gpuDevices ?? []).filter { $0.fault != nil }.map(\.id))
         let changed = (gpuDevices ?? []).filter { ($0.fault != nil) != failedBefore.contains($0.id) }

@@ -5,7 +5,7 @@ extension NodeRecord {
     /// The label of an agent that signs certificates.
     package static let issuerLabel = Label(key: "godwit-issuer", value: "yes")
 
-    /// The label of an agent that submits mirrored jobs to a batch system.
+    /// The label of an agent that submits jobs to an external batch system such as Slurm (mirrored jobs).
     package static let mirrorLabel = Label(key: "godwit-mirror", value: "yes")
 
     /// Whether its agent submits mirrored jobs to a batch system.
@@ -19,7 +19,7 @@ extension NodeRecord {
 
     /// The label of an agent that keeps job output which could not be stored at its destination.
     package static let keptOutputLabel = Label(key: "godwit-output", value: "kept")
-    /// The label of an agent that can call a provider.
+    /// The label of an agent that can call this provider to start and stop autoscaled machines.
     package static func label(provider: String) -> Label {
         .init(key: "godwit-provider-\(provider)", value: "yes")
     }

@@ -19,7 +19,8 @@ extension NodeRegistration {
         owned.role = .worker
         owned.network = nil
         let forbiddenKeys = [NodeRecord.issuerLabel.key, NodeRecord.ingressLabel.key, NodeFeature.labelKey]
-        // Non-portable checkpoints are restored as root, so an owned node must not create them.
+        // Checkpoints that are not portable are restored as root, so a forged one could take over another node. An
+        // owned node therefore always reports that it lacks the feature.
         let missing = NodeFeature.labels(missing: Set(NodeFeature.missing(by: labels) + [.checkpoints]))
         owned.labels = (labels.filter { !forbiddenKeys.contains($0.key) } + missing).sorted { $0.key < $1.key }
         return owned

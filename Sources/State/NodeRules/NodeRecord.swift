@@ -135,7 +135,7 @@ package struct NodeRecord: Sendable, Codable, Equatable {
     /// Whether the node belongs to a queue, because it has all the labels that the queue selects.
     package func serves(_ queue: QueueID) -> Bool { queues?.contains(queue) ?? false }
 
-    /// How many of its devices are of a kind.
+    /// The number of the node's GPUs that match a model and memory requirement.
     package func gpuCount(of kind: GPUKind) -> Int { (gpuDevices?.map(\.kind) ?? gpus)?.count(where: kind.isMet) ?? 0 }
 
     /// The text of a label; nil when the node does not have it.

@@ -5,7 +5,7 @@ package import StateCore
 package struct NodeTable: Sendable, Equatable {
     /// All nodes, kept sorted by name because readers often need the whole list.
     package private(set) var all: [NodeRecord] = []
-    /// The greatest member number that a node ever had.
+    /// The highest Raft member ID that any node has had.
     package private(set) var lastMember: UInt64
 
     /// Creates the table from stored records.
@@ -32,7 +32,7 @@ package struct NodeTable: Sendable, Equatable {
         }
     }
 
-    /// The nodes without an owner, by name.
+    /// The nodes that belong to the cluster rather than to a user, sorted by name.
     package var members: [NodeRecord] { all.contains { $0.owner != nil } ? all.filter { $0.owner == nil } : all }
 
     /// The index at which a node's record is stored, or would be inserted.

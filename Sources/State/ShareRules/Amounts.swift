@@ -34,7 +34,7 @@ package struct Amounts: Sendable, Codable, Hashable, AdditiveArithmetic {
         self.init(vcpus: resources.cpus.rawValue, memory: memory, gpus: gpus, jobs: 1)
     }
 
-    /// The total for a gang with this many members, which counts as one job.
+    /// The total for a multi-node job with `count` members of this size, which still counts as one job.
     package func totalForGang(_ count: Int) -> Amounts {
         var total = self * Double(count)
         total.jobs = jobs

@@ -21,8 +21,8 @@ package struct ShareAccount: Sendable, Codable, Equatable {
     package var isGroup: Bool?
     /// The users who have been removed from the account, sorted.
     ///
-    /// The list distinguishes their jobs from those of administrators, who need no membership. Stored since state
-    /// format 11.
+    /// The list distinguishes these users' jobs from the jobs of administrators, who may use the account without being
+    /// members. Stored since state format 11.
     package var formerMembers: [UserID]?
 
     package init(name: AccountID, weight: Double = 1, quota: Quota = Quota(), members: [UserID] = []) {

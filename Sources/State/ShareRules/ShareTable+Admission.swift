@@ -77,8 +77,8 @@ extension ShareTable {
         let usableAccounts = accounts.lazy.filter { $0.hasMember(user) }.map(\.name)
         guard let requested else {
             if usableAccounts.contains(personalAccount) { return personalAccount }
-            // If a group account has the user's name, a job without an account would be charged to that group. Check it
-            // like an explicit choice.
+            // A job without an account is charged to the account with the user's name. If that name belongs to a group
+            // account, check the user's access as if the user had chosen that account.
             guard usableAccounts.isEmpty, account(personalAccount) != nil else { return usableAccounts.first }
             return try chooseAccount(personalAccount, for: user, isAdministrator: false)
         }

@@ -36,7 +36,7 @@ package struct UsageLedger: Sendable, Codable, Equatable {
         // A report may arrive late, so the time since the change is counted too.
         entry.used += change * decay(over: entry.time.seconds - time.seconds).seconds
         entry.held += change
-        // A rounding remainder would otherwise accrue usage for ever.
+        // Reset the total when no job is left, because a floating-point remainder would accrue usage for ever.
         if entry.held.jobs < 0.5 { entry.held = .zero }
         let units = Double(GPURequest.unitsPerDevice)
         // Adding 0 turns -0.0 into 0.0.
@@ -50,7 +50,8 @@ package struct UsageLedger: Sendable, Codable, Equatable {
         halfLife = new
     }
 
-    /// Removes idle accounts whose usage has decayed to less than a millionth.
+    /// Removes accounts that have been idle for 20 half-lives, after which less than a millionth of their usage is
+    /// left.
     package mutating func prune(at time: Timestamp) {
         entries = entries.filter { $1.held != .zero || time.seconds - $1.time.seconds < 20 * halfLife.inSeconds }
     }
@@ -61,7 +62,7 @@ package struct UsageLedger: Sendable, Codable, Equatable {
         return Entry(held: entry.held, used: entry.used * factor + entry.held * seconds, time: time)
     }
 
-    /// The decay factor over an interval, and the decayed length of that interval.
+    /// The factor by which usage decays over an interval, and the integral of that factor, in seconds.
     ///
     /// It uses a Taylor series, because the C library's `exp` may differ in the last bit between replicas.
     private func decay(over seconds: Double) -> (factor: Double, seconds: Double) {

@@ -4,7 +4,7 @@ package import JobModel
 package struct Viewer: Sendable, Equatable {
     /// The calling user; nil for an agent, and for a caller without a certificate.
     package var user: UserID?
-    /// Whether privacy leaves everything visible, as for administrators, auditors and agents.
+    /// Whether the caller sees everything even if `privacy` is enforced, as administrators, auditors and agents do.
     package var seesAll: Bool
 
     package init(user: UserID?, seesAll: Bool) {
@@ -24,7 +24,7 @@ package struct Visibility: Sendable, Equatable {
     package let user: UserID?
     /// Whether the security setting `privacy` is enforced, so that names are unique only per user.
     package let isPrivate: Bool
-    /// Whether any work is hidden.
+    /// Whether other users' jobs are hidden from the viewer.
     package let isRestricted: Bool
     /// The accounts that share their work with the viewer; empty unless ``isRestricted``.
     package let sharedAccounts: Set<AccountID>

@@ -11,7 +11,7 @@ package enum SiteCommand: SubsystemCommand {
     case setElectionTimeout(timeout: Duration, roundTrip: Duration, time: Timestamp)
     /// All voters know the new election timeout.
     case settleElectionTimeout(revision: UInt64)
-    /// Marks a site as partitioned since a time, or as reachable again with nil.
+    /// Marks a site as partitioned from the cluster or, if `since` is nil, as reachable again.
     case setCutOff(site: SiteID, since: Timestamp?, time: Timestamp)
 
     /// The stored names of the commands.

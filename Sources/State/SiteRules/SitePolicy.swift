@@ -12,7 +12,7 @@ package struct SitePolicy: Sendable, Codable, Equatable {
     package var preference: Int?
     /// The price of a vCPU hour, in the same currency at all sites.
     package var price: Double?
-    /// Servers with these addresses are inside the site, so they may get the output of restricted jobs.
+    /// The networks whose servers count as inside the site, and may store the output of jobs that are restricted to it.
     package var storageNetworks: [IPv4Prefix]?
 
     package init(preference: Int? = nil, price: Double? = nil, storageNetworks: [IPv4Prefix]? = nil) {

@@ -25,8 +25,8 @@ extension SiteRecord {
     mutating func addOutage(from start: Timestamp, to end: Timestamp) {
         var recentOutages = (outages ?? []).filter { end - $0.end < Self.availabilityWindow }
         recentOutages.append(SiteOutage(end: end, duration: max(.zero, end - start)))
-        // If the list is too long, merge two consecutive outages that are close in time, so that old outages still
-        // expire.
+        // If the list is too long, merge two consecutive outages. A merged outage expires with the later of the two, so
+        // choose outages that are close in time.
         func span(_ index: Int) -> Duration { recentOutages[index].end - recentOutages[max(0, index - 2)].end }
         if recentOutages.count > Self.outageLimit,
             let index = recentOutages.indices.dropFirst(2).min(by: { span($0) < span($1) })

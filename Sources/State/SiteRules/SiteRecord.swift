@@ -16,7 +16,7 @@ package struct SiteRecord: Sendable, Codable, Equatable {
     var outages: [SiteOutage]?
 }
 
-/// A timeout that changes in two phases, because some nodes obey it while others rely on it.
+/// A timeout that changes in two phases, because the nodes learn of a new value at different times.
 ///
 /// A new value is first `wanted`, and becomes `settled` once all affected nodes have confirmed it.
 package struct TwoPhaseTimeout: Sendable, Codable, Equatable {

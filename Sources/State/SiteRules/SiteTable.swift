@@ -14,7 +14,7 @@ package struct SiteTable: Sendable, Codable, Equatable {
     package private(set) var links: [LinkLimit] = []
     /// The Raft election timeout, if it is longer than the built-in default.
     package private(set) var electionTimeout = TwoPhaseTimeout()
-    /// Rises whenever a timeout is set; each node tells the leader which revision it follows.
+    /// A counter that increases whenever a timeout is set; each node tells the leader which revision it has applied.
     package private(set) var revision: UInt64 = 0
 
     /// When an additional site first joined the cluster.

@@ -146,7 +146,10 @@ package struct AuditLog: Sendable, Codable, Equatable {
         private static let length = 100
         var pages: [[AuditEntry]] = [[]]
 
-        /// Changes the pages in place; with `take()` in a loop, Swift 6.3.1's optimised code frees them twice.
+        /// Appends an entry, creating the pages if needed.
+        ///
+        /// The pages are changed in place. Moving them out with `take()` in a loop causes a double free in code that
+        /// Swift 6.3.1 has optimised.
         static func append(_ entry: AuditEntry, to pages: inout Pages?) {
             if pages == nil { pages = Pages() }
             pages?.append(entry)

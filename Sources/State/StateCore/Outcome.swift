@@ -14,7 +14,7 @@ package enum Outcome: Sendable, Equatable {
 
 /// The effects of an accepted command.
 ///
-/// Its decisions must be persisted together with the command.
+/// The entries in ``decisions`` must be persisted together with the command.
 package struct Acceptance: Sendable, Equatable {
     /// The new entries for jobs' histories, oldest first.
     package var decisions: [NumberedDecision] = []
@@ -39,7 +39,8 @@ package struct Acceptance: Sendable, Equatable {
 
     /// Adds the effects of a later step of the same command.
     ///
-    /// The lists are not sorted again, because later rules visit ``changed`` in order, and old logs must replay alike.
+    /// The lists are not sorted again. Later steps visit ``changed`` in order, so sorting would change the result of
+    /// replaying an old log.
     package mutating func append(_ other: Acceptance) {
         decisions += other.decisions
         changed += other.changed
@@ -56,7 +57,7 @@ package struct Acceptance: Sendable, Equatable {
 package struct ArchivedRecord: Sendable, Equatable {
     /// The sequence number, counted from 1 without gaps, so that an agent can tell which records it lacks.
     package var number: UInt64
-    /// The job's record, whose type is declared in a higher module.
+    /// The `JobRecord`; it is type-erased because its module depends on this module.
     package var record: any Sendable
 
     package init(number: UInt64, record: any Sendable) {

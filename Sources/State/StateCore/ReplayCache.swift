@@ -1,12 +1,12 @@
 package import ClusterModel
 
-/// The signatures of applied requests, kept while a leader would still accept them, to prevent replays.
+/// The signatures of applied requests, which prevent replays for as long as a leader would accept those requests.
 ///
-/// Part of the replicated state, so that the next leader knows them too.
+/// The cache is part of the replicated state, so that it survives a change of leader.
 package struct ReplayCache: Sendable, Codable, Equatable {
     /// The maximum number of signatures that are kept per user.
     ///
-    /// At this limit, a request that is older than all of them is refused.
+    /// Once a user has this many signatures, a request that is older than all of them is refused.
     package static let limit = 4096
 
     /// The time and nonce of each user's signatures, oldest first.

@@ -5,7 +5,7 @@ package struct RequestNote: Sendable, Codable, Equatable {
     /// The reason for recording a request; the raw value is the code of its audit entry.
     package enum Kind: String, Sendable, Codable {
         case requestRefused
-        /// It asked for the logs, output or checkpoint of another user's job.
+        /// The request read the logs, output or checkpoint of another user's job.
         case dataRead
 
         /// The code of its audit entry.

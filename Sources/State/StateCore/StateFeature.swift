@@ -48,7 +48,7 @@ package enum StateFeature: Sendable {
     case gpuModels
     /// Nodes fetch images from each other.
     case peerImages
-    /// A dump leaves out the container's masked folders.
+    /// A checkpoint leaves out the folders that the container runtime masks.
     case dumpsWithoutMaskedFolders
 
     /// Users' work can be hidden and isolated from other users.
@@ -75,7 +75,7 @@ package enum StateFeature: Sendable {
     case drainsByNode
     /// The limit on the state's size counts the lists in job records too.
     case listsInStateSize
-    /// The late registration of a node that has left is ignored.
+    /// A delayed registration of a node that has already left the cluster is ignored.
     case finalDepartures
     /// A container's exit can be reported as caused by its node's shutdown.
     case shutdownExits
@@ -106,9 +106,10 @@ package enum StateFeature: Sendable {
     case requestAudit
     /// A volume can be limited to one writer.
     case exclusiveVolumes
-    /// Removing the last node of a storage that still has volumes must be forced.
+    /// Removing the last node of a volume storage that still holds volumes must be forced.
     case volumeDepartureCheck
-    /// After a recovery, a job waits for the adoption of its newer checkpoints.
+    /// After a disaster recovery, a job waits until an administrator adopts its newer checkpoints from the nodes'
+    /// disks.
     case checkpointAdoption
     /// A job stops retrying a restore that keeps failing.
     case restoreAttemptLimit
@@ -124,11 +125,11 @@ package enum StateFeature: Sendable {
     case publicAddresses
     /// An upload is copied to other voters before its job is submitted.
     case earlyUploadReplicas
-    /// Isolated tasks with `reuse` share the addresses of their containers, and run in blocks.
+    /// Isolated array tasks that reuse a container share its IP address, and are leased to nodes in batches.
     case addressLeases
     /// Whole arrays and workflows, scheduled runs and dependent jobs get admitted deadlines on the existing nodes.
     case sharedDeadlines
-    /// Completed runs are remembered, and the work of jobs with a bare deadline is estimated from them.
+    /// Completed runs are remembered, to estimate the work of jobs that declare a deadline but no amount of work.
     case workEstimates
     /// Nodes report the progress and the peak usage of jobs.
     case jobMeasurements

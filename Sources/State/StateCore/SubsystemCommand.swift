@@ -10,7 +10,7 @@ package enum StateVersion {
     package static let initial = 9
     /// The first version that supported more than one node.
     package static let oldest = 2
-    /// From this version on, a command raises the version of a single node to the one that it requires.
+    /// The first state format to which a single-node cluster upgrades by itself when a command requires that format.
     package static let firstRaisedByCommands = 4
 }
 

@@ -6,7 +6,9 @@ package struct UserRequest: Sendable, Codable, Equatable {
     /// The time on the leader's clock.
     package var time: Timestamp
     package var origin: RequestOrigin
-    /// Identifies the signature; nil if the request is unsigned, or no other agent has seen it.
+    /// The time and nonce of the request's signature, which prevent replays.
+    ///
+    /// Nil if the request is unsigned, or if no agent other than the leader has seen it.
     package var stamp: RequestStamp?
 
     package init(user: UserID, time: Timestamp, origin: RequestOrigin, stamp: RequestStamp? = nil) {

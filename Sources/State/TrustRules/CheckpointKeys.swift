@@ -7,7 +7,7 @@ package struct CheckpointKey: Sendable, Codable, Equatable {
     package var number: UInt64
     /// The 32 random bytes of the key.
     ///
-    /// The replicated state stores an empty value once the key has ``shares``.
+    /// The replicated state stores an empty value here once it has the encrypted copies in ``shares``.
     package var secret: SecretBytes
     /// The gossip key that was active when this key was created; both rotate together.
     package var gossipKey: UInt16
@@ -26,7 +26,7 @@ package struct CheckpointKey: Sendable, Codable, Equatable {
     }
 }
 
-/// The checkpoint keys: the newest encrypts, and an older one stays while a checkpoint needs it.
+/// The checkpoint keys; the newest key encrypts new checkpoints, and older keys stay while a checkpoint needs them.
 package struct CheckpointKeys: Sendable, Equatable {
     /// The length of a checkpoint key in bytes.
     package static let byteCount = 32
@@ -39,7 +39,7 @@ package struct CheckpointKeys: Sendable, Equatable {
     /// Creates the list from stored keys.
     package init(_ all: [CheckpointKey] = []) { self.all = all }
 
-    /// The number for a new key; nil unless one is needed, because no key exists or the gossip key was rotated.
+    /// The number for a new key if none exists yet or the gossip key was rotated; nil if no new key is needed.
     package func nextNumber(gossipKey: UInt16) -> UInt64? {
         guard let newest = all.last else { return 1 }
         return newest.gossipKey == gossipKey ? nil : newest.number + 1

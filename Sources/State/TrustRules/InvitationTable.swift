@@ -105,7 +105,7 @@ package struct Invitation: Sendable, Codable, Equatable {
     /// Its name in lists and in the audit log.
     package var id: InvitationID { InvitationID(keyHash: keyHash) }
 
-    /// The use by this name with this key; nil when there was none.
+    /// The redemption of this invitation for the given name and public key; nil if there was none.
     package func use(by name: String, key: String) -> Use? { uses.first { $0.name == name && $0.key == key } }
 }
 

@@ -15,7 +15,7 @@ package struct KeyShare: Sendable, Codable, Equatable {
 }
 
 extension CheckpointKey {
-    /// The public keys that it is encrypted for.
+    /// The public keys of the nodes for which this checkpoint key is encrypted.
     package var recipients: Set<String> { Set((shares ?? []).map(\.recipient)) }
 }
 

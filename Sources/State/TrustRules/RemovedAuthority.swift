@@ -1,6 +1,6 @@
-// Removing a site's CA also removes its restriction to that site, so an agent whose identity file contains the CA would
-// trust it for every site. A revocation therefore records the removal. Older agents read it as an identity that matches
-// nobody.
+// Removing a site's CA from the state also removes the rule that limits the CA to that site. An agent whose identity
+// file still contains the CA would then trust it for every site. To prevent that, the removal is also recorded as a
+// revocation. Older agents read this revocation as an identity that matches no certificate.
 extension Revocation.Subject {
     private static let authorityPrefix = "authority/"
 

@@ -83,7 +83,7 @@ extension TrustRecords {
 
     /// Applies a command, or refuses it and changes nothing.
     ///
-    /// `neededKeys` are the numbers of those `keys` that some checkpoint is encrypted with.
+    /// `neededKeys` returns the numbers of the checkpoint keys that are still in use.
     package mutating func apply(
         _ command: TrustCommand,
         keys: inout CheckpointKeys,

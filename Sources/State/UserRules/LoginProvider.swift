@@ -27,7 +27,7 @@ package struct LoginProvider: Sendable, Codable, Equatable {
     package struct SetupJob: Sendable, Codable, Equatable {
         /// The job file.
         package var text: String
-        /// The administrator as whom it is submitted.
+        /// The administrator in whose name the job is submitted.
         package var owner: UserID
 
         package init(text: String, owner: UserID) {

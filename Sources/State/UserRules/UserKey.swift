@@ -47,7 +47,7 @@ package struct UserKey: Sendable, Codable, Equatable {
         /// The certificate with a serial number in lower-case hexadecimal digits.
         package init(serial: String) { self = .certificate(serial: String(serial.drop { $0 == "0" })) }
 
-        /// Its stored form in an invitation.
+        /// The string that identifies this credential in a stored invitation.
         package var name: String {
             switch self {
             case .certificate(let serial): "certificate/\(serial)"
@@ -77,7 +77,7 @@ package struct UserKey: Sendable, Codable, Equatable {
     ///
     /// It is nil for a login, because tokens may outlive the login that created them.
     package var grantLimit: Timestamp?
-    /// The credentials that created it, directly or through other keys.
+    /// The credentials that created this key, directly or through other keys.
     package var origins: [Origin] = []
     /// For a read-only token or link, whether the credential that created it could see all users' work.
     ///

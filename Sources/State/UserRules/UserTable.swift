@@ -48,7 +48,7 @@ package struct UserTable: Sendable, Codable, Equatable {
         set { records[user.rawValue] = newValue }
     }
 
-    /// The table with only one user's record and keys, with which that user's own nodes authenticate the user.
+    /// A copy with only one user's record and keys, which lets the nodes that this user owns authenticate the user.
     package func restricted(to user: UserID) -> UserTable {
         var table = UserTable()
         table[user] = self[user]
@@ -127,7 +127,7 @@ package struct UserTable: Sendable, Codable, Equatable {
 
     // MARK: Keys
 
-    /// A key with its role and expiry limited by its owner's membership; nil if it has ended permanently.
+    /// The key with this ID, capped by ``limited(_:)``; nil if it does not exist or its owner no longer has a role.
     package func current(_ id: String) -> UserKey? { keys[id].flatMap(limited) }
 
     /// Caps a key's role and expiry at those of its owner's membership.

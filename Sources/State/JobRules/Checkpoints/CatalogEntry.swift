@@ -10,7 +10,7 @@ package struct OpenCheckpoint: Sendable, Codable, Equatable {
     package var isRequested: Bool
     /// The container's exit, if it was reported before the checkpoint was stored.
     ///
-    /// With `stops`, the dump itself causes this exit.
+    /// If `stops` is true, this exit is expected, because the checkpoint dump ends the container.
     package var exit: ContainerExit?
 }
 
@@ -49,7 +49,7 @@ package struct CatalogEntry: Sendable, Codable, Equatable {
     package enum State: String, Sendable, Codable, CaseIterable {
         /// Index and images were complete and durable.
         case complete
-        /// A restore or a scrub found it damaged; kept until it is retired.
+        /// A restore or a periodic integrity check found it damaged; the entry is kept until it is deleted.
         case damaged
         /// Marked for deletion; `checkpointRetired` removes the entry once the files are gone.
         case retiring
@@ -62,7 +62,7 @@ package struct CatalogEntry: Sendable, Codable, Equatable {
     package var generation: CheckpointGeneration
     package var taken: Timestamp
     package var node: NodeID
-    /// The incarnation that was frozen.
+    /// The incarnation (the numbered start of the job's container) that was checkpointed.
     package var incarnation: Incarnation
     /// How long the container was frozen.
     package var frozen: Duration
@@ -89,7 +89,7 @@ package struct CatalogEntry: Sendable, Codable, Equatable {
     package internal(set) var damage: String?
     /// How the files are encrypted; nil for unencrypted files, which never leave their node.
     package internal(set) var seal: ImageSeal?
-    /// The bytes that this generation shares with earlier ones, and so keeps on disk; nil means none.
+    /// The bytes that this generation reuses from earlier generations, which must stay on disk; nil means none.
     package internal(set) var shared: ByteCount?
     /// The platform of the node at the time of the dump; nil for imported checkpoints and in older states.
     package internal(set) var platform: NodePlatform?

@@ -2,12 +2,14 @@ package import JobModel
 import NodeRules
 import StateCore
 
-/// A request to adopt checkpoints that are on nodes but in no catalog, because an older state was restored.
+/// A request to add checkpoints that were found on nodes' disks to a job's catalog, its list of checkpoints.
+///
+/// Such checkpoints are left over when the cluster's state is restored from a backup that predates them.
 package struct CheckpointAdoption: Sendable, Codable, Equatable {
     package var job: JobID
     /// One entry for each copy, with the node that has it.
     package var entries: [CatalogEntry]
-    /// Recreates the job if the restored state lacks that too.
+    /// The submission that recreates the job, if the restored state lacks the job itself.
     package var submission: Submission?
     package var by: UserID
     package var time: Timestamp
@@ -24,7 +26,7 @@ package struct CheckpointAdoption: Sendable, Codable, Equatable {
 extension JobRecord {
     /// Whether the checkpoint files alone suffice to resume the job.
     ///
-    /// They record neither the iteration nor the state of a gang or service.
+    /// The files record neither the job's current iteration nor the state of a gang (multi-node job) or service.
     fileprivate var canAdoptCheckpoints: Bool {
         role.isRunnable && specification.type.hasSelfContainedCheckpoints && totalIterations == 1
     }
@@ -53,9 +55,10 @@ extension JobTable {
 }
 
 extension JobChange {
-    /// Suspends a job whose checkpoints from before a recovery are gone, since newer ones have probably replaced them.
+    /// Suspends a job whose checkpoint from before a disaster recovery is gone, and returns whether it did so.
     ///
-    /// Restarting the job would reset its files, which would then no longer match the newer checkpoints.
+    /// A newer checkpoint, which the recovered state does not list, has probably replaced the missing checkpoint.
+    /// Restarting the job would reset its files, which would then no longer match that newer checkpoint.
     mutating func awaitAdoption(after failed: Resumption, because why: String) -> Bool {
         guard let recovered, record.canAdoptCheckpoints, let entry = record.checkpoint(failed.generation),
             entry.state == .damaged, entry.taken < recovered
@@ -74,8 +77,8 @@ extension JobChange {
             throw refuse("checkpoints of gangs, services and jobs with iterations cannot be adopted", discard)
         }
         // A newly found copy replaces an entry that was marked as damaged because its known copies are missing.
-        record.catalog.removeAll { own in
-            own.state == .damaged && copies.contains { $0.generation == own.generation && $0.seal == own.seal }
+        record.catalog.removeAll { listed in
+            listed.state == .damaged && copies.contains { $0.generation == listed.generation && $0.seal == listed.seal }
         }
         let entries = merge(copies)
         guard let newest = entries.last else {
@@ -107,7 +110,8 @@ extension JobChange {
     private func merge(_ copies: [CatalogEntry]) -> [CatalogEntry] {
         var entries: [CatalogEntry] = []
         for var copy in copies where record.checkpoint(copy.generation) == nil {
-            // The numbers come from a node's disk, and must leave the counters far from overflowing.
+            // The generation and incarnation come from a node's disk. Reject huge values, which could make the job's
+            // counters overflow later.
             guard copy.generation > .beginning, max(copy.generation.rawValue, copy.incarnation.rawValue) < 1 << 31,
                 let holder = nodes[copy.node], holder.state.isLive, holder.mayHoldCheckpoints(of: record)
             else { continue }

@@ -4,7 +4,7 @@ package import StateCore
 /// The commands that take, restore and delete a job's checkpoints.
 package enum CheckpointCommand: SubsystemCommand {
     case requestCheckpoint(job: JobID, stops: Bool, by: UserID, time: Timestamp)
-    /// Restores a generation, or the newest complete one for nil.
+    /// Restores the given checkpoint generation or, if `generation` is nil, the newest complete generation.
     ///
     /// ``CheckpointGeneration/beginning`` restarts the job, and requires state format 7.
     case requestRestore(job: JobID, generation: CheckpointGeneration?, by: UserID, time: Timestamp)
@@ -34,13 +34,13 @@ package enum CheckpointCommand: SubsystemCommand {
         time: Timestamp
     )
     case checkpointDamaged(job: JobID, generation: CheckpointGeneration, reason: String, time: Timestamp)
-    /// The files of a retiring generation are deleted.
+    /// The files of a generation that was marked for deletion have been deleted.
     case checkpointRetired(job: JobID, generation: CheckpointGeneration)
     /// Skips a checkpoint that no node can restore, in favour of an older one or a restart.
     ///
     /// Only leaders with state format 6 proposed this. It is kept to replay their logs.
     case passOver(job: JobID, generation: CheckpointGeneration, reason: String, time: Timestamp)
-    /// A member of a gang is ready to dump or restore this generation; see ``GangBarrier``.
+    /// A member of a gang (multi-node job) is ready to dump or restore this generation; see ``GangBarrier``.
     ///
     /// Requires state format 10.
     case barrierReached(job: JobID, incarnation: Incarnation, generation: CheckpointGeneration, time: Timestamp)
@@ -179,7 +179,7 @@ package struct RestoreFailure: Sendable, Codable, Equatable {
     ///
     /// Nil means false. Stored since state format 7.
     package var isOutside: Bool?
-    /// The kind of an outside cause; agents up to 0.4.0 send none.
+    /// The reason code of the external cause; agents up to release 0.4.0 send no code.
     ///
     /// With `checkpointOutdated`, which requires state format 11, the job restarts from the beginning instead of
     /// waiting.

@@ -44,7 +44,8 @@ extension JobChange {
         if record.state.isFinal || entry.completedIterations != record.completedIterations { entry.state = .retiring }
         record.catalog.append(entry)
         record.catalog.sort { $0.generation < $1.generation }
-        // The gang records the generation when all its members have stored their parts.
+        // This job may be a member of a gang (multi-node job). The gang then finishes the checkpoint, once all members
+        // have stored their parts.
         guard record.role.hasOwnLifecycle else { return }
         let open = record.openCheckpoint?.generation == entry.generation ? record.openCheckpoint : nil
         retireSurplus()
@@ -150,13 +151,14 @@ extension JobChange {
         }
         if record.role == .member { return memberRestoreFailed(failure) }
         // The job's history already describes the damage.
-        let isKnown = record.checkpoint(failure.generation)?.damage != nil && !failure.isDamaged
-        let event = JobEvent.restoreFailed(failure.generation, isKnown ? nil : failure.reason)
+        let isDamageReported = record.checkpoint(failure.generation)?.damage != nil && !failure.isDamaged
+        let event = JobEvent.restoreFailed(failure.generation, isDamageReported ? nil : failure.reason)
         if record.request?.isCancel == true {
             emit(event)
             return ended(.notStarted(reason: failure.reason))
         }
-        // A drain interrupted the restore, so the checkpoint is not at fault. Earlier state formats abandon it anyway.
+        // A drain interrupted the restore, so the checkpoint is not at fault and is tried again. In earlier state
+        // formats, this case counts as an ordinary failed restore.
         if keepsWaitingRestores, case .move = record.request { return ended(.notStarted(reason: failure.reason)) }
         if failure.code == .checkpointOutdated { return dropOutdatedCheckpoints(because: failure.reason) }
         guard failure.isOutside == true, !record.isReplaceable else {
@@ -185,8 +187,8 @@ extension JobChange {
     mutating func requeueWithBackoff(_ reason: String, _ event: JobEvent) {
         let known = record.restoreObstacle
         let code = event.reason?.code
-        // Before state format 10 there is no code, so compare messages as 0.4.0 does. All replicas must record the same
-        // events.
+        // Before state format 10 an obstacle has no reason code, so compare the messages, as release 0.4.0 does.
+        // Replicas of all releases must record the same events.
         let isNewObstacle =
             known.map { known in
                 known.code.map { $0 != code } ?? !LegacyMessages.differOnlyInNumbers(known.reason, reason)
@@ -213,10 +215,10 @@ extension JobChange {
 
     /// Decides how the job continues after a checkpoint has turned out to be unusable.
     ///
-    /// Older generations are tried from the newest to the oldest, unless a user named the generation. When none is
-    /// left, automatic recovery waits for a lost node that has one, or retries all undamaged ones with backoff. It
-    /// restarts the job only if neither exists. A restore that a user requested never restarts the job, but suspends
-    /// it.
+    /// Older generations are tried from the newest to the oldest, unless a user named the generation. When no
+    /// generation is left, automatic recovery waits for a lost node that has a checkpoint, or else retries all
+    /// undamaged checkpoints with backoff. It restarts the job only if neither is possible. If a user requested the
+    /// restore, the job is suspended instead of restarted.
     mutating func chooseFallback(after failed: Resumption, because why: String) {
         if record.instance != nil { return startCold(because: why) }
         // The gang chooses one generation for all its members.
@@ -239,7 +241,8 @@ extension JobChange {
         if retriesAllCheckpoints, let checkpointOnLostNode {
             return waitForNode(with: checkpointOnLostNode, because: why)
         }
-        // Each attempt occupies a GPU and runs the job's other threads for a moment, so the third round is the last.
+        // Each attempt to restore a GPU job occupies a GPU and briefly runs some of the job's threads. So give up after
+        // three rounds through the checkpoints.
         if record.specification.resources.checkpointsGPUs, let obstacle = record.restoreObstacle,
             obstacle.code == .restoreFailed, obstacle.tries >= 2
         {

@@ -24,7 +24,7 @@ package struct CheckpointImport: Sendable, Codable, Equatable {
 package struct CheckpointRemoval: Sendable, Codable, Equatable {
     package var job: JobID
     package var generation: CheckpointGeneration
-    /// Whether to remove even the checkpoint that a queued job waits to restore, or the last one of a suspended job.
+    /// Whether to remove the checkpoint even if a queued job waits to restore it, or a suspended job has no other.
     package var isForced: Bool
     package var by: UserID
     package var time: Timestamp
@@ -110,7 +110,7 @@ extension JobChange {
         record.lastGeneration = entry.generation
     }
 
-    /// Retires a generation at a user's request.
+    /// Marks a checkpoint generation for deletion at a user's request.
     mutating func removeCheckpoint(_ generation: CheckpointGeneration, isForced: Bool, by user: UserID) throws(Refusal)
     {
         try record.requireNotGangMember("stripped of a checkpoint")

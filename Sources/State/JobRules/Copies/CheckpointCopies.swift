@@ -66,7 +66,7 @@ extension CatalogEntry {
 }
 
 extension NodeTable {
-    /// Whether a live node has the checkpoint; always true for a single agent without a node record.
+    /// Whether a live node has the checkpoint; always true for a standalone agent, whose node table is empty.
     func holds(_ entry: CatalogEntry) -> Bool {
         all.isEmpty || entry.holders.contains { self[$0]?.state.isLive == true }
     }

@@ -11,7 +11,7 @@ package enum CopyCommand: SubsystemCommand {
     case copyDeclined(job: JobID, generation: CheckpointGeneration, node: NodeID, reason: String, time: Timestamp)
     /// A node's copy is corrupt.
     case copyDamaged(job: JobID, generation: CheckpointGeneration, node: NodeID, reason: String, time: Timestamp)
-    /// A node's copy is deleted, or no longer counts.
+    /// A node's copy is removed from the job's list of copies, whether or not its files have been deleted yet.
     case copyGone(job: JobID, generation: CheckpointGeneration, node: NodeID, time: Timestamp)
 
     /// The commands' names in the replicated log, which must never change.

@@ -97,7 +97,7 @@ extension JobChange {
         }
     }
 
-    /// Stops waiting for a lost node to delete its copies of retired checkpoints.
+    /// Stops waiting for a lost node to delete its copies of checkpoints that are marked for deletion.
     ///
     /// If the node returns, it deletes them without being asked.
     mutating func forgetRetiringFiles(of node: NodeID) {

@@ -1,12 +1,12 @@
 package import JobModel
 import StateCore
 
-/// The leader's new estimate for a job with a bare deadline.
+/// The leader's new estimate of the work of a job with a bare deadline, a deadline that states no amount of work.
 package struct EstimateUpdate: Sendable, Codable, Equatable {
     package var job: JobID
-    /// Nil schedules the job like one without a deadline again.
+    /// The new estimate; with nil, the job is scheduled as if it had no deadline.
     package var estimate: WorkEstimate?
-    /// The verdict on the deadline with this estimate; nil keeps the present one.
+    /// The admission verdict on the deadline, given this estimate; nil keeps the current verdict.
     package var admission: AdmissionSummary?
     /// The entry for the job's history; nil for a minor change.
     package var sentence: String?
@@ -20,15 +20,15 @@ package struct EstimateUpdate: Sendable, Codable, Equatable {
 }
 
 extension JobRecord {
-    /// The deadline that scheduling considers; nil for a bare deadline without an estimate, which gives no advantage.
+    /// The deadline that the scheduler plans for; nil while the job's work has yet to be estimated.
     package var plannedDeadline: Timestamp? { specification.awaitsEstimate ? nil : deadline }
 
-    /// Whether it is one of many similar children, for which its array or function has one estimate.
+    /// Whether this job is an array task or a function call, which uses the estimate of its array or function.
     package var sharesParentsEstimate: Bool { role.isTask || role.returnsResult }
 }
 
 extension JobTable {
-    /// The history that the newest records of ended jobs give, for a cluster that has not kept one so far.
+    /// Builds a run history from the newest 1,000 ended jobs, for a cluster that has not kept a history so far.
     package func historyOfEndedJobs() -> RunHistory {
         var newest: [JobID] = []
         visit(.ended, beyond: nil, newestFirst: true) { job in
@@ -42,7 +42,10 @@ extension JobTable {
         return history
     }
 
-    /// Whether a verdict is about the job's present deadline, and no guarantee would be left without an estimate.
+    /// Whether an update still applies to the job.
+    ///
+    /// Its verdict must be about the job's current deadline, and it must not remove the estimate of a job whose
+    /// deadline is admitted.
     private func isCurrent(_ update: EstimateUpdate, for job: JobRecord) -> Bool {
         guard let admission = update.admission else { return update.estimate != nil || !isDeadlineAdmitted(of: job) }
         return update.estimate != nil && admission.deadline == job.deadline && !job.isOnHold && !job.sharesDeadline
@@ -53,7 +56,7 @@ extension JobTable {
         job.hasAdmittedDeadline || deadlineOwner(of: job).sharedVerdict?.verdict.isAdmitted == true
     }
 
-    /// Stores an estimate, for an array or a function also in its tasks or calls.
+    /// Stores a job's estimate, and copies it to the tasks of an array or the calls of a function.
     mutating func setEstimate(_ update: EstimateUpdate, in cluster: JobContext) throws(Refusal) -> Acceptance {
         guard let job = records[update.job], !job.state.isFinal, job.specification.hasBareDeadline,
             isCurrent(update, for: job)

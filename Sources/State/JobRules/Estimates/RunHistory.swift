@@ -1,16 +1,16 @@
 package import JobModel
 
-/// What each user's latest completed runs have used; it outlives the jobs' records.
+/// The CPU time and run time of each user's latest completed runs, kept after the jobs' records are gone.
 ///
 /// A job is known only by a hash, so the history holds no names or commands. Stored since state format 11.
 package struct RunHistory: Sendable, Codable, Equatable {
-    /// The runs that are kept of one job.
+    /// The maximum number of runs that are kept per job.
     package static let runLimit = 10
-    /// The runs that are kept of an array's tasks or a function's calls, whose inputs differ.
+    /// The maximum number of runs that are kept per array or function, whose tasks or calls have different inputs.
     package static let siblingLimit = 64
-    /// The jobs that are kept for one user.
+    /// The maximum number of jobs that are kept per user.
     package static let jobLimit = 100
-    /// The runs that are kept in the whole cluster.
+    /// The maximum number of runs that are kept in the whole cluster.
     package static let totalLimit = 30_000
 
     private struct Entry: Sendable, Codable, Equatable {
@@ -45,7 +45,7 @@ package struct RunHistory: Sendable, Codable, Equatable {
         count += 1 - surplus
         users[user.rawValue] = entries
         if entries.count > Self.jobLimit { removeOldestJob(of: user.rawValue) }
-        // The user with the most jobs gives way, so that one user cannot displace the history of the others.
+        // Evict from the user with the most jobs, so that one user cannot displace the history of the others.
         while count > Self.totalLimit,
             let largest = users.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) })?.key
         {
@@ -64,7 +64,7 @@ package struct RunHistory: Sendable, Codable, Equatable {
         for entry in users.removeValue(forKey: user.rawValue) ?? [] { count -= entry.runs.count }
     }
 
-    /// An estimator that knows a job's file, and the user's completed runs of it.
+    /// Returns an estimator with the CPU time that the job declares, and the user's completed runs of the same job.
     package func estimator(for job: JobSpecification, of user: UserID, parent: JobID? = nil) -> WorkEstimator {
         var estimator = WorkEstimator()
         if case .cpuTime(let amount, _) = job.objective { estimator.declared = amount }
@@ -91,7 +91,7 @@ package struct RunHistory: Sendable, Codable, Equatable {
         return hexDigits(stableHash((parts + job.command + job.arguments).joined(separator: "\0")), count: 16)
     }
 
-    /// The name without what makes it unique: an index, a final number as in `fit-2`, or the suffix from `sbatch`.
+    /// The job's name without a task index, a final number as in `fit-2`, or the unique suffix that `sbatch` adds.
     private static func baseName(of job: JobSpecification) -> String {
         if let label = job.labels.first(where: { $0.key == "slurm.name" }) { return label.value }
         let name = job.name.prefix { $0 != "[" }
@@ -101,13 +101,16 @@ package struct RunHistory: Sendable, Codable, Equatable {
 }
 
 extension RunHistory {
-    /// Adds a job if it has completed a measured run; one that failed or was cancelled did only a part of its work.
+    /// Adds a job's run if the job has completed and its CPU time was measured.
+    ///
+    /// Failed and cancelled jobs are ignored, because they did only part of their work.
     mutating func add(_ job: JobRecord) {
         let role = job.role
         guard job.state == .completed, let ended = job.ended, role.isRunnable, role.countsAsJob, !role.runsUntilStopped,
             job.specification.kind == .batch, job.specification.hasContainer, job.ledger.total > .zero
         else { return }
-        // Threads that sometimes wait lower the measured peak, so it is rounded up to whole threads.
+        // Threads that sometimes wait lower the measured peak, so it is rounded up to whole threads. An excess of up to
+        // 0.2 vCPUs does not count as another thread.
         let threads = job.peakUsage?.parallelism.map { VCPUCount(max(1, ($0.rawValue - 0.2).rounded(.up))) }
         let run = RunSample(cpuTime: job.ledger.total, runTime: job.runTime(at: ended), parallelism: threads)
         add(run, of: job.specification, by: job.submitter, parent: job.sharesParentsEstimate ? job.parent : nil)

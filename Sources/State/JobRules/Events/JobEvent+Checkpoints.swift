@@ -3,7 +3,7 @@ package import JobModel
 /// The work that a job loses when it falls back to a checkpoint or to its beginning.
 struct LostWork {
     var cpuTime: Duration
-    /// How long its container ran after that point, which matters for a job that uses little CPU.
+    /// How long the container ran after the point that the job falls back to; reported if little CPU time is lost.
     var runTime: Duration?
     /// Whether the event's message mentions the loss.
     var isReported: Bool
@@ -139,7 +139,7 @@ extension JobEvent {
         )
     }
 
-    /// Files of the job may differ from those of an undisturbed run.
+    /// Warns that the job's files may differ from the files that an uninterrupted run would have written.
     package static func filesInDoubt(_ warning: String) -> Self { Self(.warned, code: "filesInDoubt", warning) }
 
     static func olderCheckpointNext(_ generation: CheckpointGeneration, because why: String) -> Self {

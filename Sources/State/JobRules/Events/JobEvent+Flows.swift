@@ -4,7 +4,8 @@ import JobModel
 extension JobEvent {
     /// The status of a job's dependencies.
     ///
-    /// The state machine compares this sentence with the job's message, so every release must word it alike.
+    /// The state machine records the event only if its text differs from the job's current message. All replicas must
+    /// record the same events, so the wording must not change between releases.
     static func dependencies(_ awaited: [DependencyStatus]) -> Self {
         if let broken = awaited.first(where: \.isBroken) {
             let failed = broken.end == .completed ? "" : " --failed"
@@ -34,7 +35,7 @@ extension JobEvent {
         )
     }
 
-    /// All children of a parent have ended; `summary` counts them.
+    /// All children of an array, schedule or workflow have ended; `summary` gives their numbers by outcome.
     static func childrenEnded(of job: JobRecord, _ summary: String, hasFailures: Bool) -> Self {
         guard hasFailures else { return Self(.completed, summary) }
         let remedy = " `godwit job restart '\(job.specification.name)' --failed` runs the failed ones again."
@@ -67,7 +68,8 @@ extension JobEvent {
     /// Why a schedule starts a run.
     enum RunCause {
         case request(by: UserID)
-        /// The run is due; `late` is set for a missed run, and `coversAll` if it replaces all runs missed since.
+        /// The run is due; `late` is the delay of a missed run, and `coversAll` means it replaces later missed runs
+        /// too.
         case due(Timestamp, late: Duration?, coversAll: Bool = false)
     }
 

@@ -104,7 +104,7 @@ extension JobEvent {
         return Self(.completed, "Completed \(what) \(use).")
     }
 
-    /// A user cancelled the job; `children` summarises the children of a parent.
+    /// A user cancelled the job; for an array, schedule or workflow, `children` summarises its child jobs.
     static func cancelled(by user: UserID, children: String? = nil) -> Self {
         Self(.cancelled, "Cancelled by \(user).\(children.map { " \($0)" } ?? "")")
     }
@@ -156,7 +156,7 @@ extension JobEvent {
         )
     }
 
-    /// This final event, with the job's totals and the warnings about its output and files.
+    /// Returns this final event with the job's CPU time, elapsed time, and warnings about output and files added.
     func ending(_ job: JobRecord, at time: Timestamp) -> Self {
         var warning = job.outputWarning.map { sentence.hasSuffix($0) ? "" : " Warning: \($0)" } ?? ""
         if let all = job.fileWarnings, let last = all.last {

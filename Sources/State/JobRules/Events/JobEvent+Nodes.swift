@@ -70,7 +70,7 @@ extension JobEvent {
         )
     }
 
-    /// A migration ended before the job was handed over.
+    /// A migration ended before ownership of the job passed to the destination node.
     static func migrationAborted(_ migration: Migration, _ problem: String) -> Self {
         Self(
             .warned,
@@ -80,7 +80,7 @@ extension JobEvent {
         )
     }
 
-    /// A migration failed after the job was handed over, and the source took it back.
+    /// A migration failed after ownership of the job passed to the destination, and the source node took the job back.
     static func migrationFailed(_ migration: Migration, _ problem: String, downtime: Duration) -> Self {
         Self(
             .warned,

@@ -1,6 +1,6 @@
 package import JobModel
 
-/// An address of the cluster network that the tasks of one array with `reuse` use in turn on one node.
+/// A cluster network address that the tasks of one array use one after another, in a reused container on one node.
 ///
 /// A reused container outlives its tasks, so its address cannot belong to one of them. The lease lasts until the node
 /// has removed the container, even if the array has ended. Otherwise the container would get the firewall permissions
@@ -13,14 +13,14 @@ package struct AddressLease: Sendable, Codable, Equatable {
     package let name: String
     package let owner: UserID
     package let account: AccountID
-    /// The last task that began with the address, which is the first of its block if it has one.
+    /// The last task that began with the address or, for a block (a batch of short tasks), the block's first task.
     let task: JobID
     /// The incarnation of that task, so that a delayed release does not match the lease after a retry.
     let incarnation: Incarnation
 }
 
 extension JobRecord {
-    /// Whether this is a task that gets its address from an ``AddressLease``, if the state format has those.
+    /// Whether this is a task that gets its address from an ``AddressLease``, if the state format supports leases.
     package var usesAddressLease: Bool {
         guard let network = specification.network, network.address == nil, address == nil else { return false }
         return specification.reusesContainer && specification.isIsolated && role == .task
@@ -43,7 +43,7 @@ extension JobTable {
             && records[lease.task]?.leasedAddress != lease.address
     }
 
-    /// The lease with which a task would begin: an idle one of its array, or else a new one for `freeAddress`.
+    /// The lease with which a task would begin, which reuses an idle address of its array or else takes `freeAddress`.
     func addressLease(for task: JobRecord, on node: NodeID, freeAddress: IPv4Address) -> AddressLease? {
         guard task.usesAddressLease, let array = task.parent.flatMap({ records[$0] }) else { return nil }
         let idle = addressLeases.first {

@@ -39,18 +39,18 @@ package struct Flow: Sendable, Codable, Equatable {
     @BoxedOptional package var function: FunctionStatus?
     /// Set for a call of a function.
     @BoxedOptional package var call: CallStatus?
-    /// Set for a member of a gang.
+    /// Set for a member of a gang (multi-node job).
     @BoxedOptional package var member: MemberStatus?
     /// The nodes on which a gang's members run or last ran, sorted.
     package var memberNodes: [NodeID]?
     // The following fields are stored since state format 11.
-    /// The verdict on the deadline of a whole array or workflow, which its children do not inherit.
+    /// The admission verdict on the deadline of a whole array or workflow; children get no copy of the verdict.
     @BoxedOptional package var sharedVerdict: AdmissionSummary?
     /// Set for a step whose deadline is that of its workflow.
     var hasWorkflowDeadline: Bool?
-    /// Set while a task or step has its vCPUs guaranteed for the deadline of the whole.
+    /// Set while a task or step has its vCPUs guaranteed, so that its array or workflow meets its deadline.
     var isGuaranteed: Bool?
-    /// Set if it got that guarantee only after it had run for a while.
+    /// Set if the task or step has run for a while without guaranteed vCPUs.
     var startedUnguaranteed: Bool?
     /// The moving average of the run times of an array's guaranteed tasks.
     @BoxedOptional package var taskRunTime: Duration?

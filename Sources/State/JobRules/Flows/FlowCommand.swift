@@ -3,7 +3,9 @@ package import StateCore
 
 /// The commands for workflows, arrays, schedules, notifications and stored output.
 package enum FlowCommand: SubsystemCommand {
-    /// Submits jobs atomically; `first` has the idempotency key, and is the workflow if a new one is created.
+    /// Submits several jobs atomically.
+    ///
+    /// `first` carries the idempotency key. If the command creates a workflow, `first` is that workflow.
     indirect case submitTogether(first: Submission, others: [Submission])
     /// Requeues ended tasks of a live array: all of them, the one with `index`, or those in `range`.
     case restartTasks(job: JobID, index: Int?, onlyFailed: Bool, by: UserID, time: Timestamp, range: TaskIndices? = nil)
@@ -13,7 +15,7 @@ package enum FlowCommand: SubsystemCommand {
     case expire(job: JobID, time: Timestamp)
     /// Starts a run of a schedule now.
     case trigger(job: JobID, by: UserID, time: Timestamp)
-    /// Raises the state format of a single node to 10, and changes nothing else.
+    /// Raises the state format of a single-node cluster to 10, and changes nothing else.
     ///
     /// The entry marks the point in the log from which the newer rules apply.
     case raiseVersion
@@ -31,9 +33,11 @@ package enum FlowCommand: SubsystemCommand {
     ///
     /// The warning is added to the job's final message.
     case warnOfOutput(job: JobID, incarnation: Incarnation, sentence: String, time: Timestamp)
-    /// Records the batch system's status of a mirrored job.
+    /// Records the status of a job that runs in an external batch system, such as Slurm.
     case mirror(job: JobID, incarnation: Incarnation, status: MirrorStatus, time: Timestamp)
-    /// Leases up to `count` further tasks to a node that has just begun the task `after`.
+    /// Leases up to `count` further array tasks to a node that has just begun the task `after`.
+    ///
+    /// These tasks form a *block*, which the node runs one after another without asking the scheduler.
     case leaseTasks(after: JobID, count: Int, node: NodeID, time: Timestamp)
     /// Records the starts and exits of tasks in a node's blocks, in their order.
     case reportTasks([TaskRun], node: NodeID, time: Timestamp)

@@ -5,9 +5,10 @@ import StateCore
 
 // Blocks of short array tasks, which a node runs one after another without asking the scheduler.
 //
-// At most one task of a block has begun, and it holds the capacity. The others are throttled and leased to the node, so
-// the scheduler, quotas and `atOnce` count the block as one task. The node may have run a leased task without reporting
-// it yet, so the scheduler gets a task back only if the node returns it or is lost.
+// Only one task of a block runs at a time, and that task holds the block's capacity on the node. The other tasks are
+// leased to the node and throttled (kept out of the queue). So the scheduler, quotas and the array's concurrency limit
+// `atOnce` count the block as one task. The node may have run a leased task without reporting it yet, so the scheduler
+// gets a task back only if the node returns the task or the node is lost.
 extension JobTable {
     /// Forms a block from a task that has just begun and up to `count` waiting ones.
     mutating func leaseTasks(
@@ -95,7 +96,7 @@ extension JobTable {
             // A refusal is ignored: it means that an earlier report has already recorded the start or exit.
             if run.started != nil { try? change.started(run.incarnation) }
             if let end = run.end {
-                // Storing a record is most of a short task's cost, so its start and its end are stored as one.
+                // Storing a record is most of a short task's cost, so its start and end are stored in one write.
                 account(for: &change, after: task, into: &acceptance)
                 let running = change.record
                 change = JobChange(running, at: min(end.time, time), in: cluster)
@@ -111,7 +112,7 @@ extension JobTable {
         for (array, tasks) in ended.sorted(by: { $0.key < $1.key }) {
             updateStatuses(tasks, in: array, at: time, in: cluster, into: &acceptance)
         }
-        // All blocks advance before their arrays give the free slots of `atOnce` to other tasks.
+        // Begin each block's next task now, before the array gives the freed `atOnce` slot to a task outside the block.
         for block in blocks { advance(block, at: time, in: cluster, into: &acceptance) }
         acceptance.changed = Set(acceptance.changed).sorted()
         return acceptance
@@ -183,7 +184,8 @@ extension JobRecord {
 }
 
 extension JobChange {
-    /// Begins a task that waits in a block, even a held one: its node may have started it before the hold.
+    /// Begins a task that waits in a block, even if it is on hold, because its node may have started it before the
+    /// hold.
     fileprivate mutating func beginLeased() {
         guard let lease = record.lease else { return }
         record.flow?.isThrottled = nil

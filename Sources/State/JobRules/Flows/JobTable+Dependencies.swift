@@ -3,8 +3,9 @@ import StateCore
 
 // Dependencies between jobs (`after`).
 //
-// Each dependency is bound to a job ID at submission, and keeps a copy of that job's outcome. A broken dependency is
-// bound again when its owner submits or restarts a job of the same name. The graph never has a cycle.
+// Each dependency is bound to a job ID at submission, and keeps a copy of that job's outcome. A dependency is *broken*
+// if that job has ended without meeting the condition. When the ended job's owner submits or restarts a job of the same
+// name, the dependency is bound to the new job. The graph never has a cycle.
 extension JobTable {
     /// Binds a new job to the jobs that it depends on, or refuses it.
     func link(_ change: inout JobChange) throws(Refusal) {
@@ -81,7 +82,8 @@ extension JobTable {
         {
             var change = JobChange(workflow, at: time, in: cluster)
             steps[position] = WorkflowStep(job: job.id, name: name)
-            // Otherwise the workflow could complete although the jobs that were skipped for this one have never run.
+            // Steps that were skipped because the replaced job failed no longer count as skipped. Otherwise the
+            // workflow could complete although they have never run.
             for position in steps.indices where steps[position].cause == name { steps[position].isSkipped = false }
             change.record.flow?.steps = steps
             store(change, into: &acceptance)

@@ -1,7 +1,8 @@
 package import JobModel
 package import StateCore
 
-// Propagating a job's change to its parent, children and dependents.
+// Propagating a job's change to its parent, children and dependents. A parent is a job without a container of its own,
+// such as an array, a schedule or a workflow. A gang is a multi-node job.
 extension JobTable {
     /// Propagates a command's changes to all related jobs, until nothing changes any more.
     ///
@@ -58,7 +59,7 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        // The array recorded a leased task when the lease began.
+        // A task that is leased to a node needs no update, because its array recorded its status when the lease began.
         guard child.lease == nil, let parent = child.parent.flatMap({ records[$0] }) else { return }
         if child.flow?.block != nil, child.state.isFinal, parent.hasRecordedEnd(of: child) {
             let task = child.specification.name
@@ -74,7 +75,7 @@ extension JobTable {
             store(change, into: &acceptance)
         }
         if child.role.isTask, child.isOnHold, child.awaitsFirstPlacement, !child.isThrottled {
-            // A held task must not occupy the queue slot of one that can run.
+            // Take a held task out of the queue, so that a task that can run gets its slot.
             var change = JobChange(child, at: time, in: cluster)
             change.record.throttle()
             store(change, into: &acceptance)

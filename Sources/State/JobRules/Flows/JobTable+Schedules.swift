@@ -5,7 +5,7 @@ package import StateCore
 package struct ScheduleStatus: Sendable, Codable, Equatable {
     /// The time of the next run; nil after the last.
     package internal(set) var due: Timestamp?
-    /// The time zone's rules at submission, for a leader that lacks the zone's file.
+    /// The time zone's rules at submission, used if the leader's machine lacks the zone's tzdata file.
     package var zone: ZoneRules?
     /// The number of the newest run.
     ///
@@ -16,7 +16,9 @@ package struct ScheduleStatus: Sendable, Codable, Equatable {
     var counts = FlowCounts()
     /// The due times of missed runs that will be started one after the other; they count in `counts.left`.
     var backlog: [Timestamp]?
-    /// When the leader last began to catch up; runs that were due by then neither skip nor replace each other.
+    /// When the leader last began to catch up on missed runs.
+    ///
+    /// Runs that were due by that time wait in the backlog, instead of skipping or replacing each other.
     var caughtUp: Timestamp?
 
     /// The maximum number of concurrent runs with `overlap: allow`.
@@ -66,8 +68,9 @@ extension JobTable {
 
     /// Starts, skips or postpones the run that is due, and advances the schedule to `next`.
     ///
-    /// `missed` decides about a late run, and `overlap` about one whose predecessor is still live. The command must
-    /// name the stored due time, which only moves forward, so each run is processed once even if the leader changes.
+    /// The schedule's `missed` policy applies to a late run, and its `overlap` policy to a run whose predecessor has
+    /// not ended. The command must name the stored due time, which only moves forward, so each run is processed once
+    /// even if the leader changes.
     mutating func processDueRun(
         of id: JobID,
         due: Timestamp,
@@ -157,7 +160,7 @@ extension JobTable {
         return acceptance
     }
 
-    /// Starts the oldest missed run of a schedule, once no other is live.
+    /// Starts the oldest missed run of a schedule, once all its other runs have ended.
     mutating func startMissedRun(of change: inout JobChange, in cluster: JobContext, into acceptance: inout Acceptance)
     {
         guard let status = change.record.flow?.schedule, let backlog = status.backlog, status.live.isEmpty,
@@ -194,8 +197,8 @@ extension JobTable {
         status.live.append(status.last)
         status.counts.left += 1
         var run = JobChange(job.newRun(status.last, due: due, at: time), at: time, in: cluster)
-        // In state format 9, a single agent recorded a deadline outcome in the schedule itself. Runs must not inherit
-        // it.
+        // In state format 9, a standalone agent recorded a deadline outcome in the schedule's own record. A run is a
+        // copy of that record, and must not inherit the outcome.
         if cluster.has(.extendedSchedules) { run.record.metDeadline = nil }
         let steps = job.flow?.templates == nil ? [] : steps(of: run.record, from: templates, at: time)
         if !steps.isEmpty {

@@ -1,8 +1,9 @@
 package import JobModel
 import StateCore
 
-// A shared deadline is that of a whole array or workflow, its *owner*. The tasks and steps are ordinary jobs with that
-// deadline. While it is admitted, the scheduler guarantees as many of them their vCPUs as the whole needs.
+// A shared deadline is the deadline of a whole array or workflow, which is called the deadline's *owner*. The tasks and
+// steps are ordinary jobs with that deadline. While the deadline is admitted, the scheduler guarantees vCPUs to enough
+// of these jobs for the owner to finish in time.
 
 extension JobRecord {
     /// The deadline of a whole array or workflow; nil for other jobs, and for an array under its workflow's deadline.
@@ -11,10 +12,10 @@ extension JobRecord {
         return flow.tasks != nil || flow.steps != nil ? objectiveDeadline : nil
     }
 
-    /// The latest verdict on ``sharedDeadline``.
+    /// The latest admission verdict on ``sharedDeadline``.
     package var sharedVerdict: AdmissionSummary? { flow?.sharedVerdict }
 
-    /// Whether any deadline of this job belongs to its array or workflow, and is admitted there.
+    /// Whether this job's deadline, if it has one, is admitted for its whole array or workflow rather than per job.
     package var sharesDeadline: Bool { flow?.hasWorkflowDeadline == true || !role.hasOwnAdmission }
 
     /// Whether this task or step has its vCPUs guaranteed for a shared deadline.
@@ -39,7 +40,7 @@ extension JobRecord {
         return isUndecided && isReady && !sharesDeadline && !role.returnsResult ? [.undecidedDeadlines] : []
     }
 
-    /// Gives a step, or the template of one, the deadline of its workflow if that has one.
+    /// Gives a step or a step's template the deadline of its workflow, if the workflow has a deadline.
     mutating func takeDeadline(ofWorkflow workflow: JobRecord) {
         guard let frame = workflow.specification.objective?.frame else { return }
         specification.setDeadline(
@@ -51,10 +52,11 @@ extension JobRecord {
     /// Adds a completed task to its array's ``Flow/taskRunTime``.
     mutating func recordRunTime(ofTask task: JobRecord) {
         guard task.isGuaranteed || flow?.taskRunTime != nil, let ended = task.ended else { return }
-        // The average starts at zero, so that one slow task does not end a guarantee.
+        // The moving average starts at zero and gives each task a weight of 20 %, so that a single slow task does not
+        // make the deadline look infeasible.
         let average = flow?.taskRunTime ?? .zero
         let runTime = task.runTime(at: ended)
-        // A task that started without a guarantee may have been slow for lack of CPU.
+        // A task that started without a guarantee may have been slow for lack of CPU, so it may only lower the average.
         guard task.isGuaranteed && task.flow?.startedUnguaranteed == nil || runTime < average else { return }
         flow?.taskRunTime = .milliseconds(Int64(saturating: 800 * average.inSeconds + 200 * runTime.inSeconds))
     }
@@ -134,7 +136,7 @@ extension JobTable {
             else { continue }
             var change = JobChange(job, at: time, in: cluster)
             change.record.flow?.isGuaranteed = position < granted.count ? true : nil
-            // A moment without the guarantee does not distort the task's run time.
+            // Up to a second without the guarantee does not distort the task's run time, and is ignored.
             if job.runTime(at: time) > .seconds(1) { change.record.flow?.startedUnguaranteed = true }
             store(change, into: &acceptance)
         }

@@ -15,7 +15,7 @@ extension JobRecord {
         throw Refusal(.notFound, "'\(specification.name)' has no task \(index): \(detail).")
     }
 
-    /// The positions of those indices that the array has; refuses if it has none of them.
+    /// The positions in ``tasks`` of the `wanted` task indices; refuses if the array has none of these indices.
     package func positions(ofTasks wanted: TaskIndices) throws(Refusal) -> [Int] {
         let arrayIndices = tasks == nil ? nil : specification.array?.indices
         let found = arrayIndices?.positions(of: wanted) ?? []
@@ -55,13 +55,13 @@ extension JobRecord {
 }
 
 extension JobTable {
-    /// How many waiting tasks of an array have a record; they represent the others in the queue.
+    /// The number of an array's waiting tasks that are put into the queue; they stand in for its other waiting tasks.
     static let lookahead = 4
 
     /// The live children of a parent that have a record.
     package func children(of parent: JobID) -> [JobID] { jobs(in: .children(of: parent)).map(\.id) }
 
-    /// The implicit tasks that may start now, in their order; a command that names one creates its record.
+    /// The implicit tasks that may start now, in order; each gets its record when a command first names it.
     package func upcomingTasks(of id: JobID, limit: Int) -> [JobID] {
         guard let array = records[id], let tasks = array.tasks else { return [] }
         let count = min(limit, freeSlots(of: array), tasks.implicitCount)
@@ -126,7 +126,7 @@ extension JobTable {
         return next
     }
 
-    /// Takes the last waiting tasks out of the queue until an array is within its `atOnce`, or none is left.
+    /// Takes an array's last waiting tasks out of the queue, as far as they exceed its concurrency limit `atOnce`.
     mutating func throttleExcess(
         of id: JobID,
         at time: Timestamp,

@@ -1,14 +1,15 @@
 import JobModel
 package import StateCore
 
-// A workflow with a schedule: its run `etl[3]` is a workflow of the jobs `etl.fetch[3]` and so on.
+// Workflows that run on a schedule. Each job of such a workflow is stored as a *template*, a record that never runs.
+// Every run gets copies of the templates: the run `etl[3]` consists of jobs such as `etl.fetch[3]`.
 extension JobTable {
     /// The records that a run of a schedule is copied from, in topological order.
     package func templates(of schedule: JobRecord) -> [JobRecord] {
         schedule.flow?.templates?.compactMap { records[$0] } ?? [schedule]
     }
 
-    /// The jobs for a new run of a workflow; they are throttled until that run may begin.
+    /// The jobs for a new run of a workflow; they are throttled (kept out of the queue) until that run may begin.
     func steps(of run: JobRecord, from templates: [JobRecord], at time: Timestamp) -> [JobRecord] {
         guard let number = run.index else { return [] }
         return templates.map { template in

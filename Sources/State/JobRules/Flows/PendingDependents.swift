@@ -1,7 +1,7 @@
 import JobModel
 import StateCore
 
-/// The dependents that have yet to be updated for the jobs that a command has ended.
+/// A work list of jobs that need an update because the current command has ended jobs that they depend on.
 ///
 /// Each update of a dependent visits all of its dependencies, and one command may end all of them. To avoid quadratic
 /// time, the ended jobs are collected, and the dependent with the fewest dependencies is updated first. A job with many
@@ -43,7 +43,8 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        // Earlier releases record one history entry for each ended job, and all replicas must number the entries alike.
+        // In older state formats, update the dependents immediately. Earlier releases record one history entry for each
+        // ended job, and all replicas must give the entries the same numbers.
         guard cluster.has(.extendedDependencies) else {
             return updateDependents(of: job, task: task, at: time, in: cluster, into: &acceptance)
         }

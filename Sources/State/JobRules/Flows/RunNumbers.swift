@@ -1,6 +1,6 @@
 import JobModel
 
-/// The highest run number that each output destination has had.
+/// The highest run number that schedules have used for each output destination.
 ///
 /// A run stores its output in a folder named after its number. The numbers are kept after a schedule is deleted, so
 /// that no later schedule overwrites that output, whatever its name or owner.
@@ -18,7 +18,7 @@ package struct RunNumbers: Sendable, Codable, Equatable {
 
     package init() {}
 
-    /// Takes the first number after `last` that none of the jobs' destinations has had.
+    /// Allocates a run number above `last` and above every number used for the jobs' output destinations.
     mutating func next(after last: Int, for jobs: [JobRecord], at time: Timestamp) -> Int {
         let keys = jobs.compactMap(\.specification.files.output).map { Self.key("\($0.destination)") }
         let number = max(last, keys.compactMap { entries[$0]?.number }.max() ?? 0) + 1
@@ -31,7 +31,7 @@ package struct RunNumbers: Sendable, Codable, Equatable {
         return number
     }
 
-    /// FNV-1a, which is the same in every process.
+    /// Hashes a destination with FNV-1a, which unlike `Hasher` gives the same value in every process.
     private static func key(_ destination: String) -> String {
         let bytes = destination.split(separator: "/").joined(separator: "/").utf8
         return String(bytes.reduce(0xCBF2_9CE4_8422_2325 as UInt64) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }, radix: 36)

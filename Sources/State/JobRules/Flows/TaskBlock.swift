@@ -10,11 +10,11 @@ package struct TaskBlock: Sendable, Codable, Equatable {
     /// The task that the scheduler placed, whose ID identifies the block.
     package var first: JobID
     package var node: NodeID
-    /// When the lease began, by the node's clock.
+    /// When the block's tasks were leased to the node, by the node's clock.
     package var leased: Timestamp
     /// The incarnation under which this task runs in the block.
     ///
-    /// A retry goes through the scheduler again.
+    /// A retry has a new incarnation, so it is not part of the block and goes through the scheduler.
     package var incarnation: Incarnation
     /// The GPUs that the block's tasks use one after another.
     @BoxedOptional var gpus: GPUAllocation?
@@ -28,7 +28,7 @@ package struct TaskRun: Sendable, Codable, Equatable {
         var time: Timestamp
         /// CPU time.
         var consumed: Duration?
-        /// Ignored before state format 11.
+        /// The task's peak resource usage; ignored before state format 11.
         var peak: PeakUsage?
 
         package init(_ exit: ContainerExit, at time: Timestamp, consumed: Duration?, peak: PeakUsage? = nil) {

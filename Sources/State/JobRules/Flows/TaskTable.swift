@@ -20,7 +20,7 @@ package struct TaskStatus: Sendable, Equatable {
     var kind = Kind.implicit
     /// The exit code or the signal.
     var code: UInt8 = 0
-    /// The number of the array's restart in which the task last ran.
+    /// The restart round in which the task last ran; round 0 is the array's original submission.
     var round: UInt16 = 0
 
     /// The task's final state; nil while it waits or runs.
@@ -60,7 +60,7 @@ package struct TaskStatus: Sendable, Equatable {
 
 /// The status of each task of an array, by position.
 package struct TaskTable: Sendable, Equatable {
-    /// The entries are paged because the state is copied on write, so that a change copies only one page.
+    /// The entries, split into pages so that a change to the copy-on-write state copies only one page.
     private var pages: [[TaskStatus]] = []
     /// The array's job ID in each restart round, since an ended array is restarted as a new job.
     package private(set) var rounds: [JobID]

@@ -1,17 +1,19 @@
 package import JobModel
 import StateCore
 
-/// The commands for functions; a function is paused by a hold, and removed by a cancellation.
+/// The commands for functions, which are job templates that run once per call.
+///
+/// To pause or remove a function, the ordinary commands that hold or cancel a job are used.
 package enum FunctionCommand: SubsystemCommand {
     /// Why the leader makes a call.
     package enum Origin: Sendable, Codable, Equatable {
         /// The trigger has found these objects; see ``CallStatus/names`` and ``FunctionStatus/backlog``.
         case trigger(objects: [HandledObjects.Key], names: [UInt64], backlog: Int)
-        /// The new call replaces this one, which is due for a retry.
+        /// The new call replaces the given call, which is due for a retry.
         case retry(of: JobID)
     }
 
-    /// Creates the submitter's function of that name, or replaces its file.
+    /// Creates the submitter's function of that name, or replaces its specification.
     ///
     /// `skipped` lists the objects to treat as handled if the trigger's source is new. The command is refused as stale
     /// unless `replacing` is the function's current version, or 0 if the function does not exist yet.

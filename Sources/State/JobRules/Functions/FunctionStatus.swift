@@ -1,6 +1,8 @@
 package import JobModel
 
-/// The status of a function; the specification of its record is the template of its calls.
+/// The status of a function, a job template that runs once per call.
+///
+/// Users make *direct* calls. The function's *trigger* makes calls for new files in a watched folder or bucket.
 package struct FunctionStatus: Sendable, Codable, Equatable {
     /// The maximum number of functions in a cluster.
     package static let countLimit = 1000
@@ -15,7 +17,7 @@ package struct FunctionStatus: Sendable, Codable, Equatable {
     package var lastCall = 0
     /// How many calls have completed.
     package var completed = 0
-    /// The number of calls that the trigger had yet to create after its newest call.
+    /// The number of calls that the trigger still had to create when it created its newest call.
     ///
     /// Autoscaling counts them as demand.
     package var backlog = 0
@@ -39,7 +41,9 @@ package struct CallStatus: Sendable, Codable, Equatable {
     }
 
     package var phase = Phase.live
-    /// Hashes of the names of its trigger's files, so that two versions of one file do not run side by side.
+    /// Hashes of the names of the files that triggered the call.
+    ///
+    /// They keep two versions of one file from being processed concurrently.
     package var names: [UInt64] = []
 }
 
@@ -51,7 +55,7 @@ extension JobRecord {
     /// The user who made this direct call.
     package var caller: UserID? { specification.files.call?.caller }
 
-    /// Whether it is a call whose state, input and result a user without the admin role may see.
+    /// Whether this job is a call whose state, input and result `user` may see without the admin role.
     package func isCall(visibleTo user: UserID) -> Bool { call != nil && (submitter == user || caller == user) }
 
     /// Whether the record must stay in the state for a retry, because the archive omits the names of input files.

@@ -1,6 +1,6 @@
 package import JobModel
 
-/// The object versions for which a function's trigger has made calls, in bounded space.
+/// A bounded set of the versions of files or bucket objects that have already triggered a call of a function.
 ///
 /// The set holds a fingerprint of each recent version, and a watermark that covers all older ones, so no version gets a
 /// second call. The leader makes calls in the order of ``Key``. An object that appears late can fall below the
@@ -32,7 +32,7 @@ package struct HandledObjects: Sendable, Equatable {
     /// How many fingerprints it holds.
     package var count: Int { arrivals.count }
 
-    /// Whether it has dropped fingerprints.
+    /// Whether old fingerprints have been dropped and replaced by the watermark.
     package var hasWatermark: Bool { watermark != nil }
 
     /// Whether a version has been handled.
@@ -56,8 +56,8 @@ package struct HandledObjects: Sendable, Equatable {
     /// A file that was created again after it was handled counts as new, even with the same version.
     package func verdict(on object: SourceObject) -> Verdict {
         var key = Key(object)
-        // Recreated files get sequence numbers. Their creation time cannot be part of the key, because listings may
-        // report it differently.
+        // A recreated file is told apart by a sequence number, from 2 on, that is appended to its version. Its creation
+        // time cannot be part of the key, because listings may report that time differently.
         var successor = object
         for number in 2... {
             guard let arrived = arrivals[key.fingerprint] else { break }

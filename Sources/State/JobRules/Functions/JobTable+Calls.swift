@@ -3,7 +3,9 @@ import StateCore
 
 // The calls of functions: how they are made, counted, listed as failed and run again.
 extension JobTable {
-    /// The idempotency key in the record of a direct call, which is stored under the function's owner.
+    /// The idempotency key to store for a call that a user made directly.
+    ///
+    /// Keys are looked up under the function's owner, so the stored key includes the function and the caller.
     package static func callKey(_ key: String, of caller: UserID, in function: JobID) -> String {
         "\(function) \(caller) \(key)"
     }
@@ -79,7 +81,9 @@ extension JobTable {
         boundHandledObjects()
     }
 
-    /// Drops old fingerprints from the largest sets until the total is within the cluster's limit.
+    /// Keeps the fingerprints of handled trigger objects within the cluster's limit.
+    ///
+    /// The function with the most fingerprints drops its oldest ones first.
     mutating func boundHandledObjects() {
         while handled.values.reduce(0, { $0 + $1.count }) > HandledObjects.clusterLimit,
             let largest = handled.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) })?.key
@@ -88,7 +92,7 @@ extension JobTable {
         }
     }
 
-    /// Stores a new call as throttled; `propagateChanges` queues it when the function has a free slot.
+    /// Stores a new call outside the queue; `propagateChanges` queues it when the function has a free slot.
     private mutating func insertCall(
         _ call: Submission,
         names: [UInt64],
@@ -112,7 +116,7 @@ extension JobTable {
         }) {
             record.specification.allowedSites = view(calledService)?.allowedSites
         }
-        // The deadline counts from here.
+        // The call's deadline counts from this submission time.
         record.submitted = call.time
         record.stateSince = time
         record.flow?.call = CallStatus(names: names)
@@ -138,8 +142,8 @@ extension JobTable {
         guard call.call?.phase == .live, var function = call.parent.flatMap(job), !function.state.isFinal else {
             return
         }
-        let isListed = call.state != .completed && function.request == nil
-        setPhase(isListed ? .failed : .closed, of: [call], at: time, in: cluster, into: &acceptance)
+        let isRetryable = call.state != .completed && function.request == nil
+        setPhase(isRetryable ? .failed : .closed, of: [call], at: time, in: cluster, into: &acceptance)
         if call.state == .completed { function.flow?.function?.completed += 1 }
         store(JobChange(function, at: time, in: cluster), into: &acceptance)
     }

@@ -81,11 +81,11 @@ extension JobTable {
         return acceptance
     }
 
-    /// Refuses a function whose results would reach its own trigger, directly or through other functions.
+    /// Refuses a function whose output would trigger the function again, directly or through other functions.
     package func requireNoLoop(through new: JobSpecification, of owner: UserID) throws(Refusal) {
         guard let trigger = new.files.trigger, let first = new.files.output?.destination else { return }
         var others = jobs(in: .functions).filter { $0.submitter != owner || $0.specification.name != new.name }
-        // Another user's bucket of the same name may be on another server.
+        // Ignore other users' bucket triggers, because their bucket of the same name may be on another server.
         others.removeAll { $0.submitter != owner && $0.specification.files.trigger?.folder == nil }
         var stack = [(destination: first, through: [String]())]
         while let (destination, through) = stack.popLast() {
@@ -108,7 +108,7 @@ extension JobTable {
         }
     }
 
-    /// Lets the next calls of a function join the queue, and ends a removed one after its last call.
+    /// Queues a function's next calls and, if the function is being removed, ends it after its last call.
     mutating func reconcileFunction(
         _ function: JobRecord,
         at time: Timestamp,

@@ -37,7 +37,7 @@ package struct GPUAllocation: Sendable, Codable, Equatable {
 }
 
 extension JobRecord {
-    /// The job's GPUs on a node that runs it, is assigned it, or takes part in its migration.
+    /// The job's GPUs on a node where it runs or is assigned, or on the source or destination of its migration.
     package func gpus(on node: NodeID) -> GPUAllocation? {
         if let assignment, assignment.node == node { return assignment.gpus }
         if let lease, lease.node == node { return lease.gpus }

@@ -5,7 +5,7 @@ import StateCore
 extension JobChange {
     /// Stops a job whose GPU has failed.
     ///
-    /// This runs after every transition, so it also catches a job that reaches the device after the failure.
+    /// This runs after every change of a job, so it also catches a job that starts on a GPU that has already failed.
     mutating func stopIfGPUFailed() {
         guard let gpus = record.assignment?.gpus, let node = record.node, time != .epoch,
             [.starting, .restoring, .running, .checkpointing].contains(record.state),
@@ -38,12 +38,12 @@ extension JobChange {
         return failure
     }
 
-    /// Records the devices that a node chose itself.
+    /// Records the GPUs that the job's node, rather than the scheduler, chose for the job.
     mutating func reportGPUs(_ indexes: [Int]) throws(Refusal) {
         guard record.state.mayHaveContainer, record.assignment?.gpus == nil, let request = record.gpuRequest,
             let node = record.node, let devices = nodes[node]?.gpuDevices
         else { throw Refusal(.stale, "The GPUs of job \(record.id) are already recorded, or it has none.") }
-        // A single node of an earlier release began its jobs without assignments.
+        // In earlier releases, a single-node cluster started jobs without an assignment, so create one if needed.
         var assignment = record.assignment ?? JobAssignment(node: node, time: record.submitted, reason: "")
         assignment.gpus = GPUAllocation(devices.filter { indexes.contains($0.index) }, for: request)
         record.assignment = assignment

@@ -9,7 +9,7 @@ extension JobTable {
         jobs(in: .on(node)).filter { $0.id != job }.flatMap { $0.gpuClaims(on: node) }
     }
 
-    /// Allocates the devices that the leader has chosen or, without a choice, the best free ones.
+    /// Allocates the GPUs that the leader has `chosen` or, if that is nil, the best free GPUs.
     ///
     /// Returns nil if the job needs no GPU or the node has no device list.
     func allocateGPUs(
@@ -32,7 +32,7 @@ extension JobTable {
         return GPUAllocation(freeDevices.prefix(request.count).sorted { $0.index < $1.index }, for: request)
     }
 
-    /// Gives the members of a gang their devices, once they have their nodes.
+    /// Allocates GPUs to the members of a gang (multi-node job), which must already be assigned to nodes.
     func allocateGPUs(_ chosen: [[String]]?, to gang: inout GangChange, in cluster: JobContext) throws(Refusal) {
         var claimsByNode: [NodeID: [GPUClaim]] = [:]
         for (number, member) in gang.members.enumerated() {

@@ -3,9 +3,9 @@ import StateCore
 
 /// The barrier at which the members of a multi-node job (a gang) wait before they are dumped or restored.
 ///
-/// Before a dump, each member locks its network against incoming frames. No image can then contain a message that was
-/// sent after its sender's dump. Before a restore, each member fetches its files, so that all resume at about the same
-/// time.
+/// Before a dump, each member locks its network, which blocks incoming packets. No member's checkpoint can then contain
+/// a message that was sent after its sender's dump. Before a restore, each member fetches its files, so that all
+/// members resume at about the same time.
 package enum GangBarrier: String, Sendable, Codable {
     /// This member is ready.
     case reached

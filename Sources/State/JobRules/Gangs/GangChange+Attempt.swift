@@ -1,6 +1,6 @@
 import JobModel
 
-// The end of a gang's attempt.
+// The end of an attempt, which is one joint run of all members of a gang (multi-node job).
 //
 // When one member fails or loses its node, all are stopped. The cause is chosen only after the last container is gone,
 // because the nodes' reports arrive in any order. That cause decides between completion, failure and another attempt.
@@ -14,8 +14,8 @@ extension GangChange {
 
     /// The member whose failure ended the attempt.
     ///
-    /// A lost member is chosen even if another exited earlier, because programs notice a dead peer before the cluster
-    /// does.
+    /// A member whose node or container was lost is chosen even if another member exited earlier. Programs notice a
+    /// dead peer before the cluster does, so the earlier exit is probably a consequence of the loss.
     var failure: (member: JobRecord, end: MemberEnd)? {
         let failed = members.compactMap { change in
             change.record.member?.end.flatMap { $0.isFailure ? (member: change.record, end: $0) : nil }

@@ -12,7 +12,7 @@ extension GangChange {
         return parts.count == members.count ? parts : nil
     }
 
-    /// Updates the gang's entries from their parts, applies its retention, and retires the parts that are left over.
+    /// Updates the gang's entries from their parts, applies retention, and marks parts without an entry for deletion.
     mutating func reconcileCatalog() {
         for index in gang.record.catalog.indices where gang.record.catalog[index].state != .retiring { update(index) }
         gang.retireSurplus()
@@ -110,7 +110,7 @@ extension JobTable {
 
     /// Reconciles the gangs that have checkpoint parts on a node that was lost or has returned.
     ///
-    /// Such an event changes no member's record, so nothing else would reconcile them.
+    /// The loss or return of such a node changes no member's record, so nothing else would reconcile these gangs.
     mutating func reconcileGangs(
         withPartsOn node: NodeID,
         at time: Timestamp,

@@ -1,10 +1,11 @@
 import JobModel
 import StateCore
 
-// Taking a checkpoint of all members of a gang.
+// Taking a checkpoint of all members of a gang (multi-node job).
 //
-// The gang follows the rules of a single job, and each member stores a part. No member is stopped before all parts are
-// stored, so a failed checkpoint loses no work.
+// The gang follows the checkpoint rules of a single job. Each member waits at a barrier until all are ready, and then
+// stores its own *part* of the checkpoint. No member is stopped before all parts are stored, so a failed checkpoint
+// loses no work.
 extension GangChange {
     /// Begins a requested checkpoint, opens the barrier, and records the checkpoint once all parts are stored.
     mutating func reconcileCheckpoint() {
@@ -26,7 +27,7 @@ extension GangChange {
 
     private var isMigrating: Bool { members.contains { $0.record.migration != nil } }
 
-    /// A member that must leave its node and cannot migrate stops the whole gang.
+    /// Requests a checkpoint that stops the whole gang, if a member must leave its node and cannot migrate.
     private mutating func adoptMemberEviction() {
         guard gang.record.request == nil,
             let member = members.first(where: { $0.record.request?.isEviction == true })?.record
@@ -45,7 +46,7 @@ extension GangChange {
         }
     }
 
-    /// Gives the generation up for all members, which keep running.
+    /// Aborts the checkpoint for all members, which keep running.
     mutating func failCheckpoint(
         _ generation: CheckpointGeneration,
         reason: String,

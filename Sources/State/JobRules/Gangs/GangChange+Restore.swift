@@ -2,7 +2,8 @@ import JobModel
 import NodeRules
 import StateCore
 
-// The gang chooses the checkpoint for its next attempt, and all members follow, so generations are never mixed.
+// Restoring a gang (multi-node job). The gang chooses the checkpoint generation for its next attempt, and each member
+// restores its own part of that generation, so generations are never mixed.
 extension GangChange {
     /// Between attempts, checks that the chosen checkpoint is still usable, and passes the choice to the members.
     mutating func reconcileResumption() {
@@ -39,11 +40,11 @@ extension JobChange {
     /// The recorded obstacle has a reason code only if the checkpoint itself is not at fault.
     mutating func memberRestoreFailed(_ failure: RestoreFailure) {
         let exit = ContainerExit.notStarted(reason: failure.reason)
-        let isCause = record.state == .restoring
+        let hasEndedAttempt = record.state == .restoring
         let end = record.member?.end ?? MemberEnd(exit: exit, time: time, wasStopped: true)
         record.flow?.member?.end = end
         ended(exit)
-        guard isCause else { return }
+        guard hasEndedAttempt else { return }
         let code = failure.isOutside == true ? failure.code ?? .restoreBlocked : nil
         record.restoreObstacle = RestoreObstacle(reason: failure.reason, tries: 1, code: code)
         enter(.suspended, .restoreFailed(failure.generation, failure.reason))
@@ -67,7 +68,7 @@ extension JobChange {
         return true
     }
 
-    /// Chooses again if a part of the gang's checkpoint has been damaged or lost while it waits.
+    /// Revises a queued gang's choice of checkpoint if a part of that checkpoint has been damaged or lost.
     fileprivate mutating func reviewResumption() {
         guard record.state == .queued, let resumption = record.resumption else { return }
         guard let entry = record.checkpoint(resumption.generation), entry.state == .complete else {

@@ -84,11 +84,12 @@ struct GangChange {
         let end = MemberEnd(exit: .notStarted(reason: reason), time: time, wasStopped: false)
         members[lateIndex].record.flow?.member?.end = end
         guard gang.record.state == .restoring else { return }
-        // Count this as a blocked restore. Repeated failed starts would end the job and delete its checkpoints.
+        // Count the timeout as a blocked restore rather than a failed start, because repeated failed starts would end
+        // the job and delete its checkpoints.
         members[lateIndex].record.restoreObstacle = RestoreObstacle(reason: reason, tries: 1, code: .restoreBlocked)
     }
 
-    /// Gives the gang the totals of its members.
+    /// Aggregates the members' CPU time, nodes, warnings, allocations and run time in the gang's record.
     mutating func updateTotals() {
         let records = members.map(\.record)
         let time = time
@@ -102,7 +103,8 @@ struct GangChange {
         gang.record.allocation = running.reduce(.zero) { $0 + $1.allocation }
         let isFrozen = !running.isEmpty && running.allSatisfy { $0.frozen != nil }
         gang.record.frozen = isFrozen ? gang.record.incarnation : nil
-        // The time that members take to stop must not turn a failure into a timeout.
+        // The gang's run time does not advance while its members stop. Otherwise a gang that has failed could reach its
+        // time limit, and be reported as timed out.
         guard gang.record.state != .stopping || gang.record.clock?.since != nil else { return }
         let spent = records.map { $0.runTime(at: time) }.max() ?? .zero
         let isClockRunning = gang.record.state != .stopping && records.contains { $0.clock?.since != nil }

@@ -1,9 +1,9 @@
 package import JobModel
 package import StateCore
 
-/// Starts jobs that run on several nodes.
+/// The commands that start a gang, which is a multi-node job made of several containers, its *members*.
 package enum GangCommand: SubsystemCommand {
-    /// Begins an attempt by assigning all members atomically; `nodes` is ordered by member number.
+    /// Begins an attempt (one run of the gang) by assigning all members atomically; `nodes` is in member order.
     case assignGang(job: JobID, nodes: [NodeID], reason: String, time: Timestamp, gpus: [[String]]? = nil)
     /// A member's node has prepared everything that the program needs.
     ///
@@ -65,9 +65,10 @@ extension JobTable {
         store(change.gang, into: &acceptance)
     }
 
-    /// Whether this member has merely finished a step of starting or stopping that other members have yet to finish.
+    /// Whether this member has only advanced in starting or stopping, and now waits for other members to do the same.
     ///
-    /// The gang need not be reconciled then. Doing so at each such step would take quadratic time.
+    /// The gang need not be reconciled in that case. Reconciling visits all members, so doing it after every member's
+    /// step would take quadratic time.
     func awaitsOtherMembers(_ job: JobRecord) -> Bool {
         guard let member = job.member, let gang = job.parent.flatMap(self.job) else { return false }
         if job.catalog.contains(where: { $0.state == .damaged }) { return false }

@@ -13,7 +13,7 @@ extension JobChange {
         record.flow?.member?.listener = listener
     }
 
-    /// Notes the end of the container, and leaves the member suspended until its gang decides.
+    /// Records the end of the member's container, and suspends the member until the whole gang is retried or ended.
     mutating func memberEnded(_ exit: ContainerExit, cause: String?) {
         let wasStopped = cause == nil && isResultOfStop(exit)
         let end = record.member?.end ?? MemberEnd(exit: exit, time: time, cause: cause, wasStopped: wasStopped)
@@ -31,7 +31,7 @@ extension JobChange {
 
     private func isResultOfStop(_ exit: ContainerExit) -> Bool {
         guard record.state == .stopping else { return false }
-        // A start that is broken off is reported as a kill, or as lost if there was no container yet.
+        // An aborted start is reported as killed or, if there was no container yet, as lost.
         if ExitDiagnosis.isLoss(exit), record.incarnationStarted == nil { return true }
         if exit.isInterruption { return false }
         // A started container is killed only after its grace period, so an earlier kill had another cause. Only half of

@@ -5,15 +5,15 @@ package import StateCore
 package struct MemberStatus: Sendable, Codable, Equatable {
     /// The member's number, from 0; the same in every attempt.
     package let number: Int
-    /// The incarnation of its gang in which it was last placed.
+    /// The gang's attempt (its incarnation number) in which this member was last placed.
     package let attempt: Incarnation
     /// Whether the member's node has prepared everything that the program needs.
     package internal(set) var isReady = false
     /// Where the member accepts requests to start processes, if it has no address of its own.
     package internal(set) var listener: MemberListener?
-    /// Whether all members are ready, so that its program may start.
+    /// Whether all members are ready, so that this member's program may start.
     package internal(set) var isReleased = false
-    /// How its container of this attempt ended.
+    /// How the member's container ended in this attempt.
     package internal(set) var end: MemberEnd?
 }
 
@@ -102,7 +102,7 @@ extension JobRecord {
         )
     }
 
-    /// Refuses a gang whose members would fill the state, since each has a copy of its specification.
+    /// Refuses a gang that would take too much of the replicated state, where each member copies the specification.
     func requireMembersWithinSizeLimit() throws(Refusal) {
         guard let count = specification.gang?.count, count * (textByteCount + listByteCount) > 32 << 20 else { return }
         throw Refusal(
@@ -112,7 +112,7 @@ extension JobRecord {
         )
     }
 
-    /// The first record of a gang's member.
+    /// Creates the initial record of a gang's member.
     package func newMember(_ number: Int) -> JobRecord {
         var member = child(number, id: id.child(number), variables: [])
         member.flow?.member = MemberStatus(number: number, attempt: incarnation)
@@ -122,7 +122,7 @@ extension JobRecord {
         member.admission = nil
         member.specification.gang?.runTime = nil
         member.metDeadline = nil
-        // Each destination takes only one file, so only member 0 writes to it.
+        // A stage-out destination holds a single file, so only member 0 writes to it.
         if number > 0 { member.specification.files.stageOut = nil }
         if number > 0, specification.outputDataset != nil { member.specification.files.output = nil }
         return member

@@ -3,7 +3,7 @@ package import StateCore
 
 /// Why a job's owner may not run it now.
 ///
-/// The lock is stored separately from holds and pauses, so that removing it leaves those unchanged.
+/// The lock is stored separately from holds and pauses, so that a job stays held or paused when its lock is removed.
 package enum AccessLock: String, Sendable, Codable {
     case ownerDisabled
     /// The job was submitted before its owner's identity was revoked.
@@ -17,8 +17,8 @@ package enum AccessLock: String, Sendable, Codable {
 extension JobRecord {
     /// Whether the lock also freezes the job's container.
     ///
-    /// A running job of an account's former member is allowed to finish. A service instance never finishes, so it is
-    /// frozen.
+    /// If the owner has only lost access to the account or queue, a running job is allowed to finish. A service
+    /// instance never finishes, so it is frozen in that case too.
     var isPausedByLock: Bool {
         guard let lock, state.mayHaveContainer, !specification.execution.isExternallyManaged else { return false }
         return lock == .ownerDisabled || lock == .ownerRevoked || role.runsUntilStopped

@@ -28,7 +28,7 @@ extension JobChange {
             }
             halt(\.pause, control)
         case .release where record.lock == .ownerRevoked && control.isAdministrator:
-            // The lock itself is removed when access is checked again, at the end of this log entry.
+            // The access lock is not removed here, but by the access check that runs after this command is applied.
             record.readmitted = time
             record.hold = nil
             emitAndUnassign(.released(control))

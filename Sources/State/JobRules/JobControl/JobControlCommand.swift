@@ -12,7 +12,7 @@ package enum JobControlCommand: SubsystemCommand {
     case frozen(job: JobID, incarnation: Incarnation, isFrozen: Bool, time: Timestamp)
     /// Changes a job's deadline or declared work.
     case changeObjective(ObjectiveChange)
-    /// The leader's verdict on a deadline after its submission.
+    /// Records the admission verdict on a deadline that the leader evaluated after the job's submission.
     case recordVerdict(job: JobID, verdict: AdmissionSummary, time: Timestamp)
     /// Chooses the tasks and steps whose vCPUs are guaranteed for the deadline of their array or workflow.
     case setGuarantees(granted: [JobID], revoked: [JobID], time: Timestamp)
@@ -90,7 +90,7 @@ package struct JobControl: Sendable, Codable, Equatable {
 /// A hold or pause of a job, with the user who requested it.
 package struct JobHalt: Sendable, Codable, Equatable {
     package var by: UserID
-    /// Whether an administrator did so, in which case only an administrator may undo it.
+    /// Whether that user acted as an administrator, in which case only an administrator may undo the hold or pause.
     package var isAdministrator: Bool
     /// Set if the job is held because this node's agent crashed on it.
     ///
@@ -151,7 +151,7 @@ extension JobTable {
         var refusals: [Refusal] = []
         for job in jobs {
             do throws(Refusal) {
-                // Naming an implicit task creates a record for it.
+                // An array task that has no record yet gets one here, which counts towards the cluster's job limit.
                 if records[job] == nil, isFull {
                     throw Refusal(.exhausted, "The cluster has reached its limit of jobs. Act on the whole array.")
                 }

@@ -14,7 +14,7 @@ package struct ObjectiveChange: Sendable, Codable, Equatable {
     package var timeOfDay: String?
     package var cpuTime: Duration?
     package var runTime: Duration?
-    /// The verdict on the changed deadline; nil leaves it to the leader's next review.
+    /// The admission verdict on the changed deadline; if nil, the leader evaluates the deadline later.
     package var verdict: AdmissionSummary?
 
     package init(job: JobID, by: UserID, time: Timestamp) {
@@ -73,7 +73,7 @@ package struct ObjectiveChange: Sendable, Codable, Equatable {
 }
 
 extension JobSpecification {
-    /// Copies all that an ``ObjectiveChange`` or an estimate can change; the iterations of a job are kept.
+    /// Copies the deadline, the declared work and the estimate; an iterative job keeps its own number of iterations.
     package mutating func copyDeadlineAndWork(from other: JobSpecification) {
         guard let new = other.objective else { return }
         if case .iterations = objective { setDeadline(frame: new.frame) } else { objective = new }
@@ -125,7 +125,9 @@ extension JobTable {
         return acceptance
     }
 
-    /// Updates the tasks, steps and templates that have a record; the live runs of a schedule keep their objective.
+    /// Copies a parent's new objective to its existing tasks, steps and templates.
+    ///
+    /// Runs that a schedule has already started keep their objective.
     private mutating func passOnObjective(
         of parent: JobRecord,
         at time: Timestamp,

@@ -27,11 +27,11 @@ extension JobRecord {
     /// Whether admission control has guaranteed the job's deadline.
     package var hasAdmittedDeadline: Bool { admission?.verdict.isAdmitted == true || isGuaranteed }
 
-    /// The fixed vCPUs that the node allocates before it serves any deadline; nil if the policy sets the allocation.
+    /// The vCPUs that the node sets aside for the job before it serves deadlines; nil if the allocation is dynamic.
     ///
     /// A user can pin the allocation. A task of an array with an admitted deadline gets all the vCPUs that it can use,
-    /// since pacing it to the deadline would leave no time for later tasks. So does a gang's member, since all ranks
-    /// wait for the slowest.
+    /// since slowing it to finish just in time would leave no time for later tasks. A member of a gang (multi-node job)
+    /// also gets all its vCPUs, since all ranks wait for the slowest rank.
     package var fixedAllocation: VCPUCount? {
         guard pinnedAllocation == nil, sharesAdmittedArrayDeadline || isGuaranteed || specification.hasFixedCPUs else {
             return pinnedAllocation
@@ -96,7 +96,7 @@ extension JobChange {
     /// The final event of a job that was signalled at its time limit, whatever its exit code; nil for other jobs.
     func stoppedAtTimeLimit(_ exit: ContainerExit) -> JobEvent? {
         let job = record.specification
-        // A lost container may have ended long before anybody noticed.
+        // Ignore a lost container, since it may have ended long before the time limit without anybody noticing.
         guard job.overtime != nil, !exit.isInterruption, let limit = job.scheduling.timeLimit,
             record.runTime(at: time) >= limit
         else {

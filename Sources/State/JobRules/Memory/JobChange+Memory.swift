@@ -59,7 +59,8 @@ extension JobChange {
             case .move(_, let requested, _) = record.request
         else { return false }
         record.request = nil
-        // A later success may be only the program's answer to the stop signal.
+        // A successful exit counts only if it came before the kill was requested. A later one may just be the program's
+        // response to the stop signal.
         if exit.isSuccess, time < requested { return false }
         let kill = ContainerExit.signalled(number: SignalName.kill, isOutOfMemory: true)
         let why = "It was killed (OOM). \(reason)"
@@ -80,7 +81,7 @@ extension JobChange {
         return true
     }
 
-    /// Makes the job's memory limit follow its container, and ends a shortage that is over.
+    /// Sets the job's memory limit to that of its current or next container, and clears a shortage that is over.
     ///
     /// This runs after every transition, since a migration or a checkpoint can end in many ways.
     mutating func reconcileMemoryShortage() {

@@ -3,9 +3,9 @@ package import StateCore
 
 /// The commands that raise the memory limit of a job with `resources.maxMemory`.
 package enum MemoryCommand: SubsystemCommand {
-    /// A node reports that a container uses more than its limit, and is held still.
+    /// A node reports that a container uses more than its memory limit and is frozen.
     case reportMemoryShortage(job: JobID, incarnation: Incarnation, used: ByteCount, time: Timestamp)
-    /// The leader answers a shortage.
+    /// The leader decides how a job with a reported shortage gets more memory.
     case growMemory(MemoryGrowth)
 
     /// The commands' names in the replicated log, which must never change.
@@ -43,7 +43,7 @@ package struct MemoryGrowth: Sendable, Codable, Equatable {
     /// The new limit, which `deny` ignores.
     package var limit: ByteCount
     package var destination: NodeID?
-    /// The sentences that say why the limit is not raised in place.
+    /// A message that says why the limit cannot simply be raised on the job's current node.
     package var reason: String
     package var time: Timestamp
 

@@ -1,15 +1,17 @@
 package import JobModel
 
-/// A container that uses more than its memory limit, and is held still until it gets more or ends.
+/// A container that uses more than its memory limit, and is frozen until it gets more memory or ends.
 package struct MemoryShortage: Sendable, Codable, Equatable {
     package let node: NodeID
     package let incarnation: Incarnation
     package let since: Timestamp
     /// The memory in use, without page cache.
     package internal(set) var used: ByteCount
-    /// The limit of this container; during a migration the job already has that of its destination.
+    /// The memory limit of this container.
+    ///
+    /// During a migration, the job's record already has the higher limit that applies on the destination.
     package internal(set) var limit: ByteCount
-    /// The limit of the next container, while this one is being stopped for it.
+    /// The memory limit for the job's next container; set while the current container is being stopped.
     package internal(set) var nextLimit: ByteCount?
     /// Why the container is being killed.
     var killReason: String?

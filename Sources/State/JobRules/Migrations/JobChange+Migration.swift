@@ -4,9 +4,10 @@ import StateCore
 
 // The state transitions of a live migration.
 //
-// The handover is a single log entry. Before it, the source owns the job and anyone may abort. After it, only the
-// destination may run a container, until the log records its failure. So two containers of a job never run at once.
-// Migrations are numbered, which makes late reports about an earlier one stale.
+// The *handover* is the single log entry that passes the job from the source node to the destination. Before it, the
+// source owns the job and anyone may abort. After it, only the destination may run a container, unless the log records
+// that the destination has failed. So two containers of a job never run at once. Migrations are numbered, so that late
+// reports about an earlier migration are refused as stale.
 extension JobChange {
     mutating func beginMigration(_ order: MigrationOrder) throws(Refusal) {
         try requireLive(else: "nothing is left to migrate.")
@@ -122,7 +123,9 @@ extension JobChange {
         enter(.migrating, "Is frozen while it migrates \(route).")
     }
 
-    /// Records that the source kills its container to release file locks; a rollback then needs the dump.
+    /// Records that the source kills its frozen container to release file locks.
+    ///
+    /// If the migration then fails, the source must restore the job from the dump.
     mutating func releaseLocks(_ number: UInt64) throws(Refusal) {
         let migration = try migration(number)
         guard migration.phase == .handedOver, migration.handover?.isLazy == false else {
@@ -211,7 +214,8 @@ extension JobChange {
         emit(.migrationFailed(migration, reason, downtime: downtime))
     }
 
-    /// Hands the job over to its own source, which restores the dump as a destination would.
+    /// Rolls back a failed migration as a new migration from the source to itself, so that the source restores the
+    /// dump.
     private mutating func rollBack(_ failed: Migration, because reason: String) {
         let sentence = "The migration to node \(failed.destination) failed: \(reason)."
         let order = MigrationOrder(job: record.id, to: failed.source, by: failed.by, reason: sentence, time: time)
@@ -282,7 +286,7 @@ extension JobRecord {
 }
 
 extension JobRecord {
-    /// The record as it would be after a migration has begun, for plans that begin several at once.
+    /// The record as it would be after a migration has begun, for planning several migrations at once.
     package func migrating(_ order: MigrationOrder) -> JobRecord {
         guard let node else { return self }
         var moved = self

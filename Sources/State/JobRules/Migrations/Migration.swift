@@ -2,9 +2,9 @@ package import JobModel
 
 /// A live migration, from the choice of the destination until the source has released the job.
 ///
-/// Until the handover the source owns the job, and an abort loses nothing. Afterwards the destination owns it. The
-/// source's container stays frozen until the destination has all pages, and is thawed only if the log records that the
-/// destination has failed. So two containers of a job never run at once.
+/// The *handover* is the log entry that passes the job to the destination. Until then the source owns the job, and an
+/// abort loses nothing. The source's container stays frozen until the destination has all memory pages, and is thawed
+/// only if the log records that the destination has failed. So two containers of a job never run at once.
 package struct Migration: Sendable, Codable, Equatable {
     /// The progress of a migration.
     package enum Phase: String, Sendable, Codable, CaseIterable {
@@ -66,7 +66,7 @@ package struct Migration: Sendable, Codable, Equatable {
     package internal(set) var phaseSince: Timestamp
     /// Set at the handover.
     package internal(set) var handover: Handover?
-    /// The destination's container, from the hand-over on.
+    /// The incarnation of the destination's container; nil before the handover.
     package internal(set) var next: Incarnation?
     /// Whether the source was lost after the handover, together with the pages that were not fetched yet.
     package internal(set) var isSourceLost = false
@@ -74,7 +74,9 @@ package struct Migration: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 11.
     package internal(set) var releasesLocks: Bool?
-    /// The two parts of the CPU ledger at the handover, which are restored if the job returns to the source.
+    /// The CPU time of the job's earlier containers (`settled`) and of its current container at the handover.
+    ///
+    /// Both values are restored if the job returns to the source.
     var settled: Duration = .zero
     var current: Duration = .zero
     /// The job's GPUs on the source and on the destination.
@@ -220,8 +222,8 @@ package enum MigrationVerdict: Sendable, Equatable {
 extension JobRecord {
     /// Whether a node still owns its container, given the progress of the migration with this number.
     ///
-    /// An agent that may have proposed a handover can trust the result only after a later proposal of its own has been
-    /// applied.
+    /// A handover that the agent has proposed may still be in flight. So the agent can trust the result only after one
+    /// of its later proposals has been applied.
     package func verdict(on incarnation: Incarnation, at node: NodeID, migration number: UInt64) -> MigrationVerdict {
         if let migration, migration.number == number, migration.source == node, migration.isHandedOver {
             return .handedOver

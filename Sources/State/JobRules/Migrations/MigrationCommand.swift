@@ -21,7 +21,7 @@ package enum MigrationCommand: SubsystemCommand {
     case handOver(job: JobID, number: UInt64, handover: Migration.Handover, time: Timestamp)
     /// The destination could not resume the job, and has cleaned up.
     case migrationFailed(job: JobID, number: UInt64, reason: String, time: Timestamp)
-    /// The destination has all pages, and `sent` bytes were transferred.
+    /// The destination has all memory pages, which completes the migration; `sent` bytes were transferred.
     case migrationDrained(job: JobID, number: UInt64, sent: ByteCount, pageWait: Duration? = nil, time: Timestamp)
     /// The source is about to kill its frozen container, whose file locks the destination needs.
     case releaseLocks(job: JobID, number: UInt64, time: Timestamp)
@@ -98,12 +98,12 @@ extension JobTable {
 extension JobTable {
     private mutating func beginMigration(_ order: MigrationOrder, in cluster: JobContext) throws(Refusal) -> Acceptance
     {
-        let source = records[order.job]?.assignment?.gpus
-        let destination = try allocateGPUs(nil, to: records[order.job], on: order.to, in: cluster)
+        let sourceDevices = records[order.job]?.assignment?.gpus
+        let destinationDevices = try allocateGPUs(nil, to: records[order.job], on: order.to, in: cluster)
         return try change(order.job, at: order.time, in: cluster) { (change) throws(Refusal) in
             try change.beginMigration(order)
-            change.record.migration?.sourceGPUs = source
-            change.record.migration?.destinationGPUs = destination
+            change.record.migration?.sourceGPUs = sourceDevices
+            change.record.migration?.destinationGPUs = destinationDevices
         }
     }
 }

@@ -2,7 +2,10 @@ import JobModel
 import NodeRules
 import StateCore
 
-// Transitions of an instance: health, restarts, retirement, sleep and wake.
+// Transitions of a service's instance: health, restarts, retirement, sleep and wake.
+//
+// A *retired* instance gets no new requests. When its open requests have finished, it stops or goes to *sleep*, which
+// means that it is suspended with a checkpoint until the next request. A *cold* start uses no checkpoint.
 extension JobChange {
     /// The run time after which a container's restart backoff is reset.
     private static let backoffResetTime = Duration.seconds(600)
@@ -52,7 +55,7 @@ extension JobChange {
         trigger = trigger ?? exit.reason(on: record.node)
         let exitMessage = exit.isSuccess ? "Its program exited with code 0." : ExitDiagnosis(exit, of: record).sentence
         let why = cause ?? (instance.isNotAlive ? instance.lastFailure : nil) ?? exitMessage
-        // The loss of a node does not count as a failure of the version.
+        // The loss of a node is not the fault of the service's version, so it is not counted in `restarts`.
         if !exit.isInterruption {
             record.flow?.instance?.restarts += 1
             record.flow?.instance?.lastFailure = why
@@ -65,7 +68,7 @@ extension JobChange {
         if restores, ExitDiagnosis.isLoss(exit), !instance.isNotAlive, let entry = newestRestorable(before: nil) {
             return requeueToRestore(from: entry, because: why, notBefore: notBefore, ranSince: ran.map { time - $0 })
         }
-        // The checkpoints hold the memory of the process that is being replaced.
+        // Delete the checkpoints, because they hold the memory of the process that is being replaced.
         if restores { retireAll() }
         let event = JobEvent.instanceRestarts(in: delay, because: why)
         guard delay == .zero, !exit.isInterruption, isNodeUsable, record.lock == nil else {
@@ -89,7 +92,7 @@ extension JobChange {
     }
 
     private mutating func requeueCold(_ event: JobEvent, notBefore: Timestamp? = nil) {
-        // Its address would tie it to the site of that node.
+        // If the instance must change nodes, release its IP address, which would tie it to the old node's site.
         if !isNodeUsable { record.address = nil }
         requeue(event, notBefore: notBefore)
     }
@@ -147,7 +150,7 @@ extension JobChange {
         if let exit = open?.exit { ended(exit) }
     }
 
-    /// Suspends an instance that a checkpoint has stopped, or ends it if it was retired to stop meanwhile.
+    /// Suspends an instance that a checkpoint has stopped, or ends it if it was meanwhile told to stop for good.
     mutating func fallAsleep(with entry: CatalogEntry) {
         let wakesAgain = has(.wakeToStop) && record.isReplaceable && record.specification.hasWritableStorage
         guard record.instance?.retirement?.purpose == .sleep || wakesAgain else { return finish(.instanceStopped) }
@@ -194,7 +197,9 @@ extension JobChange {
         warn("Its memory was discarded without a stop signal, so data that it had not written is lost. \(why)")
     }
 
-    /// Deletes the checkpoint that an instance was woken from: a second restore would repeat its random numbers.
+    /// Deletes the checkpoint that an instance was woken from.
+    ///
+    /// A second restore of the same memory would make the program generate the same random numbers again.
     mutating func consumeSleepCheckpoint() {
         let job = record.specification
         guard job.service?.sleep.clones == false, job.checkpoint.recovery != .restore else { return }

@@ -139,7 +139,8 @@ extension JobChange {
         record.flow?.service?.desired = desired
         record.flow?.service?.guarantee = guarantee
         record.flow?.service?.limit = limit
-        // The guarantee follows the load every few seconds; only large steps are worth a line of history.
+        // The CPU guarantee follows the load every few seconds, so the history records only changes by a factor above
+        // 1.5.
         let isLargeChange = max(guarantee, status.guarantee).rawValue > 1.5 * min(guarantee, status.guarantee).rawValue
         if desired != status.desired || isLargeChange {
             emit(
@@ -176,7 +177,10 @@ extension JobRecord {
 }
 
 extension ServiceStatus {
-    /// The version that a rollback goes to: the named one, else the stable one, else the last good one before it.
+    /// The version that a rollback goes to.
+    ///
+    /// Unless a version is named, this is the stable version. If the stable version is missing or already the target,
+    /// it is the newest earlier version that has not failed.
     func rollbackTarget(_ named: Int?, of name: String) throws(Refusal) -> Int {
         let earlier = versions.last { $0.number < target && $0.failure == nil }?.number
         guard let version = named ?? (stable != target ? stable : nil) ?? earlier else {

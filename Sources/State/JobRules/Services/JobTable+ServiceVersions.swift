@@ -76,7 +76,7 @@ extension JobTable {
         return acceptance
     }
 
-    /// Stores a copy of `source` as the next version, and makes that the target.
+    /// Stores a copy of `source` as the service's next version, and begins the rollout of that version.
     private mutating func addVersion(
         _ source: JobRecord,
         _ cause: ServiceStatus.Version.Cause,
@@ -157,7 +157,8 @@ extension ServiceRoute {
 }
 
 extension ServiceSettings {
-    /// Repeats the checks of a job file that the proxies and the scaler rely on.
+    /// Repeats the job file's checks of instance counts and routes, because the proxies and the autoscaler rely on
+    /// them.
     fileprivate func check() throws(Refusal) {
         try check(instances)
         let areValid = routes.allSatisfy { route in

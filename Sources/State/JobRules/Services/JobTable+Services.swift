@@ -141,7 +141,8 @@ extension JobTable {
         )
     }
 
-    /// Ends a removed service after its last instance, tells its dependents that it is ready, and drops old versions.
+    /// Updates a service's readiness and its dependents, drops old versions, and ends a removed service without
+    /// instances.
     mutating func reconcileService(
         _ service: JobRecord,
         at time: Timestamp,
@@ -157,7 +158,8 @@ extension JobTable {
             return store(change, into: &acceptance)
         }
         if instances.contains(where: { $0.instance?.sleepFailed == time }) { change.record.flow?.service?.desired = 1 }
-        // A sleeping service counts as ready. It wakes at the next request, which a waiting dependent would never send.
+        // A service that is scaled to zero counts as ready. It wakes only at a request, and a job that waits for its
+        // readiness would never send that request.
         let isReady = status.desired == 0 && status.stable != nil || instances.contains(where: \.isServing)
         change.record.flow?.service?.isReady = isReady
         if status.versions.count > ServiceStatus.versionLimit {

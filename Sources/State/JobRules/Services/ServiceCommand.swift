@@ -15,7 +15,7 @@ package enum ServiceCommand: SubsystemCommand {
 
     /// Why the leader changes the CPU or the number of instances.
     package enum ScalingCause: Sendable, Codable, Equatable {
-        /// The value of the service's target: seconds of latency, CPU use, or requests in flight.
+        /// The measured value of the service's scaling metric: seconds of latency, CPU use, or requests in flight.
         case measured(Double)
         case idle
         case request
@@ -28,11 +28,14 @@ package enum ServiceCommand: SubsystemCommand {
     /// The command is refused as stale unless `replacing` is the current target version, or 0 if the service does not
     /// exist yet.
     indirect case applyService(Submission, replacing: Int? = nil)
-    /// Adds a copy of the target version; the leader does so when `secret` has changed.
+    /// Restarts all instances by rolling out a copy of the target version.
+    ///
+    /// The leader proposes this command itself when a `secret` that the service uses has changed.
     case restartService(service: JobID, secret: String?, by: UserID, time: Timestamp)
     /// Rolls back to an earlier version.
     ///
-    /// With a nil `to`, that is the stable version or, if that is already the target, the last good version before it.
+    /// If `to` is nil, the service returns to its stable version. If the stable version is already the target, the
+    /// service returns to the last good version before it.
     case rollBackService(service: JobID, to: Int?, by: UserID, time: Timestamp)
     /// Ends the canary phase; `by` is nil when the leader does so after `promoteAfter`.
     case promoteService(service: JobID, version: Int, by: UserID?, time: Timestamp)
@@ -61,9 +64,9 @@ package enum ServiceCommand: SubsystemCommand {
     ///
     /// `cause` is a message for the instance's history.
     case retireInstance(job: JobID, purpose: InstanceStatus.Retirement.Purpose?, time: Timestamp, cause: String? = nil)
-    /// Stops a retired instance, with a checkpoint if it is to sleep.
+    /// Stops an instance that no longer gets requests, with a checkpoint if it is to sleep.
     case stopInstance(job: JobID, time: Timestamp)
-    /// Restores a sleeping instance, or starts it cold if that fails.
+    /// Restores a sleeping instance from its checkpoint, or starts it from scratch if the restore fails.
     case wakeInstance(job: JobID, time: Timestamp)
     /// Completes the update, which makes the target version the stable version.
     case finishUpdate(service: JobID, version: Int, time: Timestamp)

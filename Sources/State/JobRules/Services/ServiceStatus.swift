@@ -13,7 +13,7 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
 
         /// The version's number, from 1.
         package var number: Int
-        /// The record that has its specification, files and encrypted environment, and never runs.
+        /// The job record that stores this version's specification, files and encrypted environment; it never runs.
         package var template: JobID
         package var cause: Cause
         package var by: UserID
@@ -22,7 +22,7 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
         package var failure: UpdateFailure?
     }
 
-    /// The replacement of other versions' instances by those of ``ServiceStatus/target``.
+    /// A rollout, which replaces the instances of other versions with instances of ``ServiceStatus/target``.
     package struct Update: Sendable, Codable, Equatable {
         /// How far an update has come.
         package enum Phase: String, Sendable, Codable {
@@ -35,7 +35,7 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
 
         package var phase: Phase
         package var began: Timestamp
-        /// When an instance of the target last became ready for the first time, or the phase changed.
+        /// The time of the last progress, when a new instance first became ready or the phase changed.
         package var progressed: Timestamp
         /// Whether the update is a rollback, which is never rolled back itself.
         package var isRollback: Bool
@@ -55,9 +55,10 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
     package var update: Update?
     /// The number of instances that should be ready; 0 while it sleeps, and unused with `everyNode`.
     package var desired = 0
-    /// Set by `service scale`: replaces the file's bounds until an `apply` changes those.
+    /// The instance counts set by `service scale`, which override the service file's until an `apply` changes the
+    /// counts.
     package var scaledTo: ServiceSettings.Instances?
-    /// The CPU that each instance is guaranteed beside jobs without a deadline.
+    /// The vCPUs that each instance is guaranteed when it competes with jobs without a deadline.
     package var guarantee = VCPUCount.zero
     /// The reason why further scaling would not help the service to meet its objective.
     package var limit: ScalingLimit?
@@ -77,7 +78,7 @@ package enum UpdateFailure: Sendable, Codable, Equatable {
     case noProgress(after: Duration, cause: String)
     /// An instance was restarted again and again.
     case restarts(Int, cause: String)
-    /// The fractions of failed requests.
+    /// The new version fails too many requests; the values are the error rates of the new and old versions.
     case errors(new: Double, old: Double)
 }
 
@@ -88,7 +89,7 @@ package enum ScalingLimit: String, Sendable, Codable {
     /// The instances wait for something other than CPU, such as a database.
     case notCPUBound
     case maximumInstances
-    /// The nodes have no CPU left beside the admitted deadlines.
+    /// The nodes' remaining CPU is reserved for jobs with admitted deadlines.
     case noCapacity
 }
 
@@ -140,9 +141,9 @@ package struct ServiceView: Sendable, Equatable {
 
     /// The effective minimum and maximum number of instances.
     package var bounds: ServiceSettings.Instances { status.scaledTo ?? settings.instances }
-    /// Whether it was removed, and ends with its last instance.
+    /// Whether the service is being removed, and will end when its last instance has stopped.
     package var isRemoving: Bool { record.request != nil }
-    /// Whether it may get instances: it is not removed or held, and does not wait for `after`.
+    /// Whether new instances may start, because the service is not removed, held or waiting for a dependency.
     package var mayAddInstances: Bool { record.mayQueueChildren }
 }
 
