@@ -10,7 +10,7 @@ import YAML
 extension AgentProgram {
     /// The batch system and shared folder that the `batch.*` settings describe.
     ///
-    /// Neither is accessed here.
+    /// This function neither contacts the batch system nor opens the folder.
     static func batchSystem(_ configuration: AgentConfiguration) throws -> (queue: BatchQueue, folder: String) {
         let batch = configuration.batch
         let file = BatchQueue.siteIntervalFile
@@ -29,7 +29,7 @@ extension AgentProgram {
         return (BatchQueue(commands, interval: interval), folder)
     }
 
-    /// Reads the files of `machines.providers`.
+    /// Creates a provider for each YAML file in the folder that the setting `machines.providers` names.
     static func providers(
         _ configuration: AgentConfiguration,
         batch: (queue: BatchQueue, folder: String)?

@@ -54,7 +54,8 @@ extension AgentProgram {
 
         let copy = "\(folder)/state.before-recovery-\(folderTimestamp(now))"
         try await store.copy(to: copy)
-        // A damaged file of records must not prevent the recovery.
+        // The long-term records are stored apart from the state, and damage to their file must not prevent the
+        // recovery.
         do { try await store.records.write(recovery.records) } catch { write("\(error)\n") }
         try await store.resetHistory(initialBatch(of: recovery))
         write(
@@ -63,7 +64,9 @@ extension AgentProgram {
         )
     }
 
-    /// The first write of the new cluster, with a new lineage, member number and gossip key.
+    /// The first write of the new cluster, with a new Raft member ID, gossip key and lineage.
+    ///
+    /// The lineage is a random number that distinguishes the new cluster's log from the old cluster's.
     static func initialBatch(of recovery: ClusterRecovery) throws -> StateBatch {
         var generator = SystemRandomNumberGenerator()
         return try recovery.initialBatch(

@@ -34,7 +34,8 @@ extension AgentProgram {
             try await requireStopped(addresses)
             if !isConfirmed { try confirm(recovery.node, loss: "Every change since the backup is lost.") }
             guard recovery.others.allSatisfy({ recovery.state.node($0.node)?.state.isLive != true }) else { return }
-            // The new leader waits only for nodes that it knows, and nodes may have joined after the backup.
+            // The new leader waits only for the leases of nodes that the backup lists. It lists no other live node, so
+            // wait here for the leases of any nodes that joined after the backup.
             let delay = lossDelay(of: recovery, configuration)
             write("Waiting \(delay.text) for the leases of any nodes that joined after the backup to expire.\n")
             try await Task.sleep(for: delay)
@@ -98,7 +99,7 @@ extension AgentProgram {
         write("The backup is restored.\n" + nextSteps(after: recovery, configuration))
     }
 
-    /// Refuses containers that outlived their state directory: no agent would adopt or stop them.
+    /// Refuses the restore if a container still runs whose state directory is gone, since no agent would stop it.
     private static func requireNoOrphans(_ configuration: AgentConfiguration) throws {
         guard let slice = try? CgroupSlice(in: CgroupHierarchy.detect(), path: configuration.cgroup.parent) else {
             return

@@ -42,7 +42,7 @@ extension AgentProgram {
         }
     }
 
-    /// Probes the node's features; for an ordinary user it removes the root-only rows from `result`.
+    /// Probes the node's features; without root, it also removes the checks that apply only to root from `result`.
     static func features(_ configuration: AgentConfiguration, _ result: inout NodeProbe.Result) async -> Features {
         var features = Features()
         var namespaceProblem = result.capabilities.first { $0.name == UserNamespace.capabilityName && !$0.isPresent }?
@@ -138,7 +138,7 @@ extension AgentProgram {
         } catch { return "\(error)" }
     }
 
-    /// Whether the state folder is on the machine's own disk.
+    /// The `godwitd doctor` check of whether the state folder is on a local disk.
     static func stateFileSystem(_ folder: String) -> PrerequisiteReport {
         guard let type = FileSystem.networkType(at: folder) else { return .present("localState", folder) }
         return .absent(

@@ -24,9 +24,9 @@ extension AgentProgram {
     ///
     /// `settings` are arguments of the form `section.key=value`, which override the file and the environment.
     package static func run(configurationPath: String, settings: [String] = []) async throws {
-        let (configuration, first) = try readIdentity(configurationPath: configurationPath, settings: settings)
+        let (configuration, storedBundle) = try readIdentity(configurationPath: configurationPath, settings: settings)
         let watchdog = PilotWatchdog(configuration.machines)
-        let bundle = try await enrol(first, configuration)
+        let bundle = try await enrol(storedBundle, configuration)
         guard let node = bundle.identity.node, let site = bundle.identity.place?.site else {
             throw Failure(
                 "\(configuration.identity.bundle) is the certificate of \(bundle.identity), and an agent needs a node certificate; make it "

@@ -81,7 +81,7 @@ extension AgentProgram {
 
     /// Runs `body` as the owner of the home folder.
     ///
-    /// Under `sudo -E` that is not root, and the owner could not read files that root writes there.
+    /// Under `sudo -E` the home folder belongs to the invoking user, who could not read files that root writes there.
     private static func asOwner(of home: String, _ contexts: Contexts, _ body: () throws -> Void) throws {
         guard geteuid() == 0, contexts.folder.hasPrefix(home + "/"),
             let owner = FileSystem.status(home, followingLinks: true), owner.user != 0

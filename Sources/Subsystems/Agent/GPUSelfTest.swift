@@ -4,7 +4,7 @@ import JobModel
 import LinuxSystem
 import ResourceSamples
 
-/// Tries each ability of the GPU driver that the agent relies on, with child processes that run a small kernel.
+/// Tests each GPU driver feature that the agent relies on, with child processes that run a small CUDA kernel.
 ///
 /// It touches no other process, and changes no setting of a device.
 struct GPUSelfTest {
@@ -144,7 +144,7 @@ struct GPUSelfTest {
         var command = CUDAHelper.command(
             variables: MPSDaemon.variables(limit: Self.limit, pipeFolder: daemon.pipeFolder)
         )
-        // A client needs the daemon's /dev/shm.
+        // An MPS client must share the daemon's /dev/shm, so bind-mount it in a new mount namespace.
         let script = #"mount --bind "$0" /dev/shm && exec "$@""#
         let unshareArguments: [String] = [
             "--mount", "sh", "-c", script, daemon.sharedMemoryFolder, "/proc/\(ProcessControl.id)/exe",
@@ -245,7 +245,7 @@ struct GPUSelfTest {
 
     // MARK: Workers
 
-    /// A process that has run the kernel once; it exits when it is released.
+    /// Starts a helper process and runs the test kernel once; the process exits when the result is deallocated.
     private func worker(on device: DeviceSample) async throws -> CUDAHelper {
         // CUDA shows only one MIG slice to a process.
         let variables: [String] = device.slice == nil ? [] : ["CUDA_VISIBLE_DEVICES=\(device.uuid)"]

@@ -23,7 +23,7 @@ package struct SetupOptions: Sendable {
     }
 }
 
-/// The files of a new node, which are checked before anything is written or a token is spent.
+/// Writes the files of a new node, after checks that run before any file is written or an invitation token is used.
 struct NodeSetup {
     private typealias Failure = AgentProgram.Failure
 
@@ -57,7 +57,8 @@ struct NodeSetup {
         startsService = options.startsService && options.folder == nil
         let file = folder + "/agent.yaml"
         let fileExists = FileSystem.exists(file)
-        // The package ships a worker's defaults, which must not override those of a gateway.
+        // Ignore an unedited file. The package installs one with a worker's defaults, which must not override a
+        // gateway's defaults.
         let isEdited = try fileExists && Self.read(file, .worker, []) != Self.read(nil, .worker, [])
         existingFile = fileExists ? (try FileSystem.read(file), isEdited) : nil
         // A rootless agent takes any free metrics port, because other users of the machine may run agents too.
@@ -99,7 +100,7 @@ struct NodeSetup {
         }
     }
 
-    /// Runs the steps that write files, and removes the folders that were made for them if one fails.
+    /// Creates the node's folders and runs `body`; if that fails, removes the new folders that are still empty.
     func withFolders<Result>(_ body: () async throws -> Result) async throws -> Result {
         var createdFolders: [String] = []
         do {
@@ -117,8 +118,8 @@ struct NodeSetup {
             }
             return try await body()
         } catch {
-            // Remove only empty folders. A key that the cluster may already have accepted is needed for the next
-            // attempt.
+            // Remove only empty folders. A folder may hold a private key that the cluster has already accepted, and
+            // that the next attempt must reuse.
             for folder in createdFolders.reversed() where (try? FileSystem.list(folder)) == [] {
                 bestEffort("remove a new folder") { try FileSystem.removeAll(folder) }
             }

@@ -8,8 +8,8 @@ import Waiting
 
 /// Saves a pilot's jobs and their output when the batch system ends its allocation early.
 ///
-/// A pilot is an agent that runs inside a batch allocation. This service stops first, since it needs all other
-/// services.
+/// A pilot is an agent that runs inside a batch allocation. This service is shut down before the agent's other
+/// services, because it needs them to save the jobs.
 struct PilotShutdownService: Service {
     /// The time allowed for saving jobs.
     ///
@@ -39,7 +39,7 @@ struct PilotShutdownService: Service {
         }
         defer { notice.cancel() }
         await controller.stopJobsForShutdown(within: Self.limit)
-        // The leader stops the machine when it has fetched the output.
+        // Wait until the leader has fetched the jobs' output, which it shows by stopping this machine.
         _ = try? await waitUntil(within: end - .now, every: .milliseconds(100)) { await !isInUse }
     }
 

@@ -5,7 +5,7 @@ import Synchronization
 
 /// Exits an agent that runs inside a batch allocation (a pilot) when it is cut off from its cluster.
 ///
-/// The cluster may then be unable to cancel the batch job itself.
+/// The agent must end the allocation itself, because a cluster that is cut off may be unable to cancel the batch job.
 final class PilotWatchdog: Sendable {
     private let hasLease = Mutex<(@Sendable () -> Bool)?>(nil)
 

@@ -36,7 +36,7 @@ struct ControlServerService: Service {
     }
 }
 
-/// Keeps history within its bounds, and writes the last snapshot when the agent stops.
+/// Periodically deletes expired jobs and old history, and writes a final snapshot when the agent stops.
 struct MaintenanceService: Service {
     let replica: Replica
     let store: any StateStoring
@@ -58,7 +58,8 @@ struct MaintenanceService: Service {
             for minute in 0... {
                 try? await Task.sleep(for: .seconds(60))
                 if Task.isCancelled { return }
-                // Sweep only hourly if the archive is large, because a sweep checks the output of every job.
+                // A sweep for leftover output checks every job, so do it only hourly once 1,000 jobs have been
+                // archived.
                 let isSmall = await replica.isView ? false : replica.state.lastArchived < 1000
                 await pass(sweeps: isSmall || minute.isMultiple(of: 60))
             }
@@ -84,7 +85,7 @@ struct MaintenanceService: Service {
         }
     }
 
-    /// Whether pruning could change anything; a useless entry must not wake a quiescent cluster.
+    /// Whether pruning could change anything; proposing a useless log entry would wake an idle cluster.
     private func mayPrune() async -> Bool {
         let state = await replica.state
         guard state.count(of: .live) == 0 else { return true }
@@ -110,7 +111,7 @@ struct MaintenanceService: Service {
         return (try? await replica.forgotten(among: [job]))?.isEmpty == true
     }
 
-    /// Deletes expired jobs from the archive in small batches, because each write delays the log.
+    /// Deletes expired jobs from the archive in small batches, because each write delays writes to the Raft log.
     private func expire() async throws {
         let state = await replica.state
         let oldest = state.lastArchived + 1 - min(state.lastArchived, UInt64(archivedJobs))
@@ -126,14 +127,15 @@ struct MaintenanceService: Service {
         }
     }
 
-    /// Deletes the output of jobs that another agent pruned, or that a crash or a failed deletion left.
+    /// Deletes leftover output of deleted jobs, which remains if another agent pruned them or a deletion did not
+    /// finish.
     private func sweep() async throws {
         guard let unknown = await unknownJobs() else { return }
         // List the output before reading the state, so that a job submitted in between is not mistaken for a deleted
         // one.
         let jobsWithOutput = try await host.archivedJobs().filter { !unknown.contains($0) }
         let state = await replica.state
-        // Jobs that are still to be fetched into the archive must not be mistaken for deleted ones.
+        // Skip the sweep while the local archive has gaps, because the missing jobs would look like deleted jobs.
         guard try await replica.archiveGaps().isEmpty else { return }
         for job in try await replica.forgotten(among: jobsWithOutput.filter { state.job($0) == nil }) {
             await forget(job)
@@ -190,8 +192,9 @@ struct NotifierService: Service {
 
     /// Reports to systemd while the agent looks for its cluster, until cancelled.
     ///
-    /// It reports readiness after one `period` at the latest, because `systemctl start` must not block on other
-    /// machines. That delay gives a node time to rejoin during a rolling restart, before the next node stops.
+    /// It reports readiness after one `period` even without a cluster, because `systemctl start` must not block on
+    /// other machines. It does not report earlier, so that in a rolling restart this node can rejoin before the next
+    /// node stops.
     func reportWaiting() async {
         send?(.status(await status()))
         try? await Task.sleep(for: period)

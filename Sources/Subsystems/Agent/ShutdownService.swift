@@ -2,9 +2,9 @@ import Jobs
 import LinuxSystem
 import ServiceLifecycle
 
-/// Saves the node's jobs when the agent is stopped because its machine shuts down; a restart leaves them running.
+/// Checkpoints the node's jobs when the machine shuts down; a mere restart of the agent leaves them running.
 ///
-/// It stops first, since it needs all other services.
+/// This service is shut down before the agent's other services, because it needs them to take the checkpoints.
 struct ShutdownService: Service {
     /// The time that the rest of the agent may take to stop, which is the unit's `TimeoutStopSec`.
     private static let stopTime = Duration.seconds(60)

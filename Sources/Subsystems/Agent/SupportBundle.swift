@@ -62,7 +62,7 @@ struct SupportBundle {
         return (["\(space.available) of \(space.total) free"] + lines).joined(separator: "\n")
     }
 
-    /// Asks this node's agent with the node's certificate, which has the read role.
+    /// Fetches the status from this node's agent, authenticating with the node's certificate, which has the read role.
     private static func status(_ configuration: AgentConfiguration) async throws -> String {
         let client = try await RPCClient.connect(
             host: (try? PeerAddress(configuration.listen.address))?.host ?? "127.0.0.1",
@@ -97,7 +97,10 @@ struct SupportBundle {
 
     private static let mask = "[redacted]"
 
-    /// Masks everything in a URL but its scheme and host, the values of names such as `token`, and key-length strings.
+    /// Masks possible secrets in a text.
+    ///
+    /// These are all parts of a URL but its scheme and host, the values of names such as `token`, and words of 40 or
+    /// more characters, which could be keys.
     static func redacted(_ text: String) -> String {
         var result = ""
         var masksNext = false

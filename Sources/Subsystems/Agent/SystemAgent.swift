@@ -31,7 +31,7 @@ import Transport
 import Tunnels
 import UnixSignals
 
-/// An agent on a real machine: the assembly with its listening port, signal handling and systemd notifications.
+/// An agent on a real machine, which adds a listening port, signals and systemd notifications to its subsystems.
 struct SystemAgent: Sendable {
     let host: SystemContainerHost
     private let configuration: AgentConfiguration
@@ -242,7 +242,7 @@ struct SystemAgent: Sendable {
         configuration.cluster.advertise == nil && (try? PeerAddress(configuration.listen.address)) == nil
     }
 
-    /// Advertises another address of the machine while the first one is gone, as after a new DHCP lease.
+    /// Advertises another address of the machine while the original address is gone, as after a new DHCP lease.
     private func followAddress(from first: PeerAddress) async {
         guard choosesAddress, gatewayAddress == nil, base.settings.facts.owner == nil else { return }
         while (try? await Ticker.wait(.seconds(5))) != nil {
@@ -281,7 +281,8 @@ struct SystemAgent: Sendable {
     private func joinCluster(notifying notifier: NotifierService) async throws -> Bool {
         if base.isAlone { return true }
         let notifyTask = Task(name: "service.notify") { await notifier.reportWaiting() }
-        // An agent with an expired certificate is admitted as soon as it has a new one.
+        // Watch the identity file while joining, so that an agent with an expired certificate can join as soon as the
+        // file is renewed.
         let trustTask = Task(name: "cluster.trust") { await assembly.trust?.watch() }
         defer {
             notifyTask.cancel()
@@ -300,7 +301,7 @@ struct SystemAgent: Sendable {
     /// Whether this node holds a valid lease.
     var hasLease: Bool { assembly.fence.mayRun }
 
-    /// Saves the jobs when the machine or the allocation ends.
+    /// The service that checkpoints the jobs when the machine shuts down or the agent's batch allocation ends.
     private var shutdown: any Service {
         guard configuration.machines.allocationEnd == nil else {
             return PilotShutdownService(node: base.node, replica: base.replica, controller: assembly.controller)

@@ -10,11 +10,11 @@ package struct CallerCredentials: Sendable {
     package struct Grant: Sendable {
         /// When the credential itself ends.
         package let expires: Timestamp
-        /// See `UserKey.grantLimit`.
+        /// The latest expiry that a new key may have; nil if there is no such limit.
         package let limit: Timestamp?
         /// The credentials whose revocation also revokes the derived keys.
         package let origins: [UserKey.Origin]
-        /// See `UserKey.authenticated`.
+        /// When the certificate or login from which the credential derives was issued.
         package let authenticated: Timestamp?
         /// Whether it is the token of a job.
         package var isJobToken = false

@@ -7,8 +7,9 @@ import Transport
 
 /// Renews nodes' certificates, on an agent that has an issuing CA.
 ///
-/// It signs only for the authenticated caller: the same node, site, role and lifetime, with a new key. The CA's files
-/// are read and their modes checked for each request, so they can be replaced while the agent runs.
+/// It signs only for the authenticated caller, and the new certificate has the same node, site, role and lifetime, with
+/// a new key. The CA's files are read, and their permissions checked, for each request, so they can be replaced while
+/// the agent runs.
 package struct CertificateIssuer: Sendable {
     /// The node that signs.
     package let node: NodeID
@@ -73,8 +74,8 @@ package struct CertificateIssuer: Sendable {
         let signed: (pem: [UInt8], certificate: Certificate)
         do {
             let authority = try CertificateAuthority.load(from: folder)
-            // Otherwise a node could exchange a certificate from its site's CA for one from the cluster's CA, which
-            // would stay valid after the site's CA is removed.
+            // A certificate from a site's CA is renewed only under that CA. Otherwise a node could exchange it for a
+            // certificate from the cluster's CA, which would stay valid after the site's CA is removed.
             if let site = revocations.site(of: certificate.authority),
                 authority.root.fingerprintDigits != certificate.authority
             {
@@ -104,7 +105,8 @@ package struct CertificateIssuer: Sendable {
 
     /// The reason to refuse a node's renewal; nil if it is allowed.
     ///
-    /// `record` is the node as the cluster knows it; a single agent that could not register yet has none.
+    /// `record` is the node's record in the cluster state. It is nil for a standalone agent that has not registered
+    /// yet.
     static func refusalReason(
         for identity: PeerIdentity,
         _ certificate: CertificateSummary,

@@ -11,7 +11,8 @@ import SwiftProtobuf
 import TLS
 import Transport
 
-// Signing, on an agent that has an issuer. It signs only what its own copy of the state has granted.
+// Signing certificates, on an agent that has a CA key (an issuer). The agent signs a request only if its own copy of
+// the replicated state authorizes it.
 extension Certifier {
     /// The certificate that the state grants to a request.
     private struct Grant {
@@ -77,7 +78,7 @@ extension Certifier {
         }
     }
 
-    /// Refuses when agents would not accept the certificate.
+    /// Throws if agents would not accept a certificate for this identity from this issuer.
     private func require(_ issuer: CertificateAuthority, vouchesFor identity: PeerIdentity) throws {
         guard tls?.trusted.contains(issuer.root.fingerprintDigits) ?? true,
             issuer.canIssue(for: identity, under: tls?.revocations ?? RevocationList(), now: now())
@@ -126,7 +127,7 @@ extension Certifier {
 extension ClusterState {
     /// The earliest issue time at which a new certificate for this identity is not revoked.
     ///
-    /// A revocation covers everything issued up to and including its second.
+    /// A revocation covers all certificates that were issued before it, or within the same second.
     fileprivate func firstValidTime(of identity: PeerIdentity, from time: Timestamp) -> Timestamp {
         max(time, revocation(of: .identity(identity.uri)).map { $0.time + .seconds(1) } ?? .epoch)
     }

@@ -28,7 +28,7 @@ package struct Certifier: Sendable {
     /// The folder of `identity.issuer`; nil on most agents.
     package var issuerFolder: String?
 
-    /// Creates the certifier of an agent without certificates.
+    /// Creates a certifier whose `tls` and `issuerFolder` are not set yet.
     package init(
         facts: OwnNode,
         replica: Replica,
@@ -83,7 +83,8 @@ package struct Certifier: Sendable {
             signingRequest.token = token
             return try await requestSignature(signingRequest, near: site)
         case .invitee(_, let id):
-            // The ID is not secret, so the forwarding agent's assertion is not enough.
+            // Verify the request's signature here. The invitation's ID is not secret, so a forwarding agent could
+            // falsely claim that the caller holds the invitation.
             guard (try? SignedRequest(call.request)?.signer(verifiedBy: signer)) == call.peer else {
                 throw RPCFailure(.forbidden, "the request is not signed with a known invitation", wasNotBegun: true)
             }

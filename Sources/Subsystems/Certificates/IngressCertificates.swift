@@ -47,7 +47,8 @@ package struct IngressCertificates: Sendable {
         return (certificate.pem, certificate.notAfter)
     }
 
-    /// Refuses a node that neither votes nor is approved, since any node can call itself an ingress node.
+    /// Refuses a node that is neither a voter nor approved by an administrator, since any node can claim to be an
+    /// ingress.
     static func requireTrust(in node: NodeID, isVoter: Bool, shares: ShareTable) throws(RPCFailure) {
         // Check only the labels that administrators assigned, because a node can put any label into its own record.
         guard !isVoter, !shares.labels(of: node).contains(approvalLabel) else { return }

@@ -19,16 +19,16 @@ struct InvitationHandler: Sendable {
         let id = InvitationID(keyHash: request.keyHash)
         if !request.user.isEmpty || request.role != PeerIdentity.ownedUnit { try call.require(.admin) }
         let callers = CallerCredentials(replica: replica, signer: certifier.signer, tls: certifier.tls)
-        // An administrator with a certificate need not sign the request. Unlike a token, a certificate has a serial
-        // number.
+        // An administrator who authenticates with a certificate need not sign the request. A certificate is recognised
+        // by its serial number, which a token lacks.
         let isExempt =
             call.peer.right == .admin && SignedRequest(call.request) == nil && call.request.certificate?.serial != ""
         let credential = certifier.tls == nil || isExempt ? nil : try await callers.grant(of: call, at: certifier.now())
-        // The node's certificate would outlive the job.
+        // A job's token may not invite nodes, because their certificates would outlive the job.
         if credential?.isJobToken == true {
             throw RPCFailure(.forbidden, "a job cannot invite nodes; use your own login")
         }
-        // A repeated request finds its invitation, also on another leader.
+        // If this is a repeated request, the invitation already exists, even after a change of leader.
         if await replica.state.invitations[id]?.keyHash != request.keyHash {
             var invitation = try await validatedInvitation(request, by: UserID(rawValue: call.peer.commonName))
             invitation.origins = await storedNames(of: credential?.origins ?? [])
@@ -57,10 +57,10 @@ struct InvitationHandler: Sendable {
         }
     }
 
-    /// The origins to store with an invitation; nil if the state format cannot hold them.
+    /// The names of the credentials whose revocation also revokes an invitation; nil if the state format lacks them.
     ///
-    /// A single node upgrades its format for this only if a token is among them, so that older agents can otherwise
-    /// still be invited.
+    /// A single-node cluster upgrades its state format to store them only if one is a token. Otherwise it keeps the old
+    /// format, so that agents of older releases can still be invited.
     private func storedNames(of origins: [UserKey.Origin]) async -> [String]? {
         let state = await replica.state
         let mayRaiseVersion = origins.contains(where: \.isToken) && state.mayUse(.credentialOrigins)

@@ -1,7 +1,7 @@
 import ClusterModel
 import TLS
 
-/// Decides when a node renews its certificate, and at which issuer; it does no I/O.
+/// Decides when a node renews its certificate, and at which issuer (an agent with a CA key); it does no I/O.
 ///
 /// Renewal is due halfway through the lifetime, plus jitter, so that nodes that were set up together do not renew
 /// together. Failures are retried with exponential backoff, each time at the next issuer.
@@ -44,7 +44,8 @@ struct RenewalPlan: Sendable, Equatable {
 
     /// Records a failed attempt; `random` is a random number in 0..<1.
     ///
-    /// Half of the delay is jitter, and it never exceeds an eighth of the certificate's remaining lifetime.
+    /// The retry delay is at most an eighth of the certificate's remaining lifetime, and jitter shortens it by up to
+    /// half.
     mutating func failed(_ certificate: CertificateSummary, now: Timestamp, random: Double) {
         let remainingLifetime = max(.seconds(8), certificate.notAfter - now)
         failureCount += 1

@@ -35,7 +35,7 @@ package actor TrustService: Service {
     private var jobTokens: (all: [JobID: UserKey], hasChanged: Bool) = ([:], false)
     /// The invitations whose keys TLS accepts.
     private var invitations = InvitationTable()
-    /// The last entry that was applied at the last pass.
+    /// The applied log index at the last reconcile pass.
     private var applied: LogIndex = 0
     /// The trust settings from another agent, which apply until the local log reaches their index.
     private var fetchedTrust: (trust: Trust, index: LogIndex, isFromSeed: Bool)?
@@ -141,8 +141,8 @@ package actor TrustService: Service {
         self.applied = applied
         reloadIdentity()
         if let fetched = fetchedTrust {
-            // A seed might not be a voter, so its answer is trusted only until this node appears in the local log,
-            // whatever index the seed claimed.
+            // A seed (an agent in `cluster.join`) might not be a voter. So its answer is trusted only until this node
+            // appears in the local log, whatever index the seed claimed.
             let isKnown = tls.identity.node.flatMap(state.node)?.member == replica.member.rawValue
             if fetched.index <= applied || fetched.isFromSeed && isKnown { fetchedTrust = nil }
         }
@@ -204,7 +204,8 @@ package actor TrustService: Service {
                 }
             }
             let siteRestrictions = added.compactMap { authority in authority.site.map { (authority.fingerprint, $0) } }
-            // The restrictions are set first, so that no peer is admitted without them.
+            // Restrict the CAs to their sites before trusting them, so that no peer is admitted without the
+            // restriction.
             tls.revocations.bind(
                 authorities: Dictionary(siteRestrictions) { first, _ in first },
                 removed: trust.removed.subtracting(added.map(\.fingerprint))

@@ -12,8 +12,9 @@ import Transport
 
 /// Fetches the trusted CAs from other agents while this agent has no contact with a leader.
 ///
-/// The log lists the trusted CAs, but is accepted only from a trusted leader. To break that cycle an agent trusts a
-/// voter, which could write the log anyway. A new node trusts the seed that its administrator configured.
+/// The Raft log lists the trusted CAs, but an agent accepts the log only from a leader whose CA it already trusts. To
+/// break that cycle, the agent takes the list from any voter, since a voter could write the log anyway. A new node
+/// takes the list from a seed, an agent whose address its administrator configured.
 package struct TrustSources: Sendable {
     private let seeds: [PeerAddress]
     private let directory: PeerDirectory

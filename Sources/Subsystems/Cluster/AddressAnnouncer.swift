@@ -9,7 +9,7 @@ import SubsystemCore
 /// Tells the voters this agent's address while it has no leader, since the address in the log may be out of date.
 ///
 /// Each recipient replies with the voters' addresses that it knows. So even if all addresses have changed, the agents
-/// find each other as long as they share one voter as a seed.
+/// find each other as long as their seeds (`cluster.join`) have one voter in common.
 struct AddressAnnouncer: Sendable {
     let seeds: [PeerAddress]
     let replica: Replica

@@ -53,8 +53,8 @@ extension ClusterNode: PeerDelegate {
                 "member \(request.member) is another node; remove the state folder of node \(node) and join again"
             )
         }
-        // Registering such an old node would turn privacy off. It is refused here and not in the state machine, which
-        // must replay existing logs unchanged.
+        // A node that is too old to support `privacy` would turn that setting off by registering. It is refused here
+        // and not in the state machine, which must replay existing logs unchanged.
         if !StateFeature.privacy.exists(in: request.speaks), await request.speaks >= replica.state.version,
             await replica.state.access.isEnforced(.privacy)
         {
@@ -94,8 +94,8 @@ extension ClusterNode: PeerDelegate {
                 )
             )
         )
-        // Register again: now that it is not alone, this node must report which state format it supports. A gateway may
-        // also change its address for the joining node, which can learn that only from the reply.
+        // Register this node again: now that it is not alone, it must report which state format it supports. If it is a
+        // gateway, it may also switch to an address that faces the joining node, and the reply must carry that address.
         await register()
         directory.learn(node, member: request.member, address: request.address, from: .joined)
         cache.withLock { $0.isAdmittingSecondMember = true }

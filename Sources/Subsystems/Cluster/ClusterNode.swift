@@ -136,7 +136,8 @@ package final class ClusterNode: CallRouting, Service {
         while isNewcomer || replica.clock() < deadline {
             if await replica.waitUntilReady(for: .milliseconds(500)) {
                 await updateDirectory()
-                // Keeps the lowest index, since a busy log keeps growing and a new leader may truncate it.
+                // Catch up to the lowest last index that a leader has reported. A busy log keeps growing, and a new
+                // leader may truncate it, so a higher target might never be reached.
                 end = [end, await leaderLastIndex()].compactMap(\.self).min()
                 if let end, await replica.waitUntilReady(for: .milliseconds(500), through: end) {
                     await reconcile()
@@ -171,13 +172,13 @@ package final class ClusterNode: CallRouting, Service {
         + "(`cluster.advertise`); if its log says that the leader's certificate is refused, append the ca.crt of "
         + "the leader's CA to its identity file"
 
-    /// The leader's last log index; Raft tells a follower only how much of its own log is committed.
+    /// Asks the leader for its last log index, because Raft tells a follower only how much of its own log is committed.
     private func leaderLastIndex() async -> LogIndex? {
         let status = await replica.status
         if status.isLeader { return status.lastIndex }
         guard let leader = status.leader.flatMap(directory.node(of:)) else { return nil }
         if let end = try? await peers.renewLease(from: leader, timeout: .seconds(2)) { return end }
-        // After a recovery no leases are granted for a while.
+        // After a disaster recovery the leader grants no leases for a while, so ask for its applied index instead.
         guard await replica.state.awaitsOldLeases else { return nil }
         return try? await peers.ping(leader, timeout: .seconds(2)).applied
     }
@@ -265,7 +266,8 @@ package final class ClusterNode: CallRouting, Service {
         await updateDirectory()
         await cacheStatus(status)
         guard await !replica.state.awaitsOldLeases else {
-            // A node from before a recovery may still run our jobs, so no lease is valid until its lease has expired.
+            // After a disaster recovery, a node of the old cluster may still run this node's jobs. So this node gets no
+            // lease until the old leases have expired.
             fence.note(isAlone: false, applied: status.applied)
             return false
         }
@@ -321,18 +323,23 @@ package final class ClusterNode: CallRouting, Service {
         return fence.configuration.pause(renewingEvery: idleBackoff.period)
     }
 
-    /// Gives the fence this site's partition timeout; returns the revision to confirm to the leader, or 0.
+    /// Applies this site's partition timeout to the node's lease.
+    ///
+    /// Returns the revision of the site settings to confirm to the leader, or 0 if the timeout is not in effect yet.
     private func applySiteTimeout() async -> UInt64 {
         let state = await replica.state
         let timeout = state.partitionTimeout(usedBy: facts.node, member: replica.member.rawValue, at: facts.site)
         return fence.applySiteTimeout(timeout) ? state.sites.revision : 0
     }
 
-    /// Updates the directory from the state; it must run before the port opens, or any node could claim any member ID.
+    /// Updates the directory of peers from the state.
+    ///
+    /// It must run before the agent's port opens, or any node could claim any Raft member ID.
     package func updateDirectory() async {
         let voters = await replica.status.membership
-        // Only a user-owned node updates its lineage here. A Raft member keeps the lineage from its start or join,
-        // because its state has none until the first snapshot is applied.
+        // The lineage tells this cluster's log from the log before a recovery. Only a user-owned node updates it here.
+        // A Raft member keeps the lineage from its start or join, because its state has no lineage until the first
+        // snapshot is applied.
         if follower != nil, let lineage = await replica.lineage { directory.lineage = lineage }
         // Nodes that have left are included, because their votes are needed until they are removed from the Raft group.
         let nodeRecords = await replica.state.nodes
@@ -342,7 +349,8 @@ package final class ClusterNode: CallRouting, Service {
                 return
             }
             cache.directoryInputs = (nodeRecords, voters)
-            // This must happen under the lock, or a caller with older data could write last and go unnoticed.
+            // Write under the lock. Otherwise a caller with older data could write last, while the cache records the
+            // newer data as written.
             fillDirectory(with: nodeRecords, voters)
         }
     }

@@ -8,7 +8,7 @@ extension Command {
     /// The check uses reflection, so that it covers new commands too.
     var hasPlausibleNumbers: Bool {
         if case .node(.registerNode(let registration)) = self {
-            // These numbers are encoded in labels.
+            // A node's container limit and disk size are text in its labels, where reflection does not find them.
             let record = NodeRecord(registration)
             guard (0...1_000_000).contains(record.containerLimit), (0...1 << 55).contains(record.disk?.rawValue ?? 0)
             else { return false }

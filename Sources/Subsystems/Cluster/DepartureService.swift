@@ -29,7 +29,7 @@ package final class DepartureService: Service {
     private let period: Duration = .seconds(1)
     /// After this long without a leader, the agent asks others whether it was removed.
     private let leaderlessTimeout: Duration = .seconds(10)
-    /// Passes before the connections to a departed node are closed, so that its last replies still arrive.
+    /// The number of reconcile passes for which connections to a departed node stay open for its last replies.
     private let passesUntilForgotten = 30
     /// How long a leaving agent waits for the leadership transfer, and for the removal of its vote.
     private let timeout: Duration
@@ -169,7 +169,8 @@ package final class DepartureService: Service {
         }
     }
 
-    /// Whether another of these members can decrypt the cluster's secrets; if not, proposes key shares for them.
+    /// Whether the other given members can decrypt the cluster's secrets; if not, proposes to encrypt the keys for
+    /// them.
     private func shareKeys(to members: [RaftMemberID]) async -> Bool {
         let state = await replica.state
         guard let keys, state.sealingKey(of: replica.member.rawValue) != nil else { return true }

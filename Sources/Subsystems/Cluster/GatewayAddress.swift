@@ -3,7 +3,7 @@ import ClusterModel
 import ClusterState
 import Replication
 
-/// Chooses the address of a gateway with several interfaces: the one that faces the workers of its site.
+/// Chooses the address of a gateway with several interfaces, preferring the interface that faces its site's workers.
 ///
 /// Other sites do not depend on this choice, because a gateway advertises its other addresses to them too.
 package struct GatewayAddress: Sendable {
@@ -13,7 +13,7 @@ package struct GatewayAddress: Sendable {
     private let source: @Sendable (String) -> String?
     private var hosts = Memoized<NodeRecord, [String]>()
 
-    /// `source` gives this machine's address on the route to an IP address.
+    /// `source` returns the local source address that this machine would use to reach a given IP address.
     package init(source: @escaping @Sendable (String) -> String?) { self.source = source }
 
     /// The address to use instead; nil if the current one faces a worker, or no route to a worker is known.

@@ -5,7 +5,7 @@ package import Logging
 import Raft
 import Synchronization
 
-/// Tracks this node's lease from the leader, and writes its expiry to the file that the container shims read.
+/// Tracks this node's lease from the leader, and writes its expiry to a file for the containers' supervisors (shims).
 ///
 /// A single node has an unlimited lease, because no other node could start its jobs a second time.
 package final class LeaderFence: Fence {
@@ -65,7 +65,7 @@ package final class LeaderFence: Fence {
         }
     }
 
-    /// Records the group's status; a lease from the leader comes with the time at which it was requested.
+    /// Records whether this node is the only member, its applied log index, and the leader's answer to a lease request.
     func note(isAlone: Bool, applied: LogIndex, answer: (index: LogIndex, sent: ContinuousClock.Instant)? = nil) {
         let wasAlone = state.withLock { state in
             defer { state.isAlone = isAlone }
@@ -76,7 +76,9 @@ package final class LeaderFence: Fence {
         write(newlyJoined: wasAlone && !isAlone)
     }
 
-    /// Writes the lease's expiry; a node that has just stopped being alone gets a full timeout to reach a leader.
+    /// Writes the lease's expiry to the file.
+    ///
+    /// With `newlyJoined`, the node was the only member until now, and gets a full partition timeout to reach a leader.
     private func write(newlyJoined: Bool) {
         let problem: String? = state.withLock { state in
             do {

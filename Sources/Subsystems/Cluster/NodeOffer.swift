@@ -22,7 +22,7 @@ package struct NodeOffer: Sendable {
     package var mayVote: Bool
     /// Whether the node renews the certificates of others.
     package var isIssuer = false
-    /// Transient labels, such as the one for lacking space for checkpoint copies.
+    /// Returns the labels that can change at run time, such as the label for lacking space for checkpoint copies.
     package var transientLabels: @Sendable () -> [Label] = { [] }
 
     package init(

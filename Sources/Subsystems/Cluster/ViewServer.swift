@@ -20,7 +20,7 @@ package final class ViewServer: Sendable {
     private struct Feed {
         let subscription: ChangeHub.Subscription
         let began: ContinuousClock.Instant
-        /// The index for which a proposer on that node waits.
+        /// The log index that the node's view must reach before the node sees the result of its latest proposal.
         var awaitedIndex: LogIndex = 0
     }
 
@@ -40,7 +40,7 @@ package final class ViewServer: Sendable {
         self.now = now
     }
 
-    /// The methods that it answers.
+    /// The RPC methods that this server handles.
     package var routes: [Route] {
         [Route(streaming: .viewFollow, follow), Route(.viewPropose, propose), Route(.viewArchive, archive)]
     }
@@ -96,7 +96,7 @@ package final class ViewServer: Sendable {
         }
     }
 
-    /// Replaces an earlier stream to the node; a node may reconnect at most once a second.
+    /// Subscribes to changes for a node and ends its earlier stream; a node may reconnect at most once a second.
     private func subscribe(_ node: NodeID) async throws -> ChangeHub.Subscription {
         let subscription = hub.subscribe(toAll: true)
         let began = feeds.withLock { feeds in

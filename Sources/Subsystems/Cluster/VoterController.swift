@@ -67,14 +67,15 @@ struct VoterController: LeaderController {
                 )
             )
         }
-        // Secrets cannot be encrypted for a node until it has registered its key.
+        // A voter must be able to decrypt secrets, which cannot be encrypted for a node until it has registered its
+        // key. Until then, treat the node as not caught up, so that it is not promoted.
         let membersWithKey = state.membersWithSealingKey
         for index in members.indices where state.sealsSecrets && !membersWithKey.contains(members[index].member) {
             members[index].isCaughtUp = false
         }
         responsiveSince = responsiveSince.filter { number, _ in status.membership.contains(number) }
         var advice = plan.next(members, leader: status.member.rawValue)
-        // A leader does not demote itself, so one that may not vote transfers leadership, and its successor demotes it.
+        // A leader does not demote itself. If it may not vote, it transfers leadership, and the next leader demotes it.
         if !state.access.mayVote(view.node),
             let successor = plan.successor(among: members, leader: status.member.rawValue)
         {
@@ -132,8 +133,8 @@ struct VoterController: LeaderController {
             // The node has rejoined with an empty state and a new member ID, so this old member will never answer
             // again.
             if record == nil { return .left }
-            // A member that answers well after a revocation has a new certificate, since old connections end within
-            // seconds.
+            // A revocation ends old connections within seconds. So a member that was heard more than five seconds after
+            // the revocation has a new certificate, and counts as merely silent.
             let revoked = record.flatMap { view.state.revocation(of: .identity(identity(of: $0).uri))?.time }
             let isRevoked = revoked.map { silence + .seconds(5) >= view.now - $0 } ?? false
             return isRevoked ? .revoked : .silent(silence)

@@ -18,7 +18,9 @@ final class VoterVerifier: Sendable {
     private struct State {
         var confirmedUntil: [RaftMemberID: ContinuousClock.Instant] = [:]
         var pendingNodes: Set<NodeID> = []
-        /// The voters in the join reply, which are needed because early log entries may list only nodes that are long
+        /// The voters that the leader named when this node joined, and the log index at that time.
+        ///
+        /// They are needed while this node catches up, because early log entries may list only nodes that are long
         /// gone.
         var atJoin: (voters: [NodeID], index: LogIndex) = ([], 0)
     }
@@ -76,7 +78,7 @@ final class VoterVerifier: Sendable {
     private func isVoter(_ member: RaftMemberID, on node: NodeID) async -> Bool {
         let (status, allowedVoters) = await (replica.status, replica.state.access.voters)
         if allowedVoters.contains(node) { return true }
-        // A confirmed leader's log is up to date, so the member's claim must be false.
+        // If this agent is the confirmed leader, its log is up to date, so the member's claim must be false.
         if status.isLeader, await replica.isUpToDate() { return false }
         let voters = (status.membership.voters + status.membership.outgoingVoters).filter { $0 != status.member }
         let atJoin = state.withLock { status.applied < $0.atJoin.index ? $0.atJoin.voters : [] }

@@ -11,7 +11,9 @@ import Storage
 import TLS
 import Telemetry
 
-/// The state that all subsystems share; it is opened first, since links and checkpoint stores need the replica.
+/// The state that all subsystems of an agent share.
+///
+/// It is opened first, because peer connections and checkpoint stores need the Raft replica.
 struct AgentBase: Sendable {
     let settings: AssemblySettings
     let store: any StateStoring
@@ -74,8 +76,8 @@ struct AgentBase: Sendable {
         directory.lineage = await replica.lineage
         guard isAlone else { return }
         // A new cluster enforces its security settings with its very first command, so that after a crash it is either
-        // secured or still empty. The state of an earlier release is never empty, because those stored a key
-        // immediately.
+        // secured or still empty. An upgraded cluster is not mistaken for a new one, because earlier releases stored a
+        // key at their first start, so their state is never empty.
         if await replica.state == ClusterState() {
             let securitySettings = SecuritySetting.allCases.filter { $0 != .privacy }
             try await replica.propose(

@@ -27,7 +27,7 @@ struct AgentDependencies: Sendable {
     var lease: LeaseFile
     var monitor: ResourceMonitor
     var group: any EventLoopGroup
-    /// The machine's interfaces and routes, with the folders and ports that go with them.
+    /// The machine's interfaces and routes, and the configuration that gives the network's folders and ports.
     var network: (kernel: any KernelNetwork, configuration: AgentConfiguration)
     /// The machine's packet filter.
     var filter: any PacketFilter = InMemoryFilter()
@@ -41,7 +41,7 @@ struct AgentDependencies: Sendable {
     var hasCheckpointDisk: @Sendable () -> Bool = { true }
     /// Returns the facts about a job's container that a migration needs before the dump.
     var migrationFacts: @Sendable (JobID) -> MigrationFacts = { _ in MigrationFacts() }
-    /// The processes of a job's container, whose memory a migration sends ahead.
+    /// Returns the process IDs of a job's container, whose memory a migration copies while the job runs (pre-copy).
     var processes: @Sendable (JobID) -> [Int32] = { _ in [] }
     /// Access to running containers for `forward` and `job exec`.
     var containers = JobContainers()
@@ -51,13 +51,13 @@ struct AgentDependencies: Sendable {
     var providers: [String: any Provider] = [:]
     /// The `HOST:PORT` addresses at which the machines that this agent starts can reach it.
     var addresses: @Sendable () -> [String] = { [] }
-    /// The end of the batch allocation, if this agent runs inside one as a pilot.
+    /// When the allocation ends, if this agent itself runs as a job of a batch system such as Slurm.
     var allocationEnd: Timestamp?
     /// Returns whether the provider is reclaiming this machine; nil if the machine gets no such notices.
     var reclaimNotice: (@Sendable () async throws -> Bool)?
     /// The folders with the output of ended containers; nil in in-memory tests.
     var outputFolders: OutputFolders?
-    /// The same object as `host`, unless that is simulated.
+    /// The same object as `host`; nil if the host is simulated.
     ///
     /// Only the real host has GPUs and log quotas.
     var systemHost: SystemContainerHost?

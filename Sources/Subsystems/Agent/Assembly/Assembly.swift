@@ -46,8 +46,8 @@ struct Assembly: Sendable {
 
     /// Makes the parts; none of their services runs yet.
     ///
-    /// A single agent registers, adopts its containers and accepts users here. A member of a cluster must find the
-    /// other agents first.
+    /// The agent of a single-node cluster also registers its node, takes over its running containers and starts
+    /// accepting requests here. In a larger cluster that happens later, once the agent has found the other agents.
     init(_ base: AgentBase, _ dependencies: AgentDependencies) async throws {
         let parts = Parts(base, dependencies)
         let settings = base.settings
@@ -100,7 +100,8 @@ struct Assembly: Sendable {
         )
         let auditor = RequestAuditor(node: base.node, replica: base.replica, logger: base.logger, now: base.now)
         let coreSubsystems: [Subsystem?] = [
-            // Services come before jobs, so that a woken instance is placed in the same reconcile pass.
+            // Services come before jobs, so that a service instance that wakes from sleep is placed in the same
+            // reconcile pass.
             unlessUserOwned(.services(loads: serviceLoads, reporter: serviceReporter)),
             .jobs(controller: controller),
             .migrations(endpoint: endpoint),

@@ -26,9 +26,9 @@ struct AssemblySettings: Sendable {
     var leaderTimeout = Duration.seconds(2)
     /// How long a user's request waits for information from another node.
     var nodeTimeout = Duration.seconds(2)
-    /// The job limits that a single agent applies at startup.
+    /// The job limits that the agent of a single-node cluster applies at startup.
     ///
-    /// In a cluster, `ArchiveController` applies them.
+    /// In a cluster of several nodes, `ArchiveController` applies them.
     var limits = StateLimits()
     /// The maximum number of jobs in this agent's archive.
     var archivedJobs = Int.max

@@ -8,7 +8,7 @@ import Synchronization
 import Tunnels
 
 extension Parts {
-    /// The cluster's network, with the subsystems of its parts.
+    /// Builds the service that maintains the cluster network on this node, and the subsystems that belong to it.
     func network(_ cluster: ClusterNode) -> (service: NetworkService, subsystems: [Subsystem]) {
         let context = NetworkContext(
             own: base.settings.facts,
@@ -56,7 +56,8 @@ extension Parts {
             resolved.withLock { $0 = (host, address) }
             return address
         }
-        // The tunnels stop last, because until then this gateway may hold its site's floating address.
+        // Subsystems stop in reverse order. The tunnels (`paths`) come first so that they stop last, because this
+        // gateway may hold its site's floating address until the network service has stopped.
         return (service, [.paths(paths), .network(service), .networkPolicy(replica: base.replica, now: base.now)])
     }
 }

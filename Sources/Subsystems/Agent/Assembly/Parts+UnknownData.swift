@@ -8,7 +8,8 @@ extension Parts {
     /// The subsystems that report data on disk which the cluster state does not list, as after a recovery.
     func unknownData(_ keeper: CopyKeeper, _ content: ContentService) -> [Subsystem] {
         let node = base.node
-        // The checkpoints come before the logs, since listing them finds the unknown jobs.
+        // The checkpoints come before the logs, because listing the checkpoints discovers the unknown jobs whose logs
+        // are then listed.
         let stores: [any UnknownDataStore] = [
             content, UnknownVolumes(node: node, replica: base.replica), UnknownCheckpoints(node: node, keeper: keeper),
             UnknownLogs(node: node, unknownJobs: keeper.unknownJobs, host: dependencies.host),

@@ -38,7 +38,8 @@ struct Parts: Sendable {
     }
 
     func fence() async -> LeaderFence {
-        // After a recovery, old nodes may for a while still run jobs that this log assigns to us.
+        // After a disaster recovery, nodes of the old cluster may run jobs until their leases expire. Until then, even
+        // the only node of the new cluster must not start containers without a lease.
         let awaitsOldLeases = await base.replica.state.awaitsOldLeases
         return LeaderFence(
             settings.fencing,
@@ -170,7 +171,10 @@ struct Parts: Sendable {
         )
     }
 
-    /// The labels for autoscaling: this node's providers, the end of its allocation, and when to wake it for renewal.
+    /// The labels that autoscaling reads.
+    ///
+    /// They give this node's providers, the end of its batch allocation, and when it must be running to renew its
+    /// certificate.
     private var machineLabels: [Label] {
         let providerLabels =
             dependencies.providers.keys.map { NodeRecord.label(provider: $0) }

@@ -20,7 +20,7 @@ struct AccessService: Sendable {
         let state = await replica.state
         let policy = state.access
         let viewer = state.visibility(for: .present)
-        // A rule for another user reveals something about that user's work.
+        // With privacy, hide the rules for other users, because they reveal something about those users' work.
         func isShown(_ user: UserID?) -> Bool { !viewer.isRestricted || user == nil || user == viewer.user }
         var reply = WireAccessReply()
         reply.closedGates = SecuritySetting.allCases.filter(policy.isEnforced).map(\.name)

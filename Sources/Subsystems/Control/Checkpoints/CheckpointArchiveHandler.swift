@@ -84,7 +84,7 @@ struct CheckpointArchiveHandler: Sendable {
         while true {
             let bytes: [UInt8]
             do { bytes = try await archive.next() } catch let error as ImageStoreError where error.code == .damaged {
-                // A damaged copy that an export finds is handled like one that a scrub finds.
+                // Handle the damaged copy as if the periodic integrity check had found it.
                 _ = await checkpoints.keeper.actOnDamage(job.id, entry.generation, reason: error.description)
                 throw RPCFailure(.unavailable, "\(error) Another copy is used if there is one; try again")
             }
@@ -202,7 +202,7 @@ struct CheckpointArchiveHandler: Sendable {
         try await commitImport(
             CheckpointImport(submission: submission, job: job, entry: entry, by: call.user, time: moment)
         )
-        // A job that waits would otherwise start from the beginning.
+        // Request the restore for a queued job, which would otherwise start from the beginning.
         if await replica.state.job(job)?.state == .queued {
             _ = try await replica.commit(
                 .checkpoint(.requestRestore(job: job, generation: generation, by: call.user, time: now()))

@@ -61,7 +61,7 @@ struct CheckpointHandler: Sendable {
         return reply
     }
 
-    /// The jobs with checkpoints, with each gang in place of its members.
+    /// The jobs with checkpoints; a multi-node job (a gang) is listed once, in place of its members.
     private static func checkpointed(in state: ClusterState) -> [JobRecord] {
         state.jobs(in: .checkpointed).filter { $0.member?.number ?? 0 == 0 }.map { state.gang(of: $0) ?? $0 }
     }
@@ -131,7 +131,7 @@ struct CheckpointHandler: Sendable {
         return sentences.joined(separator: " ")
     }
 
-    /// The generation that a request names, or the newest good one for 0.
+    /// The checkpoint with the given generation number or, if the number is 0, the newest complete checkpoint.
     static func entry(_ number: UInt32, of job: JobRecord) throws -> CatalogEntry {
         let name = job.specification.name
         guard number != 0 else {
@@ -240,7 +240,7 @@ struct CheckpointHandler: Sendable {
     }
 }
 
-/// One node's copy of a checkpoint, or of a member's part of it.
+/// One node's copy of a checkpoint or, for a multi-node job, of one member's checkpoint.
 private struct HeldCopy: Sendable, Equatable {
     var job: JobID
     var member: Int?

@@ -98,7 +98,8 @@ struct RestoreHandler: Sendable {
     ) throws -> WireJobRestoreReply {
         let name = job.specification.name
         func number(_ decision: Decision) -> Double? { decision.numbers.first { $0.name == "generation" }?.value }
-        // A lazy restore adds a second `restored` entry about memory, which has no generation.
+        // A lazy (post-copy) restore adds a second `restored` entry about its memory. Skip that entry, which has no
+        // generation.
         let restored = decisions.last { $0.kind == .restored && number($0) != nil }
         let restartEvent = fromBeginning ? decisions.last { $0.kind == .restarted } : nil
         // A short job may already have completed by now.
