@@ -14,6 +14,21 @@ struct FeatureTests {
         #expect((0...3).map(bench.place) == [nil, Bench.node(1), nil, Bench.node(1)])
     }
 
+    @Test(arguments: [0, 1]) func `A job with a device waits for a node that allows it, and others do not`(job: Int) {
+        var bench = Bench()
+        bench.node(1)
+        for number in 0...1 {
+            bench.job(number, at: Double(number) / 10) { if number == job { $0.container.devices = ["lab/camera=0"] } }
+        }
+        bench.plan()
+        #expect(bench.place(of: job) == nil)
+        #expect(bench.place(of: 1 - job) == Bench.node(1))
+
+        bench.node(2) { $0.labels = HostAccess(devices: ["lab/camera"]).labels }
+        bench.plan(at: 2)
+        #expect(bench.place(of: job) == Bench.node(2))
+    }
+
     @Test func `A node without containers takes no job`() {
         var bench = Bench()
         bench.node(1) { $0.labels = NodeFeature.labels(missing: [.containers]) }

@@ -138,7 +138,7 @@ package struct PlacementCandidate: Sendable {
             && specification.scheduling.queue == nil && specification.resources.gpus == 0
             && specification.container.addedCapabilities == nil && specification.container.disk == nil
             && specification.requiredCPUs == nil && !specification.execution.needsLoginNode
-            && !specification.isExclusive
+            && !specification.isExclusive && !specification.needsHostAccess
             && specification.volumes.isEmpty
     }
 

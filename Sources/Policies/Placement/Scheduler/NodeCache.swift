@@ -23,6 +23,8 @@ struct NodeCache: Sendable {
         var reservation: ReservationID?
         var gpus: GPURequest?
         var capabilities: [String]?
+        var devices: [String]?
+        var usesHostNetwork: Bool
         var features: [NodeFeature]
         var disk: ByteCount?
         var requiredCPUs: VCPUCount?
@@ -197,6 +199,8 @@ struct NodeCache: Sendable {
             reservation: scheduling.reservation.flatMap { shares.reservation($0)?.name },
             gpus: isWaiting ? record.gpuRequest : resources.gpuRequest,
             capabilities: record.specification.container.addedCapabilities,
+            devices: record.specification.container.devices,
+            usesHostNetwork: record.specification.usesHostNetwork,
             features: NodeFeature.allCases.filter(record.specification.needs),
             disk: record.specification.container.disk,
             requiredCPUs: record.specification.requiredCPUs,
