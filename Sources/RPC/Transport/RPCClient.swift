@@ -9,11 +9,11 @@ package import WireFormat
 /// The settings of an RPC client.
 package struct RPCClientConfiguration: Sendable {
     package var limits: RPCLimits
-    /// Name and version for people: `godwit 1.0.0`.
+    /// The client's human-readable name and version, such as `godwit 1.0.0`.
     package var software: String
     /// Protocol versions spoken.
     package var versions: ClosedRange<ProtocolVersion>
-    /// Time for the TCP connection.
+    /// The timeout for establishing the TCP connection.
     package var connectTimeout: TimeAmount
     /// The keepalive interval while calls are open.
     ///
@@ -46,9 +46,9 @@ package final class RPCClient: Sendable {
     package let certificate: CertificateSummary?
     /// The agent's software: `godwitd 1.0.0`.
     package let agentSoftware: String
-    /// `RevocationList.digest` of the agent, as it said in its hello.
+    /// The digest of the agent's certificate revocation list, from its hello frame.
     package let revocationsDigest: UInt64
-    /// Whether the agent was starting when it said hello.
+    /// Whether the agent was still starting when it sent its hello frame.
     package let isAgentStarting: Bool
     /// The protocol version that both sides agreed on.
     package let version: ProtocolVersion
@@ -117,7 +117,7 @@ package final class RPCClient: Sendable {
             .connectTimeout(configuration.connectTimeout)
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
             .channelOption(.writeBufferWaterMark, value: .init(low: 64 << 10, high: 512 << 10))
-        // A literal address needs no resolver, and no thread for it.
+        // A literal IP address bypasses the DNS resolver, which would need a thread.
         let address = try? SocketAddress(ipAddress: host, port: port)
         let connecting = address.map { bootstrap.connect(to: $0) } ?? bootstrap.connect(host: host, port: port)
         return try await connect(over: connecting, place: place, tls: tls, configuration: configuration)
@@ -352,7 +352,9 @@ package final class RPCClient: Sendable {
         isClosed.store(true, ordering: .releasing)
     }
 
-    /// The next stream ID; it collides only with a call that stays open during four billion others.
+    /// Allocates the next stream ID.
+    ///
+    /// IDs wrap around at 32 bits, so a collision needs a call that stays open during four billion later calls.
     private func takeStream() -> UInt32 {
         while true {
             let stream = nextStream.wrappingAdd(1, ordering: .relaxed).oldValue

@@ -57,7 +57,7 @@ final class RPCClientConnection: ChannelInboundHandler {
         self.greeting = greeting
     }
 
-    // MARK: Life
+    // MARK: Lifecycle
 
     func handlerAdded(context: ChannelHandlerContext) { self.context = context }
 
@@ -410,7 +410,7 @@ final class RPCClientConnection: ChannelInboundHandler {
         if isDraining, calls.isEmpty { close() }
     }
 
-    // MARK: Time
+    // MARK: Deadlines and keepalive
 
     private func wakeUp(at deadline: NIODeadline) {
         if let wakeUpAt, wakeUpAt <= deadline { return }
@@ -467,7 +467,7 @@ final class RPCClientConnection: ChannelInboundHandler {
         }
     }
 
-    // MARK: End
+    // MARK: Closing
 
     private func close() {
         flushFrames()

@@ -49,7 +49,7 @@ package struct RPCFailure: Error, Sendable, Equatable, CustomStringConvertible {
     package var message: String
     /// The cause, for programs.
     package var reason: Reason
-    /// Every problem of a document, when the code is `invalid`.
+    /// The validation errors of a submitted document, such as a job file, when the code is `invalid`.
     package var problems: [DocumentProblem]
     /// Whether the call certainly had no effect, so that it is safe to retry.
     ///

@@ -4,7 +4,7 @@ import WireFormat
 
 /// The resource limits of a client's or server's connections.
 ///
-/// Everything that a peer can make this side hold is bounded here.
+/// These limits bound the memory and the connections that a peer can tie up on this side.
 package struct RPCLimits: Sendable {
     /// Largest frame payload that this side accepts, in bytes; at most `FrameHeader.absolutePayloadLimit`.
     package var maximumFrameBytes: Int
@@ -37,7 +37,7 @@ package struct RPCLimits: Sendable {
     package var maximumConnections: Int
     /// The maximum number of unfinished handshakes, so that unauthenticated peers cannot use up `maximumConnections`.
     package var maximumHandshakes: Int
-    /// Time for the TLS handshake, and again for the first frame.
+    /// The timeout for the TLS handshake, and separately for the hello frame that follows it.
     package var handshakeTimeout: TimeAmount
     /// A peer that reads nothing for this long is disconnected.
     package var slowReaderTimeout: TimeAmount
@@ -46,7 +46,7 @@ package struct RPCLimits: Sendable {
 
     /// The limits of an agent's server.
     package static let agent = RPCLimits(
-        // A document of 1 MiB and its envelope.
+        // Fits a submitted document of 1 MiB, plus 16 KiB for the rest of the request.
         maximumFrameBytes: (1 << 20) + (16 << 10),
         maximumStreamsPerConnection: 128,
         receiveWindowBytes: 256 << 10,
@@ -76,6 +76,7 @@ extension RPCLimits {
     /// The limits that apply to this peer's connection.
     func adjusted(_ peer: PeerIdentity) -> RPCLimits {
         var limits = self
+        // A visitor is a client that has not logged in yet.
         if peer.isVisitor {
             limits.maximumFrameBytes = min(maximumFrameBytes, 256 << 10)
             limits.maximumStreamsPerConnection = 2

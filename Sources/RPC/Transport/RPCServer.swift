@@ -18,7 +18,7 @@ package enum RPCServerEvent: Sendable {
 /// The settings of an RPC server.
 package struct RPCServerConfiguration: Sendable {
     package var limits: RPCLimits
-    /// Name and version for people: `godwit 1.0.0`.
+    /// The server's human-readable name and version, such as `godwit 1.0.0`.
     package var software: String
     /// Protocol versions offered.
     package var versions: ClosedRange<ProtocolVersion>
@@ -56,7 +56,7 @@ package struct RPCServerStatistics: Sendable, Equatable {
     package var connectionCount = 0
     /// Open connections that have not finished their handshake.
     package var handshakeCount = 0
-    /// Connections that were closed at once because a bound was reached, since the start.
+    /// The total number of connections that were rejected because of a limit or a shutdown.
     package var rejectedCount: UInt64 = 0
 }
 
@@ -120,7 +120,7 @@ package final class RPCServer: Sendable {
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelOption(.socketOption(.so_keepalive), value: 1)
-            // A client that lost its power is noticed after a minute.
+            // TCP keepalive detects a dead client after a minute: 30 s idle, then 3 probes 10 s apart.
             .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE)), value: 30)
             .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: 10)
             .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPCNT)), value: 3)
@@ -179,7 +179,7 @@ package final class RPCServer: Sendable {
             state.isFull = open >= limits.maximumConnections || handshakes >= limits.maximumHandshakes
             guard !state.isStopping, !state.isFull else {
                 state.statistics.rejectedCount += 1
-                // Only the first of a series is reported, so that a flood does not fill the log.
+                // Only the first of consecutive rejections is reported, so that a flood does not fill the log.
                 if state.isFull, !wasFull {
                     refusal =
                         "\(open) connections are open (limit \(limits.maximumConnections)), \(handshakes) of them in "
@@ -244,7 +244,7 @@ package final class RPCServer: Sendable {
 
     /// The limit on connections of clients that have yet to log in.
     ///
-    /// Anybody can open one, so they must not crowd out users.
+    /// Anybody can open such a connection, so without a limit they could crowd out authenticated users.
     private static let visitorLimit = 64
 
     /// The certificates of the connected peers, one per connection.
@@ -281,9 +281,9 @@ package final class RPCServer: Sendable {
         return ended.count
     }
 
-    /// Stops listening, ends endless calls, lets the others finish for `grace`, then cancels them and closes.
+    /// Stops listening, gives open calls the `grace` period to finish, and then cancels the remaining calls.
     ///
-    /// Returns when all connections are closed.
+    /// Streams that never end on their own are cancelled at once. Returns when all connections are closed.
     package func shutdown(grace: Duration = .seconds(5)) async {
         let (listeners, connections) = state.withLock { state in
             state.isStopping = true

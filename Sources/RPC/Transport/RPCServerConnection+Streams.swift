@@ -6,7 +6,7 @@ import WireFormat
 
 // The calls of one connection: their streams, credit and deadlines.
 extension RPCServerConnection {
-    /// A call that is not answered at once.
+    /// The state of a call whose handler runs in its own task.
     struct Stream {
         var task: Task<Void, Never>?
         /// Flow-control credit in bytes; a message may be sent while this is positive, and may make it negative.
@@ -233,7 +233,7 @@ extension RPCServerConnection {
 
     private func removeIfDone(_ stream: UInt32) {
         guard let entry = streams[stream], entry.isSendClosed else { return }
-        // The caller sends no more: a handler that still reads would wait for ever.
+        // The caller sends no more messages, so abort the inbox, or a handler that reads it would wait for ever.
         if !inboxes.isEmpty { inboxes.removeValue(forKey: stream)?.abort() }
         guard entry.task == nil else { return }
         streams[stream] = nil
@@ -274,7 +274,7 @@ extension RPCServerConnection {
 
     // MARK: Time
 
-    /// Wakes the connection when the earliest call runs out of time; exact, and one timer however many calls there are.
+    /// Arms the timer that all calls share, unless it is already set for an earlier deadline.
     private func wakeUp(at deadline: NIODeadline) {
         if let wakeUpAt, wakeUpAt <= deadline { return }
         wakeUpAt = deadline

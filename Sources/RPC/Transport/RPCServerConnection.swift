@@ -149,7 +149,9 @@ final class RPCServerConnection: ChannelDuplexHandler {
         receiveFrames(context)
     }
 
-    /// Processes received frames only while the peer reads the replies, since one read can hold a thousand requests.
+    /// Processes received frames while the connection is writable.
+    ///
+    /// One read can hold a thousand requests, whose replies would pile up if the peer did not read them.
     private func receiveFrames(_ context: ChannelHandlerContext) {
         do {
             while context.channel.isWritable, let (header, payload) = try reader.next() {
@@ -339,7 +341,7 @@ final class RPCServerConnection: ChannelDuplexHandler {
         context?.close(promise: nil)
     }
 
-    /// Sends the peer the failure, and closes the connection after giving it time to read that.
+    /// Sends the failure to the peer, and closes the connection after the peer has had time to read it.
     func refuse(_ failure: RPCFailure) {
         if case .ended = state { return }
         if case .awaitingHello(_, let timeout) = state { timeout.cancel() }

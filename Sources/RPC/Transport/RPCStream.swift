@@ -120,7 +120,7 @@ final class RPCStreamStorage: Sendable {
         return isInBounds
     }
 
-    /// Ends the stream; what arrived before can still be read.
+    /// Ends the stream; messages that are already buffered can still be read.
     func finish(_ end: Result<Void, any Error>) {
         outbox?.end(end)
         let reader = state.withLock { state in

@@ -13,7 +13,7 @@ package struct SignedRequest: Sendable {
     package let nonce: UInt64
     private let method: WireMethod
     private let content: Data
-    /// Proves nothing until ``signer(verifiedBy:)`` has returned.
+    /// The signature, which is unverified until ``signer(verifiedBy:)`` has succeeded.
     package let signature: Signature
 
     /// Finds the proof in a request; nil when there is none.
@@ -61,8 +61,10 @@ package struct SignedRequest: Sendable {
         return payload
     }
 
-    /// The signed prefix, which separates requests from other uses of the key: TLS 1.3 begins with 64 spaces, DER with
-    /// 0x30.
+    /// The bytes that are signed ahead of the request's content.
+    ///
+    /// They keep the signature from being valid for another use of the same key: signed data begins with 64 spaces in
+    /// TLS 1.3, and with 0x30 in a DER certificate.
     private static func signedPrefix(
         _ cluster: ClusterID,
         _ method: WireMethod,

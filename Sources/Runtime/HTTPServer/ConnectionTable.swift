@@ -2,14 +2,16 @@ import ClusterModel
 
 /// The open connections of a listener, and which of them is closed when there are too many.
 ///
-/// There is no fixed limit per address, because behind a reverse proxy all clients have the same one.
+/// There is no fixed limit per address, because behind a reverse proxy all clients share one address.
 struct ConnectionTable<ID: Hashable> {
     /// The client address or user that a connection counts against.
     enum Holder: Hashable {
         case network(IPPrefix?)
         case user(String)
 
-        /// An IPv6 client can use every address of its /64; an IPv4 client may appear as `::ffff:192.0.2.1`.
+        /// Groups IPv6 clients by their /64 prefix, because one client can use every address in it.
+        ///
+        /// An IPv4-mapped address such as `::ffff:192.0.2.1` counts as its IPv4 address.
         init(address: String) {
             let parsed = IPAddress(String(address.dropFirst(address.hasPrefix("::ffff:") ? 7 : 0)))
             self = .network(parsed.map { IPPrefix($0, length: $0.isIPv6 ? 64 : nil).network })

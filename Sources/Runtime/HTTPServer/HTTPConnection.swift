@@ -25,9 +25,11 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     /// Reading from the socket pauses while this many bytes of a body are unread.
     private static let unreadLimit = 256 << 10
-    /// A response is written in pieces of this size, so that the time limit does not depend on its length.
+    /// A response is written in chunks of this size, each with its own timeout, so a long response does not time out.
     private static let chunkBytes = 64 << 10
-    /// How long the rest of a refused body is discarded; closing at once could destroy the response with a reset.
+    /// How long the rest of a refused request body is read and discarded.
+    ///
+    /// Closing with unread data sends a TCP reset, which could make the client lose the response.
     private static let lingerTime = TimeAmount.seconds(2)
 
     private let limits: HTTPListener.Limits
@@ -36,7 +38,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     private var context: ChannelHandlerContext?
     private var client: PeerIdentity?
     private var exchange: Exchange?
-    /// Keeps the task of an earlier request from reading the body of a later one.
+    /// Numbers the requests, so that the task of an earlier request cannot read the body of a later request.
     private var requestCount = 0
     private var task: Task<Void, Never>?
     private var timer: Scheduled<Void>?
@@ -81,7 +83,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         abort()
     }
 
-    /// Nothing is written after this, although the channel may take a moment to close.
+    /// Closes the connection and stops all writes at once, although the channel may take a moment to close.
     private func abort() { context.take()?.close(promise: nil) }
 
     private func close(after time: TimeAmount) {
@@ -149,7 +151,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         let start = NIODeadline.now()
         exchange?.reader = reader
         defer { serveReader() }
-        // A WebSocket may be silent for any time.
+        // A WebSocket may stay silent indefinitely, so its reads have no timeout.
         guard upgraded == nil else { return reader.futureResult }
         let limit = loop.assumeIsolated().scheduleTask(in: current.timeBudget) {
             self.exchange?.reader.take()?.fail(HTTPListener.BodyFailure.tooSlow)

@@ -8,7 +8,7 @@ extension HTTPListener {
         package var method = HTTPMethod.GET
         /// The path and the query as they were sent.
         package var target = "/"
-        /// The parts of the path, still percent-encoded, without empty ones and without the query.
+        /// The non-empty segments of the path, still percent-encoded.
         package var path: [String]
         /// Whether the path ends with a slash.
         package var hasTrailingSlash = false
@@ -17,7 +17,7 @@ extension HTTPListener {
         package var headers = HTTPHeaders()
         /// The identity in the client's certificate; nil without mutual TLS.
         ///
-        /// The CA has been verified, but the cluster has not.
+        /// The certificate chain has been verified, but the handler must check that it names the right cluster.
         package var client: PeerIdentity?
         /// Returns the next piece of the body, and nil at its end; throws ``BodyFailure``.
         package var readBody: @Sendable () async throws -> ByteBuffer? = { nil }
@@ -59,7 +59,7 @@ extension HTTPListener {
         /// The content of a response.
         package enum Body: Sendable {
             case whole(ByteBuffer)
-            /// The status and headers are sent with the first piece.
+            /// A body that a function writes in pieces; the status and headers are sent with the first piece.
             ///
             /// Until then the function may throw ``HTTPListener/Replacement``. Any other error, and any later one,
             /// closes the connection, so that the client cannot mistake a truncated body for a complete one.

@@ -135,7 +135,7 @@ private final class OpenConnections: Sendable {
 
     init(limit: Int) { state = Mutex((ConnectionTable(limit: limit), [:])) }
 
-    /// Returns whether the new connection may stay; another one may be closed for it.
+    /// Returns whether the new connection is accepted, which may evict another connection.
     func admit(_ channel: any Channel) -> Bool {
         let id = ObjectIdentifier(channel)
         let address = channel.remoteAddress?.ipAddress

@@ -2,7 +2,7 @@ import Synchronization
 package import TLS
 import Transport
 
-/// Rejects users' requests until the agent has adopted its containers and caught up with the cluster.
+/// Rejects users' requests until the agent has reattached to its containers and caught up with the cluster.
 package final class AgentReadiness: Sendable {
     private let isOpen = Mutex(false)
     /// Possible reasons why the agent cannot reach its cluster, one sentence each.
@@ -10,7 +10,7 @@ package final class AgentReadiness: Sendable {
 
     private let refuses: @Sendable (CertificateSummary) -> Bool
 
-    /// Creates a gate that starts closed.
+    /// Creates a readiness check that rejects users until ``open()`` is called.
     ///
     /// `refuses` says whether a certificate is currently untrusted.
     package init(
@@ -21,7 +21,10 @@ package final class AgentReadiness: Sendable {
         self.refuses = refuses
     }
 
-    /// Admits a user's call; also needed before forwarding, because the leader may trust this agent's authentication.
+    /// Throws for a user's call if the agent is still starting or no longer trusts the user's certificate.
+    ///
+    /// A call must also pass this check before it is forwarded, because the leader may rely on this agent's
+    /// authentication.
     func admit(_ request: RPCRequest) throws {
         guard request.peer.node == nil else { return }
         try requireOpen()

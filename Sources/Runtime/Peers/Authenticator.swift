@@ -10,7 +10,7 @@ package import Transport
 package enum CallEvidence: Sendable, Equatable {
     /// By mutual TLS with this agent.
     case connection
-    /// Another agent passed it on with the caller's signature.
+    /// By the caller's signature on a request that another agent forwarded.
     case signature(RequestStamp, through: NodeID)
     /// By the unsigned assertion of the forwarding agent.
     case assertion(of: NodeID)
@@ -95,7 +95,8 @@ package struct Authenticator: Authenticating {
         let agent = NodeID(rawValue: sender.commonName)
         if named == sender { return (named, .connection) }
         if sender.owner != nil {
-            // An owned node's assertions are never trusted, and it must not be able to replay another user's signature.
+            // A user-owned node is never trusted to assert who the caller is, and it must not be able to replay another
+            // user's signature.
             guard named.node == nil, named.mayCall(sender) else {
                 throw RPCFailure(.forbidden, "node \(agent) may forward only its owner's requests", wasNotBegun: true)
             }
@@ -112,7 +113,8 @@ package struct Authenticator: Authenticating {
             return (named, .signature(try stamp(of: request), through: agent))
         } catch {
             let allowsUnsigned = await !replica.state.access.isEnforced(.unsignedActs)
-            // Where an assertion suffices, so does an unverifiable signature: the agent could have omitted it.
+            // If unsigned requests are allowed, an unverifiable signature is tolerated too, because the forwarding
+            // agent could simply have removed it.
             if allowsUnsigned, !error.isFinal { return (named, .assertion(of: agent)) }
             guard method.right == .user(.read), method.scope != .output, !error.isFinal else {
                 throw RPCFailure(
@@ -136,7 +138,7 @@ package struct Authenticator: Authenticating {
         }
     }
 
-    /// Narrows the role `read` to `readOwn` if the signature proves the latter.
+    /// Narrows the caller's role from `read` to `readOwn` if the request was signed with a `readOwn` key.
     ///
     /// A 0.5.0 agent forwards every read-only key as `read`.
     private func narrowedBySignature(_ request: RPCRequest) -> RPCRequest {

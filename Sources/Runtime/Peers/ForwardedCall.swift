@@ -48,14 +48,14 @@ extension ForwardedCall {
 }
 
 extension Method<WireForwardRequest, Google_Protobuf_Empty> {
-    /// Carries a call to the agent that can answer it; the replies are those of the method that it carries.
+    /// Forwards a call to the agent that can answer it, and returns the replies of the forwarded method.
     static let forward = Self(.forward, place: .here, right: .node, on: .content)
 }
 
 extension PeerLink {
-    /// Passes a call on to a node and its answer on to `sink`, message by message.
+    /// Forwards a call to a node, and passes each of the node's replies to `sink`.
     ///
-    /// Cancelling the task cancels the call there.
+    /// Cancelling the task also cancels the call on that node.
     func forward(_ forwarded: ForwardedCall, to node: NodeID, answering sink: any RPCSink) async throws {
         let method = Method.forward.facts
         let deadline = forwarded.deadline

@@ -16,7 +16,7 @@ extension Method<WireRaftDelivery, WireRaftReceipt> {
 }
 
 extension Method<WireProposeRequest, WireProposeReply> {
-    /// Hands commands to the leader, or asks it for the lease.
+    /// Proposes commands to the leader or, without commands, renews the calling node's lease to run jobs.
     static let propose = Self(
         .propose,
         place: .here,
@@ -50,9 +50,10 @@ extension PeerLink {
         )
     }
 
-    /// Asks the leader to renew this node's lease, and confirms a revision of the sites' partition timeouts.
+    /// Asks the leader to renew this node's lease to run jobs.
     ///
-    /// `pause` announces by how much the next request will be delayed.
+    /// `revision` confirms which revision of the sites' partition timeouts this node uses. `pause` announces by how
+    /// much the next request will be delayed.
     ///
     /// - Returns: the leader's last log index, which must be applied before the lease is valid; nil if it is refused.
     package func renewLease(
@@ -70,7 +71,7 @@ extension PeerLink {
         return reply.notLeader ? nil : reply.index
     }
 
-    /// Asks whatever agent is at an address to make this one a member.
+    /// Asks the agent at an address to add this agent to the cluster.
     package func join(_ request: JoinRequest, at address: PeerAddress, timeout: Duration) async throws -> JoinAnswer {
         let method = Method.join
         let payload = ByteBuffer(message: request.wire)
@@ -79,7 +80,7 @@ extension PeerLink {
         )
     }
 
-    /// Tells a node this agent's address, and returns the addresses that it knows of the voters.
+    /// Sends this agent's address to a node, and returns the voters' addresses as that node knows them.
     package func announce(_ own: PeerAddress, to node: NodeID, timeout: Duration) async throws -> [PeerAddress] {
         let pong = try await call(.peerPing, .with { $0.address = own.text() }, on: node, timeout: timeout)
         return pong.voterAddresses.compactMap { try? PeerAddress($0) }

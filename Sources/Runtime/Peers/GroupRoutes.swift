@@ -28,7 +28,7 @@ package protocol PeerDelegate: Sendable {
     /// `identity` is the joining node's, taken from its certificate.
     func join(_ request: JoinRequest, from identity: PeerIdentity) async throws -> JoinAnswer
 
-    /// Whether a node's member was taken out of the cluster permanently; called on an event loop, so it must not wait.
+    /// Whether this Raft member was permanently removed; called on an event loop, so it must not block.
     func hasLeft(_ node: NodeID, member: RaftMemberID) -> Bool
 
     /// This agent's Raft status; called on an event loop, so it must not block.
@@ -54,10 +54,11 @@ package struct GroupRoutes: Sendable {
         self.onContact = onContact
     }
 
-    /// Raft messages and pings are answered in the order in which they arrive, without a task.
+    /// The routes, of which Raft deliveries and pings are handled on the event loop in order of arrival.
     package var routes: [Route] {
         var raft = Route(atOnce: .raft, deliver)
-        // Acknowledgements serve only flow control and can be deferred, unless a large delivery holds up the next.
+        // Acknowledgements serve only flow control, so they can be deferred. A large delivery is acknowledged at once,
+        // because the sender limits its unacknowledged bytes.
         raft.mayDeferReply = { $0.payload.readableBytes <= PeerSettings.deferredAckByteLimit }
         return [
             raft,

@@ -77,7 +77,7 @@ package final class OtherNodes: Sendable {
         )
     }
 
-    /// Asks several nodes at once; those that do not answer are left out, and so are those beyond `limit`.
+    /// Queries the first `limit` nodes concurrently, and omits nodes that do not answer from the result.
     package func gather<Answer: Sendable>(
         _ nodes: [NodeID],
         _ ask: @escaping @Sendable (NodeID) async throws -> Answer

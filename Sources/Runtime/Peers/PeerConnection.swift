@@ -22,16 +22,18 @@ package struct PeerSettings: Sendable {
     ///
     /// It is twice the number that an agent acknowledges in one batch.
     var deliveriesInFlight = 16
-    /// After the first accepted delivery, our address is repeated only at this interval, in case the peer has lost it.
+    /// Once the peer accepts deliveries, only one in this many repeats our address, in case the peer has lost it.
     static let deliveriesPerAddress = 16
-    /// Larger deliveries are acknowledged at once.
+    /// A delivery of more bytes than this is acknowledged at once instead of in a batch.
     static let deferredAckByteLimit = 16 << 10
     /// The limit on unacknowledged bytes to one peer.
     var bytesInFlight = 4 << 20
-    /// The delay after the first failure to connect; it doubles with each further one, and half of it is jitter.
+    /// The delay after the first failure to connect, which doubles with each further failure.
+    ///
+    /// Jitter shortens each delay by up to half.
     var firstRetryDelay = Duration.milliseconds(50)
     var longestRetryDelay = Duration.seconds(2)
-    /// Time for the TCP connection, and again for the handshake.
+    /// The timeout for the TCP connection, and separately for the handshake.
     var connectTimeout = TimeAmount.seconds(2)
     /// The connection is closed if calls are pending and the peer is silent for twice this interval.
     var keepaliveInterval = TimeAmount.seconds(2)
@@ -297,7 +299,7 @@ final class PeerConnection: Sendable {
             defer { state.waiters = [:] }
             return state.waiters.sorted { $0.key < $1.key }.map(\.value)
         }
-        // Closed in the meantime; releasing the client closes it.
+        // The attempt was abandoned in the meantime. Releasing the client closes its connection.
         guard let waiters else { return }
         context.observe(.connected(node))
         for waiter in waiters { waiter.resume(returning: client) }
@@ -383,7 +385,7 @@ final class PeerConnection: Sendable {
         }
         switch phase {
         case .open(let client, _): await client.close()
-        // The attempt may take seconds, and its result would be discarded.
+        // Do not wait for the attempt: it may take seconds, and its result would be discarded.
         case .connecting(let task): task.cancel()
         case .idle, .backingOff, .ended: break
         }

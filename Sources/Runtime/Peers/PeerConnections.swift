@@ -15,7 +15,7 @@ package enum PeerEvent: Sendable {
     case connected(NodeID)
     /// The connection for Raft messages was lost or closed by the peer.
     case closed(NodeID)
-    /// The first failure after a connection that worked; those that follow are only counted.
+    /// Connecting to the node failed; only the first of consecutive failures is reported.
     case unreachable(NodeID, RPCFailure)
     /// The node is reachable but rejects our Raft messages.
     ///
@@ -27,7 +27,9 @@ package enum PeerEvent: Sendable {
 
 /// Tracks which nodes reject this agent's Raft messages or certificate, for `godwit status`.
 package final class PeerRefusals: Sendable {
-    /// How long a refusal is reported; a node that is not contacted again may accept this agent by then.
+    /// How long a refusal is reported.
+    ///
+    /// Refusals expire because this agent may never contact the node again to learn that the cause is fixed.
     private static let lifetime = Duration.seconds(60)
     private let refusals = Mutex<[NodeID: (problem: Problem, at: ContinuousClock.Instant)]>([:])
 
@@ -68,13 +70,13 @@ package final class PeerRefusals: Sendable {
 
 /// Counters of the connections to other agents since this agent started.
 struct PeerStatistics: Sendable, Equatable {
-    /// Raft messages that arrived.
+    /// Raft messages that the peer has acknowledged.
     var messagesSent: UInt64 = 0
     /// Raft messages that were dropped from a full queue.
     var messagesDropped: UInt64 = 0
     /// Raft messages for unreachable or unknown members.
     var messagesUnreachable: UInt64 = 0
-    /// Raft messages that were on the way when a connection ended, or that were refused.
+    /// Raft messages that were in flight when a connection ended, or that were refused.
     var messagesLost: UInt64 = 0
     /// Calls that carried Raft messages.
     var deliveries: UInt64 = 0
@@ -117,8 +119,9 @@ final class PeerCounters: Sendable {
 
 /// This agent's connection pool for all other agents.
 ///
-/// There is at most one connection per node and lane. It is opened on demand, kept open, and reopened with exponential
-/// backoff. Nothing is sent until the peer's certificate has proved that it is the intended node.
+/// There is at most one connection per node and lane (class of traffic). It is opened on demand, kept open, and
+/// reopened with exponential backoff. Nothing is sent until the peer's certificate has proved that it is the intended
+/// node.
 package final class PeerConnections: PeerLink {
     /// This agent's node: it has no connection to itself.
     let node: NodeID
@@ -175,7 +178,7 @@ package final class PeerConnections: PeerLink {
         return connections.withLock { connections in
             let key = Key(node: node, lane: lane)
             if let connection = connections?[key] { return connection }
-            // Users supply node names too. Only known nodes get an entry, which keeps the pool bounded.
+            // The node name may come from a user's request, so only known nodes get an entry, which bounds the pool.
             guard connections != nil, context.isReachedByUplink(node) || !context.directory.addresses(of: node).isEmpty
             else { return nil }
             let connection = PeerConnection(node, lane: lane, context)
@@ -328,6 +331,6 @@ package final class PeerConnections: PeerLink {
 }
 
 extension ContinuousClock.Instant {
-    /// The time until then, at least zero.
+    /// The time until this instant, or zero if it has passed.
     fileprivate var remaining: Duration { max(.zero, ContinuousClock.now.duration(to: self)) }
 }

@@ -5,7 +5,10 @@ import TLS
 import Transport
 
 extension PeerContext {
-    /// Whether a node is reached through uplinks instead of by address, because a user owns it or this node.
+    /// Whether a node is reached through uplinks instead of by address.
+    ///
+    /// That is the case if either that node or the local node is user-owned. A user-owned node communicates only
+    /// through its uplink, the agent to which it keeps a connection open.
     func isReachedByUplink(_ node: NodeID) -> Bool {
         directory.uplinks[node] != nil || routes?.ownedLinks.isOwned == true
     }
@@ -36,7 +39,7 @@ extension PeerContext {
         return try await attempt(.over(tunnel(to: node, through: next), place: "node \(node) behind \(next)"))
     }
 
-    /// Makes a connection to whatever agent of this cluster answers there.
+    /// Connects to whichever agent of this cluster answers at the address, unless its node is user-owned.
     func connect(to address: PeerAddress) async throws -> RPCClient {
         @Sendable func attempt(_ approach: PeerApproach) async throws -> RPCClient {
             let client = try await connect(to: address, approach)

@@ -54,9 +54,9 @@ package final class PeerDirectory: Sendable {
 
     package init(nodeLimit: Int = 4096) { self.nodeLimit = nodeLimit }
 
-    /// The cluster lineage that this agent belongs to; nil until it has a log or has joined.
+    /// The ID of the cluster history that this agent belongs to; nil until it has a log or has joined.
     ///
-    /// Raft traffic from agents of another lineage is refused (`ClusterState.lineage`).
+    /// `godwitd recover` starts a new lineage. Raft traffic from agents of another lineage is refused.
     package var lineage: UInt64? {
         get { state.withLock(\.lineage) }
         set { state.withLock { $0.lineage = newValue } }
@@ -88,7 +88,7 @@ package final class PeerDirectory: Sendable {
     ) -> Bool {
         state.withLock { state in
             let existingClaim = state.claims[node]?[source]
-            // Fast path: every delivery repeats what is already known.
+            // Fast path: this is called for every batch of Raft messages, usually with unchanged values.
             if let existingClaim, member == nil || existingClaim.member == member,
                 address == nil || existingClaim.address == address
             {
@@ -147,6 +147,6 @@ package final class PeerDirectory: Sendable {
         }
     }
 
-    /// All known nodes except owned ones, sorted by name.
+    /// All known nodes that are not user-owned, sorted by name.
     package var nodes: [NodeID] { state.withLock { $0.claims.keys.sorted() } }
 }

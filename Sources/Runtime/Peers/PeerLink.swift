@@ -14,7 +14,7 @@ package protocol PeerLink: Sendable {
     /// This agent's Raft member ID.
     var member: RaftMemberID { get }
 
-    /// The cluster lineage that this agent belongs to; 0 before it has joined.
+    /// The ID of this agent's cluster history, which `godwitd recover` changes; 0 before the agent has joined.
     var lineage: UInt64 { get }
 
     /// Sends Raft messages to a member in order, without waiting.
@@ -43,7 +43,7 @@ package protocol PeerLink: Sendable {
         until deadline: ContinuousClock.Instant
     ) async throws -> ByteBuffer
 
-    /// Sends a request to a node and hands over its replies; the next one comes when `receive` has returned.
+    /// Sends a request to a node and calls `receive` with each reply, one at a time.
     ///
     /// An error thrown by `receive` ends the call and is rethrown.
     func stream(

@@ -1,8 +1,8 @@
 /// A bounded queue of Raft messages to one peer, which drops the oldest when it is full.
 ///
-/// Newer messages supersede older ones: the reply to the next append reveals a lost one.
+/// Dropping is safe: the peer's reply to the next append reveals the gap, and Raft resends the missing entries.
 struct PeerMessageQueue: Sendable {
-    /// A single message may exceed the byte limit.
+    /// The queue's capacity; a message that is alone in the queue may exceed the byte limit.
     let limits: (count: Int, byteCount: Int)
     private var messages: [[UInt8]] = []
     private var first = 0

@@ -11,7 +11,7 @@ import Transport
 
 /// The reply to a forwarded proposal.
 package enum ProposeAnswer: Sendable, Equatable {
-    /// The commands are in the leader's log, the last at `index`; their outcomes are known once that is applied.
+    /// The commands are in the leader's log, ending at `index`; their outcomes are known once that entry is applied.
     case appended(term: UInt64, index: UInt64)
     /// Nothing was appended; names the leader if it is known.
     case notLeader(leader: NodeID?, address: PeerAddress?)
@@ -83,7 +83,7 @@ package struct JoinAnswer: Sendable, Equatable {
     package var keyring: [UInt8]
     /// The log index of the entry that added the new member.
     package var index: UInt64
-    /// The lineage of the joined cluster; see `ClusterState.lineage`.
+    /// The ID of the cluster's history, which `godwitd recover` changes; see `ClusterState.lineage`.
     package var lineage: UInt64 = 0
 
     package init(members: [PeerMember], leader: NodeID? = nil, keyring: [UInt8], index: UInt64, lineage: UInt64 = 0) {
@@ -285,7 +285,7 @@ extension PeerRuntimeStatus {
     }
 
     init(_ wire: WirePeerPong) {
-        // The value comes from another machine, so it is clamped.
+        // The time comes from another machine, so it is clamped to the range that fits in 64 bits of nanoseconds.
         let seconds = wire.timeUnixSeconds.isFinite ? min(max(wire.timeUnixSeconds, -9e9), 9e9) : 0
         self.init(
             member: wire.member == 0 ? nil : RaftMemberID(rawValue: wire.member),

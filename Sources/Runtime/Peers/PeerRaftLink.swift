@@ -4,7 +4,7 @@ package import Replication
 import Synchronization
 import Transport
 
-/// A replica's link over the connections between agents.
+/// Carries a replica's Raft messages and proposals over the connections between agents.
 package struct PeerRaftLink: RaftLink {
     let peers: any PeerLink
     /// Looks up the node of a Raft member.
@@ -18,7 +18,7 @@ package struct PeerRaftLink: RaftLink {
     }
 
     package func send(_ messages: [Raft.Message]) {
-        // One call for each receiver, in order.
+        // Send one batch per receiver, keeping the order of the messages.
         var order: [RaftMemberID] = []
         var byReceiver: [RaftMemberID: [[UInt8]]] = [:]
         var writer = MessageWriter()

@@ -14,9 +14,9 @@ package enum PeerApproach: Sendable {
 
 /// An agent's persistent links that have a user-owned node at either end.
 package struct OwnedLinks: Sendable {
-    /// Whether this agent's node is owned, and so reaches others only over these links.
+    /// Whether this agent's node is user-owned, and so reaches other nodes only over these links.
     package var isOwned: Bool
-    /// The agent that an owned node has dialled.
+    /// The agent that this node has connected to, if this node is user-owned.
     package var uplink: NodeID?
     /// The nodes at the other ends of all these links.
     package var neighbours: Set<NodeID> = []
@@ -51,6 +51,6 @@ package protocol PeerRoutes: Sendable {
     /// The certificates of the agents at the other ends of the links.
     func certificates() async -> Set<CertificateSummary>
 
-    /// Ends the links with these certificates, and all that passes over them.
+    /// Closes the links to peers with these certificates, and every connection that is relayed over those links.
     func disconnect(_ certificates: Set<CertificateSummary>) async
 }

@@ -26,7 +26,7 @@ extension Method<WireTunnelPiece, WireTunnelPiece> {
 extension PeerContext {
     /// The maximum number of agents that relay a tunnel.
     ///
-    /// Two pilots (agents inside batch jobs) at different sites need four.
+    /// For comparison, a tunnel between two pilots (agents inside batch jobs) at different sites needs four relays.
     fileprivate static let hopLimit = 6
     private static let openingTimeout = TimeAmount.seconds(15)
 
@@ -36,7 +36,8 @@ extension PeerContext {
         let uplinks = directory.uplinks
         var hop = node
         for _ in 0..<Self.hopLimit {
-            // If an owned node's link has the name of a member, the member takes precedence.
+            // A cluster member uses a link only for a registered user-owned node, so that a user-owned node cannot
+            // attract another member's traffic by taking its name.
             if links.neighbours.contains(hop), links.isOwned || uplinks[hop] != nil { return hop }
             guard let hopUplink = uplinks[hop] else { break }
             guard hopUplink != localNode else {
@@ -92,7 +93,9 @@ extension PeerContext {
 }
 
 extension PeerConnections {
-    /// The route that relays tunnels, and passes those that end here to `serve` on their channel's event loop.
+    /// The route that relays tunnels to other nodes.
+    ///
+    /// For a tunnel that ends at this node, it calls `serve` on the channel's event loop.
     package func tunnelRoute(serve: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>) -> Route {
         Route(exchanging: .tunnel) { [context, node] request, further, replies in
             guard request.node != node.rawValue else {

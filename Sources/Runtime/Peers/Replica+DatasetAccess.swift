@@ -6,7 +6,7 @@ import TLS
 package import Transport
 
 extension Replica {
-    /// Refuses a user who may not read the data sets of a job, and so must get nothing that the job has written.
+    /// Throws if the user may not read a job's data sets, because the job's output could reveal their content.
     ///
     /// If `owner` is given, that user's grants are checked instead of the caller's. Administrators are exempt, as they
     /// are root on the nodes.

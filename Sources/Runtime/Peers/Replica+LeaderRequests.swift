@@ -5,7 +5,7 @@ package import Transport
 
 // Checks before an agent executes a request of the leader.
 extension Replica {
-    /// Refuses a node that cannot be the leader.
+    /// Throws unless the caller is a Raft voter, since only a voter can be the leader.
     package nonisolated func requireVoter(_ call: RPCCall) async throws {
         let caller = try call.request.callingNode()
         guard await !votes(caller) else { return }

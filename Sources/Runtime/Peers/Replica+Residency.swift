@@ -13,7 +13,7 @@ enum CallPath {
 }
 
 extension Replica {
-    /// Refuses a call whose answer would bring a job's restricted data to an agent outside its sites.
+    /// Refuses a call whose reply would carry a job's data through an agent outside the job's allowed sites.
     ///
     /// Call it before sending any reply. `node` is the local node.
     package nonisolated func requireResidency(of job: JobRecord, on node: NodeID, for call: RPCCall) async throws {
@@ -23,7 +23,8 @@ extension Replica {
 
     /// Checks residency for data that may outlive its job's record.
     ///
-    /// If the caller's own agent is inside the sites, the refusal names the agent that it should ask instead.
+    /// If the agent that the caller is connected to is in an allowed site, the refusal names the agent that should
+    /// answer instead.
     package nonisolated func requireResidency(
         in sites: [SiteID]?,
         of name: String,

@@ -4,9 +4,9 @@ import Transport
 
 /// A rate limiter per user.
 ///
-/// A request over the rate is delayed, so a program that sends one after the other is slowed down and never fails.
+/// A request over the rate is delayed, so a program that sends requests sequentially is slowed down but never fails.
 final class RequestLimiter: Sendable {
-    /// A user who was idle may make this much time's worth of requests at once.
+    /// The burst allowance: an idle user may send at once as many requests as the rate allows in this time.
     static let burst = Duration.seconds(10)
     /// A request that would have to wait longer is refused.
     static let waitLimit = Duration.seconds(2)
@@ -21,7 +21,8 @@ final class RequestLimiter: Sendable {
 
     private let usageByUser = Mutex<[UserID: Usage]>([:])
 
-    /// Runs a request when its turn has come; throws `RPCFailure` with code `exhausted` when too many wait.
+    /// Runs a request after its rate-limit delay; throws `RPCFailure` with code `exhausted` if the user is over a
+    /// limit.
     func run(for user: UserID, perSecond rate: Int, _ body: () async throws -> Void) async throws {
         let delay = try begin(for: user, perSecond: rate, now: .now)
         defer { end(for: user, now: .now) }

@@ -111,7 +111,7 @@ package struct RouteTable: RPCHandler {
         }
     }
 
-    /// Refuses a request from another cluster lineage, that is, from the other side of a `godwitd recover`.
+    /// Refuses a request from a node whose cluster history (lineage) has diverged from ours through `godwitd recover`.
     private func requireLineage(_ peerLineage: UInt64, of node: NodeID) throws {
         guard let localLineage = directory.lineage else {
             throw RPCFailure(.unavailable, "this agent has not joined a cluster yet; try again", wasNotBegun: true)

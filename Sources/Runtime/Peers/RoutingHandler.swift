@@ -18,7 +18,7 @@ package enum KnownLeader: Sendable, Equatable {
 package enum JobHolder: Sendable, Equatable {
     case here
     case at(NodeID)
-    /// The job is known, and no node holds it that could answer for it.
+    /// The job is known, but it is not on any node that could answer the call.
     case nobody
     /// This agent does not know the job, or the reference is ambiguous.
     case unknown
@@ -65,7 +65,7 @@ package struct RoutingHandler: RPCHandler {
     /// Multiplies the leader timeout while a quorum is reachable, because busy voters may need several elections.
     private static let electionFactor = 4
 
-    /// Calls that this agent answers go to `routes`.
+    /// Creates a router that passes the calls for this agent to `routes`.
     ///
     /// `leaderTimeout` is how long a call waits for a leader before it is refused.
     package init(
@@ -90,7 +90,7 @@ package struct RoutingHandler: RPCHandler {
 
     package func mayDeferReply(_ request: RPCRequest) -> Bool { routes.mayDeferReply(request) }
 
-    /// Whether a request, or the one that it wraps, streams until its caller disconnects.
+    /// Whether a request, or the forwarded request inside it, streams until its caller disconnects.
     package func isEndless(_ request: RPCRequest) -> Bool {
         var request = request
         if request.method == .forward, let forward = try? request.decode(WireForwardRequest.self),
@@ -122,7 +122,7 @@ package struct RoutingHandler: RPCHandler {
     }
 
     private func handleDirect(_ call: RPCCall, _ method: MethodFacts) async throws {
-        // Checked first, so that an unauthorized caller cannot make this agent call another.
+        // Authorize before routing, so that an unauthorized caller cannot make this agent call another agent.
         if method.right == .node { _ = try call.request.callingNode() }
         if method.right == .newcomer || call.peer.right == nil { try routes.admit(call.request, to: method) }
         try await route(DeclaredCall(rpc: call, method: method, evidence: .connection), .fromCaller)
@@ -188,7 +188,7 @@ package struct RoutingHandler: RPCHandler {
         case .leaderElseHere: try await sendToLeader(call, arrival, fallsBackToLocal: true)
         case .namedNode(let fallsBackToLocal):
             let name = call.subject.name
-            // The handler reports an unknown name.
+            // An unknown node name is handled locally, so that the handler can report the error.
             let targetNode = NodeID(rawValue: name)
             if targetNode == node
                 || !routes.directory.nodes.contains(targetNode) && routes.directory.uplinks[targetNode] == nil
@@ -203,7 +203,8 @@ package struct RoutingHandler: RPCHandler {
             case .here: try await answer(call)
             case .at(let holder): try await sendToHolder(call, holder, fallsBackToLocal: fallsBackToLocal)
             case .nobody, .unknown:
-                // The leader knows the newest jobs. If the call has already reached it, its answer is final.
+                // Ask the leader, which may know a job that has not been replicated here yet. A call that was already
+                // forwarded to the leader is answered there.
                 if arrival == .fromCaller {
                     try await sendToLeader(call, arrival, fallsBackToLocal: true)
                 } else {
@@ -233,7 +234,8 @@ package struct RoutingHandler: RPCHandler {
         do {
             try await forward(call.forwarded(to: .holder), call.method, to: holder, answering: call.rpc.sink)
         } catch let failure as RPCFailure where fallsBackToLocal && call.mayBeAnsweredElsewhere(after: failure) {
-            // Try the leader: the job's earlier nodes give their output to a voter, which this node may not be.
+            // Try the leader. Nodes that ran the job earlier release its output only to a Raft voter, and this node may
+            // not be a voter.
             if call.method.scope == .output, case .at(let leader) = await routing.leader(), leader != holder {
                 return try await sendToHolder(call, leader, fallsBackToLocal: true)
             }
@@ -248,7 +250,8 @@ package struct RoutingHandler: RPCHandler {
         fallsBackToLocal: Bool,
         asLeader: ((DeclaredCall) async throws -> Void)? = nil
     ) async throws {
-        // Counted from the first refusal, or a slow old leader would use up the time for the election.
+        // The timeout starts at the first refusal. Otherwise a slow call to the old leader would use up the time that
+        // is meant for waiting for an election.
         var firstRefusal: ContinuousClock.Instant?
         var timeout = leaderTimeout
         // The failure of an attempt that may have been carried out.
@@ -269,7 +272,7 @@ package struct RoutingHandler: RPCHandler {
                 if arrival != .fromCaller { throw refusal }
                 if case .at = await routing.leader() { continue }
             case .here:
-                // An earlier leader may have carried it out, so it must have the same idempotency key.
+                // An earlier leader may have executed the call, so a retry must carry the same idempotency key.
                 let call =
                     firstRefusal == nil
                     ? call : call.replacingPayload(by: (idempotentRequest ?? call.rpc.request).payload)

@@ -3,8 +3,8 @@ import Synchronization
 
 /// The audited operation that a task runs for a user; the task's proposals are attributed to that user.
 ///
-/// It is task-local, so that no method can forget the audit. It is stored in the command's log entry, which avoids a
-/// second write.
+/// The operation is task-local, so that no handler can forget to audit. The audit information is stored in the same log
+/// entry as the command, which avoids a second write.
 package final class AuditedOperation: Sendable {
     @TaskLocal static var current: AuditedOperation?
 

@@ -10,7 +10,7 @@ package final class ChangeHub: Sendable {
 
     package init() {}
 
-    /// Tells every subscriber.
+    /// Notifies every subscriber that these jobs have changed.
     package func publish(_ jobs: [JobID]) {
         for subscription in subscriptions.withLock({ Array($0.values) }) { subscription.add(jobs) }
     }

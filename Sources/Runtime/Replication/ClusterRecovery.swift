@@ -6,8 +6,9 @@ package import Transport
 
 /// Turns one node's log into a new single-node cluster after a permanent loss of quorum.
 ///
-/// All entries are applied, committed or not. An entry that a quorum accepted may have been acknowledged without this
-/// node's knowledge, and an entry that only this node has was never acknowledged.
+/// All entries are applied, whether or not they are known to be committed. Such an entry may have been committed and
+/// acknowledged without this node's knowledge, so it must not be lost. If it was never acknowledged, applying it is
+/// harmless.
 package struct ClusterRecovery: Sendable {
     /// Explains to the administrator why a log cannot be recovered.
     struct Refusal: Error, CustomStringConvertible {
@@ -18,7 +19,7 @@ package struct ClusterRecovery: Sendable {
     package let node: NodeID
     let membership: Raft.Membership
     let lastIndex: LogIndex
-    /// The time of the newest command in the log that has one; nil if there is none.
+    /// The time of the newest timestamped command in the log; nil if there is none.
     let lastTime: Timestamp?
     /// The state after the whole log is applied.
     package let state: ClusterState
@@ -35,7 +36,9 @@ package struct ClusterRecovery: Sendable {
     /// Whether the state is that of a backup.
     private var isRestore = false
 
-    /// Skips terms that the lost voters may have started, so that displayed terms keep rising; not needed for safety.
+    /// How many terms the recovered cluster skips, because the lost voters may have started later terms.
+    ///
+    /// This only keeps displayed terms rising, and is not needed for safety.
     private static let termGap: UInt64 = 1000
 
     /// Replays the snapshot and the log of a store.
@@ -100,7 +103,7 @@ package struct ClusterRecovery: Sendable {
         }
     }
 
-    /// Takes the snapshot in a backup as if it were the log of one of its nodes.
+    /// Prepares to restore a backup on `node`, which must be a member according to the backup's snapshot.
     package init(backup snapshot: [UInt8], index: LogIndex, term: Term, time: Timestamp, on node: NodeID) throws {
         do { state = try ClusterState(snapshot: snapshot) } catch {
             throw Refusal(
@@ -150,10 +153,10 @@ package struct ClusterRecovery: Sendable {
         state.activeJobs.filter { $0.state.mayHaveContainer && $0.node != node }
     }
 
-    /// The store's new content: a new lineage in which this node is the only member, with a new member ID.
+    /// The store's new content: a new cluster history (lineage) whose only member is this node, with a new member ID.
     ///
-    /// Messages for the old ID reach nobody, and the new lineage rejects all other traffic from old members. Gossip
-    /// gets a new key for the same reason.
+    /// This fences off the old members: messages for the old member ID reach nobody, and other requests from the old
+    /// lineage are rejected. Gossip gets a new key for the same reason.
     package func initialBatch(
         lineage: UInt64,
         member: RaftMemberID,
@@ -190,14 +193,14 @@ package struct ClusterRecovery: Sendable {
             forgotten: forgotten
         )
         batch.archived = archived
-        // A backup has no archive, and no other node can supply it.
+        // A backup lacks the archive of ended jobs and no other node can supply it, so mark the archive as synced.
         if isRestore, state.lastArchived > 0 { batch.syncedRanges = [1..<state.lastArchived + 1] }
         return batch
     }
 
     // MARK: For the administrator
 
-    /// What is in the log, one fact a line.
+    /// Describes the log's contents, with one fact per line.
     package func summary(now: Timestamp) -> [String] {
         let jobs = state.jobs
         let counts: [(Int, String)] = [

@@ -29,7 +29,7 @@ struct ElectionBackoff {
         return factor > previousFactor
     }
 
-    /// Records that the connection to the leader has ended.
+    /// Records that the connection to the leader has closed, so that its term does not count as a short term.
     mutating func leaderEnded() { leadership?.since -= Self.shortTerm }
 
     /// The multiplier for the configured election timeout.

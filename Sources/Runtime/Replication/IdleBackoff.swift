@@ -1,10 +1,10 @@
 import ClusterState
 import Synchronization
 
-/// Slows periodic passes down while the replicated state and the leader do not change.
+/// Slows down an agent's periodic reconcile passes while the replicated state and the leader do not change.
 ///
-/// Waking an agent costs more than its passes do. For `delay` after a change, and while no leader is known, each pass
-/// keeps its normal period, so reactions to a change are never delayed.
+/// In an idle agent, the wake-ups cost more CPU time than the passes themselves. For `delay` after a change, and while
+/// no leader is known, each pass keeps its normal period, so reactions to a change are never delayed.
 package final class IdleBackoff: Sendable {
     /// The kinds of change that a pass must react to.
     package enum WakeScope: Sendable {

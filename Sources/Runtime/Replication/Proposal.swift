@@ -102,7 +102,8 @@ final class ProposalWaiter {
 
 /// Batches the proposals that are forwarded to one leader while earlier calls are in flight.
 ///
-/// At a hundred clients this saves most calls between agents, and the leader's log gets more entries at once.
+/// With a hundred concurrent clients, batching saves most calls between agents and lets the leader append more entries
+/// per write.
 struct ForwardQueue {
     /// Proposals of one waiter, encoded.
     typealias Forwarded = (encoded: [[UInt8]], waiter: ProposalWaiter)
@@ -110,7 +111,7 @@ struct ForwardQueue {
     private var waiting: [Forwarded] = []
     private var callsInFlight = 0
 
-    /// Two calls, so that the next is in flight while the leader answers one.
+    /// The limit on calls in flight, which lets a second batch travel while the leader handles the first.
     private static let callLimit = 2
     /// The maximum bytes and waiters per call.
     ///
@@ -261,9 +262,9 @@ package struct ReplicaStatus: Sendable {
     package var lastIndex: LogIndex
     /// When a leader with a quorum was last known to exist.
     package var lastLeaderContact: ContinuousClock.Instant?
-    /// The time from which the leader counts as silent.
+    /// The time after which a lack of messages from the leader counts as silence.
     ///
-    /// It is later than the last contact if a pause was announced.
+    /// It is later than the last contact if an idle cluster has announced a longer interval between messages.
     var leaderHeardUntil: ContinuousClock.Instant?
     /// The replication status of the other members, if this one leads.
     package var peers: [PeerStatus]
@@ -273,7 +274,7 @@ package struct ReplicaStatus: Sendable {
     /// Whether this member leads.
     package var isLeader: Bool { leader == member }
 
-    /// Whether this member leads or has heard a leader within three seconds, not counting an announced pause.
+    /// Whether this member leads or has heard from a leader in the last three seconds, excluding announced idle pauses.
     package func hasLeaderContact(at now: ContinuousClock.Instant) -> Bool {
         isLeader || [lastLeaderContact, leaderHeardUntil].contains { $0.map { now < $0 + .seconds(3) } == true }
     }

@@ -2,7 +2,7 @@ package import Raft
 
 /// How a replica reaches the other members of its group.
 package protocol RaftLink: Sendable {
-    /// Sends messages, each to its receiver; they may get lost, and those to one receiver keep their order.
+    /// Sends messages to their receivers, in order for each receiver but without a guarantee of delivery.
     func send(_ messages: [Raft.Message])
 
     /// Forwards proposals to the leader, which appends them in order and then replies.

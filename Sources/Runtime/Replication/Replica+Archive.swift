@@ -19,7 +19,7 @@ extension Replica {
     package func job(_ id: JobID) async throws -> JobRecord? {
         if let record = state.job(id) ?? state.implicitTask(id) { return record }
         if let record = try await archived(.id(id)).first { return record }
-        // A task that was cancelled before it had a record.
+        // The ID may name an array task that was cancelled before it got its own record, so look in its array.
         guard let (parent, index) = id.lineage, let array = try await job(parent),
             let task = try? array.task(at: array.position(ofTask: index))
         else { return nil }
@@ -35,7 +35,7 @@ extension Replica {
         return try await job(task.id) ?? task
     }
 
-    /// The job that a user's submission with this idempotency key made.
+    /// The job that the user submitted with this idempotency key, if any.
     package func job(submittedBy user: UserID, withKey key: String) async throws -> JobRecord? {
         if let id = state.job(submittedBy: user, withKey: key) { return state.job(id) }
         return try await archived(.submission(ArchivedJob.submission(by: user, key: key))).first
@@ -43,7 +43,7 @@ extension Replica {
 
     /// Resolves a job reference; an exact name or ID in the archive takes precedence over a prefix.
     ///
-    /// A job that the present caller may not see is treated like a missing one.
+    /// A job that the current request's caller may not see is reported as not found.
     package func resolve(_ reference: String) async throws -> JobRecord {
         var reference = reference
         // Resolve the parent first, because an older job of the same name may have a child with the same index.
@@ -111,7 +111,8 @@ extension Replica {
 
     /// The newest archived job of a name.
     private func archived(_ qualifiedName: QualifiedName, for viewer: Visibility) async throws -> JobRecord? {
-        // The archive has no column for the owner, because 0.4.0 could not write to a table with one.
+        // Match the owner in the record's JSON. The archive has no owner column, because release 0.4.0 could not write
+        // to a table with that extra column.
         let owner = qualifiedName.owner.map { #""submitter":"\#($0)""# } ?? ""
         let limit = viewer.isPrivate && qualifiedName.owner == nil ? Self.candidateLimit : 1
         let matches = try await archived(.name(qualifiedName.name, containing: owner), limit: limit)
@@ -139,7 +140,7 @@ extension Replica {
 extension ArchivedJob {
     fileprivate static func submission(by user: UserID, key: String) -> String { "\(user) \(key)" }
 
-    /// Nil if the record cannot be encoded, in which case no snapshot could hold it either.
+    /// Converts a job record for the archive; nil if it cannot be encoded, which would also fail every snapshot.
     init?(_ archived: ArchivedRecord, summary: (JobRecord) -> [UInt8]) {
         guard let job = archived.record as? JobRecord, let bytes = try? StateCoding.encode(job) else { return nil }
         self.init(number: archived.number, id: job.id)

@@ -75,7 +75,7 @@ extension Replica {
         }
     }
 
-    /// Receives one member's messages, but accepts those of a leader or candidate only from a voter.
+    /// Receives one member's Raft messages, and drops leader or candidate messages unless the sender is a voter.
     ///
     /// `isConfirmedVoter` means that other nodes confirm the sender as a voter, which a lagging log may not show.
     ///
@@ -90,8 +90,8 @@ extension Replica {
         if node.membership.isVoter(message.from) { return true }
         switch message.body {
         case .appendResponse, .heartbeatResponse, .snapshotResponse, .voteResponse:
-            // A former voter may be a few terms ahead and must be able to report that, but not to exhaust the term
-            // numbers.
+            // A former voter may be a few terms ahead and must be able to report that. The bound of 1000 terms keeps an
+            // untrusted node from exhausting the term numbers.
             return message.term <= node.term || message.term.rawValue - node.term.rawValue <= 1000
         case .append, .heartbeat, .quiescentHeartbeat, .snapshotChunk, .timeoutNow:
             // A leader that demotes itself leads until that is committed (Raft thesis, section 4.2.2).

@@ -8,7 +8,7 @@ extension Replica {
     /// Whether this is the group's only member.
     package var isAlone: Bool { node.membership.isOnly(member) }
 
-    /// The cluster lineage of this log; nil while the log is empty.
+    /// The ID of this log's cluster history, which `godwitd recover` changes; nil while the log is empty.
     package var lineage: UInt64? { membership.isEmpty ? nil : state.lineage }
 
     /// The leader, as far as this member knows.
@@ -18,7 +18,7 @@ extension Replica {
 
     var membership: Raft.Membership { followedGroup?.membership ?? node.membership }
 
-    /// The member to ask for the lease.
+    /// The member from which this node renews its lease to run jobs.
     ///
     /// A sole voter grants leases even while it cannot lead. A member that cannot write its log forgets the leader with
     /// each failed write, so it asks the last known leader.
@@ -80,7 +80,7 @@ extension Replica {
         if !isView { node.recordReply(from: leader, pause: pause, now: clock()) }
     }
 
-    /// Records that the connection to a node has ended, as it does when its agent is killed.
+    /// Records that the connection to a node has closed, for example because that node's agent was killed.
     package func lostConnection(to other: NodeID) {
         guard !isView, let record = state.node(other), record.owner == nil else { return }
         let member = RaftMemberID(rawValue: record.member)
@@ -104,14 +104,14 @@ extension Replica {
         return index
     }
 
-    /// Hands leadership to another voter, as before a planned stop; returns when it is handed over or cannot be.
+    /// Transfers leadership to another voter, for example before a planned stop, and waits for success or a timeout.
     package func handOver(to successor: RaftMemberID? = nil) async {
         guard node.isLeader, node.membership.voters.count > 1 else { return }
         do throws(TransferError) { try node.transferLeadership(to: successor, now: clock()) } catch { return }
         pump()
         let deadline = clock() + node.configuration.electionTimeout * 2
-        // A separate task, because sleeps return at once in a cancelled one, and the loop would starve incoming
-        // messages.
+        // Poll in a separate task. If the caller's task is cancelled, its sleeps return at once, and the loop would
+        // spin and starve incoming messages.
         let transferTask = Task(name: "replica.handover") {
             while node.isLeader, clock() < deadline { try? await Task.sleep(for: .milliseconds(5)) }
         }

@@ -184,7 +184,7 @@ extension Replica {
         }
     }
 
-    /// Waits for the outcomes; throws ``LostProposal`` when some were certainly lost.
+    /// Waits for the commands' outcomes; throws ``LostProposal`` if another leader has overwritten some of them.
     private func applied(
         _ numbers: Range<UInt64>,
         _ deadline: ContinuousClock.Instant,

@@ -23,8 +23,9 @@ extension Replica {
 
     /// Waits until this member knows a leader and has applied all committed entries, and those `through` an index.
     ///
-    /// It also waits for every entry that was in the log when the agent started. A new leader reports the commit index
-    /// only after its first entry, and an older state would not know the containers that run here.
+    /// It also waits for every entry that was in the log when the agent started, because an older state would not list
+    /// the containers that run here. The commit index alone is not enough: a new leader reports it only after
+    /// committing its first entry.
     package func waitUntilReady(for limit: Duration, through index: LogIndex = 0) async -> Bool {
         let deadline = clock() + limit
         while clock() < deadline, !Task.isCancelled {
@@ -39,7 +40,7 @@ extension Replica {
     /// Polls this node's state until it meets a condition, and returns that state; nil after `timeout`.
     ///
     /// A follower applies an entry a moment after the leader, so a request may refer to something that is not here yet.
-    /// Only the intervals count towards the timeout, which gives an overloaded node more time to catch up.
+    /// Only the sleeps between polls count towards the timeout, which gives an overloaded node more time to catch up.
     @discardableResult
     package nonisolated func wait(
         within timeout: Duration,

@@ -43,12 +43,12 @@ extension Replica {
             + "node cannot catch up. Cancel waiting jobs, or lower limits.endedJobs."
     }
 
-    /// Replaces a snapshot that is too large once jobs have left the state; the next regular one may be far off.
+    /// Replaces an oversized snapshot as soon as the state has fewer jobs, instead of waiting for the next snapshot.
     package func replaceOversizedSnapshot() async {
         if snapshotProblem != nil, state.jobCount < snapshotJobCount { await saveSnapshot() }
     }
 
-    /// Saves a snapshot for an agent that stops, unless that would take seconds.
+    /// Saves a snapshot at shutdown, unless the state has so many jobs that this would take seconds.
     package func saveLastSnapshot() async {
         if state.jobCount <= 10_000 { await saveSnapshot() } else { try? await history.write() }
     }
@@ -80,7 +80,7 @@ extension Replica {
         let keepsNothing = isAlone || eraseIndex != nil
         do {
             let snapshot = Raft.Snapshot(metadata: metadata, data: try await state.snapshot())
-            // Wait first: a running write that fails requeues its batch.
+            // Wait for history writes in progress first, because a failed write requeues a batch that must be flushed.
             await history.waitForWrites()
             try await history.write()
             await writeRecords()

@@ -2,7 +2,7 @@ package import JobModel
 package import ClusterState
 package import Raft
 
-/// A trust change in the stored log that is not known to be committed.
+/// A revocation or other change of trusted credentials that is in the stored log but not known to be committed.
 ///
 /// This usually applies to the last change before a stop, because the commit index is persisted only with later
 /// entries.
@@ -45,8 +45,8 @@ extension Replica {
 
     /// The state that is used only to verify certificates.
     ///
-    /// It includes the trust changes that were in the log at startup, until a leader commits or truncates them. Those
-    /// up to `resolvedThrough` are left out, because the caller knows their outcome.
+    /// It includes the uncommitted trust changes that were in the log at startup, until a leader commits or truncates
+    /// them. Changes up to the log index `resolvedThrough` are left out, because the caller knows their outcome.
     package func stateForTrust(resolvedThrough: LogIndex = 0) -> (state: ClusterState, applied: LogIndex) {
         uncommittedTrustChanges = uncommittedTrustChanges.filter {
             $0.index > applied && node.term(at: $0.index) == $0.term

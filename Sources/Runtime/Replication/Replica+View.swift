@@ -22,7 +22,7 @@ package struct ViewUpdate: Sendable, Codable {
     }
 }
 
-/// The calls that an owned node's replica makes to the leader.
+/// The calls that a user-owned node's replica makes to the leader.
 package protocol ViewSource: Sendable {
     /// Proposes commands; the outcomes are visible once the view has reached the returned index.
     func propose(
@@ -34,7 +34,7 @@ package protocol ViewSource: Sendable {
     func records(of jobs: [JobID]) async throws -> [JobRecord]
 }
 
-/// An owned node's information about the Raft group.
+/// A user-owned node's information about the Raft group.
 struct FollowedGroup {
     let source: any ViewSource
     var membership = Raft.Membership()
@@ -67,7 +67,7 @@ extension Replica {
         for waiter in exchange(&leaderWaiters, with: [:]).values { waiter.resume() }
     }
 
-    /// Records that no more updates come.
+    /// Records that updates from the leader have stopped.
     package func loseLeader() { followedGroup?.leader = nil }
 
     /// Returns those of the given jobs that are not in the archive.
@@ -90,7 +90,7 @@ extension Replica {
                 throw ReplicationError(isUnknown: false, description: "This agent has stopped; ask another one.")
             }
             let timeout = clock().duration(to: deadline(of: began))
-            // An unstructured task, so that the proposal continues like any other if its proposer is cancelled.
+            // Use an unstructured task, so that cancelling the caller does not cancel the proposal.
             let proposalTask = Task(name: "replica.forward") { try await source.propose(commands, timeout: timeout) }
             do {
                 let (outcomes, index) = try await proposalTask.value

@@ -3,7 +3,8 @@ package import ClusterState
 extension Viewer {
     /// The caller whose request this task answers.
     ///
-    /// The router sets it, so that no method can forget to hide the jobs of others when it resolves a name.
+    /// The router sets this task-local value, so that no handler can forget to hide other users' jobs when it resolves
+    /// a name.
     @TaskLocal package static var present = Viewer.agent
 }
 

@@ -12,8 +12,9 @@ package import Telemetry
 /// has it on disk. So a crash loses nothing that a caller has seen, and a full disk leaves the state unchanged. A
 /// follower forwards its proposals to the leader. A single node is its own quorum.
 ///
-/// Each `Ready` of the `RaftNode` is processed in order: messages that depend on no write are sent at once, and all
-/// others after the write. One writer persists everything that is pending in one transaction (group commit).
+/// The `RaftNode` emits its output in batches, called `Ready` values, which are processed in order. Messages that
+/// depend on no disk write are sent at once, and all others after the write. One writer persists everything that is
+/// pending in one transaction (group commit).
 package actor Replica {
     /// The state after the last entry that was applied here.
     package private(set) var state: ClusterState
@@ -286,7 +287,9 @@ package actor Replica {
         listener?(jobs)
     }
 
-    /// Reloads the Raft node from disk after a failed write; as after a crash, nothing unwritten was acknowledged.
+    /// Reloads the Raft node from disk after a failed write.
+    ///
+    /// This is as safe as a restart after a crash, because nothing is acknowledged before it is written.
     private func reloadFromDisk(after error: any Error) async {
         logger.error("state.commit.failed", metadata: ["error": "\(error)"])
         lastFailure = error
@@ -334,7 +337,7 @@ package actor Replica {
         }
         if let leader = node.leader {
             lastLeader = leader
-            // A learner cannot recognise a leadership transfer, and is never a candidate.
+            // Only voters warn: a learner cannot recognise a leadership transfer, and never starts an election.
             if electionBackoff.hasLeader(in: node.term, at: clock(), isHandedOver: node.transferTerm == node.term),
                 !isAlone,
                 node.membership.isVoter(member)

@@ -51,7 +51,7 @@ enum ReplicaDisk {
         var state = ClusterState()
         if let snapshot = stored.snapshot { state = try StateCoding.decode(ClusterState.self, from: snapshot.state) }
         for entry in stored.entries {
-            // A refused command never reached such a log.
+            // Those releases logged only accepted commands, so the outcome needs no check.
             _ = state.apply(try StateCoding.decode(Command.self, from: entry.command))
         }
         return (state, stored.nextIndex - 1)

@@ -3,10 +3,11 @@ import ClusterState
 import Logging
 import Storage
 
-/// Buffers the decisions and samples of applied entries until they are written to their tables.
+/// Buffers the scheduling decisions of applied entries, and jobs' resource samples, until they are written to disk.
 ///
-/// They are included in the next log write, or flushed after a delay. After a crash, replaying the log produces them
-/// again, so a snapshot must wait for them. Only the owning replica's actor calls this class.
+/// They are included in the next log write, or flushed after a delay. After a crash, unwritten decisions are recovered
+/// by replaying the log, so they must be written before a snapshot replaces that log. Only the owning replica's actor
+/// calls this class.
 final class ReplicaHistory {
     private let store: any StateStoring
     private let logger: Logger

@@ -15,7 +15,7 @@ struct ReplicaRecords {
     var waiting = RecordPage()
     /// The last audit entry that was taken from the state.
     var lastAudit: UInt64 = 0
-    /// Up to this log index and audit entry there may be gaps.
+    /// The log index and the audit entry number up to which records may be missing.
     var skipped: (index: LogIndex, audit: UInt64) = (0, 0)
     var writing: Task<Void, Never>?
     var timer: Task<Void, Never>?
@@ -59,7 +59,7 @@ extension Replica {
         return RangeSet(all).subtracting(try await recordStore().numbers(of: series))
     }
 
-    /// Writes once a second at most, since each write competes with the log for the disk.
+    /// Schedules a write of the buffered records, at most once a second because it competes with the log for the disk.
     func scheduleRecords() {
         guard records.timer == nil, records.waiting.count > 0, !isClosed else { return }
         records.timer = Task(name: "replica.records") {

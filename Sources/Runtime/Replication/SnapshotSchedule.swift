@@ -2,8 +2,8 @@ import Raft
 
 /// Decides when a snapshot is due.
 ///
-/// That is when the log has grown by the size of the last snapshot, up to a bound, so the cost per entry does not grow
-/// with the state.
+/// A snapshot is due when the log has grown by the size of the last snapshot, or by `maximumLogBytes` if that is less.
+/// This keeps the amortized cost per entry from growing with the state.
 struct SnapshotSchedule {
     /// The minimum number of entries between snapshots, which is lowered when entries are large.
     private let interval: UInt64
@@ -17,7 +17,9 @@ struct SnapshotSchedule {
     /// No snapshot is due before this entry.
     private var retryIndex: LogIndex = 0
 
-    /// Roughly the bytes of log in one default interval when each entry holds one command.
+    /// The log growth beyond which fewer entries trigger a snapshot.
+    ///
+    /// This is roughly what the default `interval` of entries takes when each entry holds one command.
     private static let largeLogBytes = 512 << 10
     private static let maximumLogBytes = 8 << 20
 
@@ -27,7 +29,9 @@ struct SnapshotSchedule {
         byteCount = (snapshot.data.count, 0)
     }
 
-    /// Whether a snapshot is due; a packed snapshot's cost is measured in jobs, not in bytes.
+    /// Whether a snapshot is due.
+    ///
+    /// `packedJobs` is the number of jobs if the snapshot is compressed, in which case its size understates its cost.
     ///
     /// Members are staggered, because a quorum that writes snapshots at the same time cannot answer the leader.
     func isDue(at applied: LogIndex, packedJobs: Int = 0, member: UInt64 = 0) -> Bool {

@@ -1,7 +1,7 @@
 /// Aligns an agent's periodic work to multiples of its period since a common origin.
 ///
-/// Waking a process costs more than most passes do, so all of them share their wake-ups. Each process has an origin of
-/// its own, and the agents of a cluster do not tick together.
+/// Waking a process costs more than most periodic tasks do, so aligning them lets them share wake-ups. Each process has
+/// its own origin, so the agents of a cluster do not all tick at once.
 package enum Ticker {
     private static let origin = ContinuousClock.now
 

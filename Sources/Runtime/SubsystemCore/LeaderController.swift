@@ -26,7 +26,7 @@ package protocol LeaderController: Sendable {
 
     /// Runs one reconcile pass.
     ///
-    /// Its proposals are made together and in order, after its other steps.
+    /// The commands among the returned steps are proposed together and in order, after all other steps have run.
     mutating func steps(_ view: LeaderView) throws -> [LeaderStep]
 
     /// Writes the commands of the steps to the log, and returns the outcome of each.
@@ -34,13 +34,13 @@ package protocol LeaderController: Sendable {
 }
 
 extension LeaderController {
-    /// Every tick.
+    /// By default, a pass runs at every tick of the leader loop.
     package var period: Duration { LeaderLoop.tickPeriod }
 
     /// No minimum interval.
     package var pause: Duration { .zero }
 
-    /// Only the clock starts a pass.
+    /// By default, job changes trigger no pass.
     package func isTriggered(by jobs: [JobID], in state: ClusterState) -> Bool { false }
 
     /// Proposes the commands unchanged.
@@ -66,7 +66,7 @@ package struct LeaderView: Sendable {
     /// The current time on the monotonic clock of `liveness` and `group`.
     package var monotonicNow: ContinuousClock.Instant
     package var now: Timestamp
-    /// Returns the given number of random bytes for a key.
+    /// Generates the given number of cryptographically secure random bytes.
     package var secret: @Sendable (Int) throws -> [UInt8]
 }
 

@@ -6,7 +6,8 @@ import ServiceLifecycle
 
 /// Runs the controllers of all subsystems, one at a time, while this member leads.
 ///
-/// A controller decides from what this leader has heard, so each step is valid only in the term that decided it.
+/// A controller's decisions depend on this leader's volatile state, such as lease renewals, so each step is valid only
+/// in the term that decided it.
 package actor LeaderLoop: Service {
     /// The time between two ticks of the loop.
     static let tickPeriod = Duration.milliseconds(500)
@@ -76,12 +77,15 @@ package actor LeaderLoop: Service {
         try? await replica.idleBackoff.wait(Self.tickPeriod, wakingOn: concern)
     }
 
-    /// The changes that must wake the idle loop; nil if it must keep ticking for other nodes, machines or pending jobs.
+    /// The kind of change that must wake the loop when idle.
+    ///
+    /// Nil means that the loop must keep its normal period, because there are other nodes, machines or pending jobs to
+    /// watch.
     func concern() async -> IdleBackoff.WakeScope? {
         guard await replica.leadingTerm != nil else { return .cluster }
         let state = await replica.state
         guard state.isStandalone else { return nil }
-        // Running jobs are watched by their own node.
+        // Running jobs need no ticks, because the node that runs them monitors them.
         let allRun = state.count(of: .live) == state.jobCount(in: .running) && state.count(of: .scheduled) == 0
         return allRun && (state.shares.reservations.isEmpty || state.count(of: .live) == 0) ? .jobs : nil
     }

@@ -24,7 +24,7 @@ package actor Leadership {
     package private(set) var liveness: NodeLiveness?
     /// Nodes that are being declared lost: their lease is not renewed any more.
     private var pendingLosses: Set<NodeID> = []
-    /// Members whose certificates are being revoked, each with the time by which the replicated state will show it.
+    /// Members whose certificates are being revoked, each with the time by which the revocation will have replicated.
     private var membersBeingRevoked: [RaftMemberID: ContinuousClock.Instant] = [:]
 
     /// No new jobs are placed on a node that has been silent for this long.
@@ -150,7 +150,7 @@ package actor Leadership {
         let state = await replica.state
         guard let record = state.node(other) else { return }
         let timeout = state.partitionTimeout(assumedFor: record)
-        // Nothing is awaited between this check and the verdict, so no renewal comes between them.
+        // There is no suspension between this check and the insertion below, so no renewal can come between them.
         guard let liveness, liveness.term == term, liveness.lastContact(with: other) == contact,
             liveness.mayBeDeclaredLost(other, siteTimeout: timeout, at: monotonicNow())
         else { return }
@@ -173,7 +173,7 @@ package actor Leadership {
 
     /// Demotes a voter before its certificate is revoked, while its vote still counts for the membership change.
     ///
-    /// - Returns: whether it is no longer a voter; also true for this member, which the next leader demotes.
+    /// - Returns: whether the node is no longer a voter; also true for the local node, which the next leader demotes.
     package func demoteVoter(of node: NodeID, within limit: Duration = .seconds(5)) async -> Bool {
         guard let record = await replica.state.node(node), record.member != replica.member.rawValue else { return true }
         let member = RaftMemberID(rawValue: record.member)
@@ -184,7 +184,7 @@ package actor Leadership {
             guard monotonicNow() < end, !Task.isCancelled, await replica.leadingTerm != nil else { return false }
             try? await Task.sleep(for: .milliseconds(20))
         }
-        // Exclude the member for longer than the revocation takes to replicate. After that, the state excludes it.
+        // Keep the member from being promoted again until the revocation has replicated, with ten seconds to spare.
         membersBeingRevoked[member] = end + .seconds(10)
         while await replica.status.membership.isVoter(member) {
             guard monotonicNow() < end, !Task.isCancelled, await replica.leadingTerm != nil else {

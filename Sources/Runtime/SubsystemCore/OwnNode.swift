@@ -12,10 +12,10 @@ package struct OwnNode: Sendable {
     package var kernel: String
     package var capabilities: [PrerequisiteReport]
     package var startedAt: ContinuousClock.Instant
-    /// Probes again those capabilities that change without a restart, such as free space.
+    /// Checks again the prerequisites that can change while the agent runs, such as free disk space.
     package var probeAgain: @Sendable () -> [PrerequisiteReport] = { [] }
 
-    /// The capabilities, with the present values of those that are probed again.
+    /// The prerequisite reports from startup, updated with the results of `probeAgain`.
     package var currentCapabilities: [PrerequisiteReport] {
         let fresh = probeAgain()
         return capabilities.map { old in fresh.first { $0.name == old.name } ?? old }

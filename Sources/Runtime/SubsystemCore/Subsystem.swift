@@ -30,7 +30,7 @@ package struct Subsystem: Sendable {
         self.problems = problems
     }
 
-    /// The subsystem on a node where it does not run; its routes are kept for forwarding.
+    /// A copy without controllers or services, for a node that only forwards this subsystem's calls.
     package var idle: Subsystem { Subsystem(name, routes: routes) }
 }
 

@@ -130,7 +130,7 @@ private struct SeriesKey: Hashable, Comparable, Sendable {
 private final class Series: CounterHandler, FloatingPointCounterHandler, MeterHandler, RecorderHandler, TimerHandler {
     enum Kind: String { case counter, gauge, histogram }
 
-    /// Upper bounds in seconds, from a cgroup write (0.1 ms) to a large restore (30 s).
+    /// The histogram buckets' upper bounds in seconds, from a cgroup write (0.1 ms) to a large restore (30 s).
     static let bounds: [Double] = [0.0001, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30]
 
     let kind: Kind

@@ -2,13 +2,13 @@ import Synchronization
 
 /// The last lines of the agent's log, in a ring of bounded size.
 ///
-/// Writing never waits for a reader: one that is too slow is told how many lines it has missed.
+/// Writing never waits for a reader. A reader that is too slow is told how many lines it has missed.
 package final class RecentLines: Sendable {
     /// Consecutive lines, oldest first.
     package struct Batch: Sendable, Equatable {
         /// The lines, without line endings.
         package var lines: [String]
-        /// Lines before these that were overwritten before the reader came to them.
+        /// The number of preceding lines that were overwritten before they could be read.
         package var missedCount: Int
     }
 

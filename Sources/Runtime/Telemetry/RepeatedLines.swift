@@ -1,7 +1,7 @@
 /// Rate-limits repeated log lines: a full disk fails in the same way hundreds of times a second.
 ///
-/// Lines that differ only in numbers are of one kind. Of each kind, `limit` lines pass per `period`, and the next one
-/// that passes reports how many were suppressed. A unique line is never suppressed.
+/// Lines that differ only in their numbers are of the same kind. At most `limit` lines of a kind are logged per
+/// `period`, and the next line that is logged reports how many were suppressed. A unique line is never suppressed.
 struct RepeatedLines: Sendable {
     /// Lines of one kind that pass in a period.
     static let limit = 10
@@ -43,7 +43,7 @@ struct RepeatedLines: Sendable {
         return passes ? omitted : nil
     }
 
-    /// Replaces each number with `#`; digits in names and addresses stay, so that different nodes are counted apart.
+    /// Replaces each number with `#`, but keeps digits in names and addresses so that nodes are counted separately.
     static func withoutNumbers(_ text: String) -> String {
         var result: [UInt8] = []
         var isNumber = false

@@ -8,7 +8,7 @@ import Synchronization
 /// Text: `2026-01-31T12:00:00.250Z warning job.start: the image is missing job=solver node=n1`. JSON: one object per
 /// line with `time`, `level`, `message`, `source` and the metadata under `metadata`. Each line is a single `write(2)`,
 /// so lines of several threads do not mix. Notices, warnings and errors that repeat are bounded by ``RepeatedLines``.
-/// Control characters are escaped: peers and jobs choose much of what is logged.
+/// Control characters are escaped, because much of the logged text comes from peers and jobs.
 package struct StructuredLogHandler: LogHandler {
     /// The output format.
     package enum Format: String, Sendable, CaseIterable {

@@ -17,7 +17,7 @@ package struct IterativeTrace: Sendable, Equatable {
         package var declared: Double
         /// The deadline, in seconds after submission.
         package var deadline: Double
-        /// End minus deadline as published; nil where nothing was published.
+        /// The published lateness in seconds, which is negative for an early finish; nil if none was published.
         package var published: Double?
 
         /// The parallel part of an iteration in the model `t(c) = fixed + divisible / c`, fitted to the two
@@ -114,8 +114,8 @@ package struct IterativeTrace: Sendable, Equatable {
 
     /// The six published LINPACK applications: five nodes of two vCPUs, 45 s of overhead for each start.
     ///
-    /// From López-Huguet et al., J. Parallel Distrib. Comput. 133 (2019). The papers do not print the deadlines; these
-    /// are `iterations * (declared + 45 s)`, between the ends predicted for one and for two vCPUs.
+    /// From López-Huguet et al., J. Parallel Distrib. Comput. 133 (2019). The deadlines were not published, so they are
+    /// set to `iterations * (declared + 45 s)`, which lies between the predicted run times on one and on two vCPUs.
     package static let linpack = IterativeTrace(applications: [
         .init(
             name: "app1",

@@ -5,7 +5,7 @@ package import QoS
 package struct TraceResult: Sendable, Codable, Equatable {
     /// The application's name in the trace.
     package var application: String
-    /// Node of each iteration, from 0.
+    /// The zero-based index of the node on which each iteration ran.
     package var nodes: [Int]
     /// The deadline, in seconds after submission.
     package var deadline: Double
@@ -21,7 +21,7 @@ package struct TraceResult: Sendable, Codable, Equatable {
     package var published: Double?
 }
 
-/// Replays a trace on equal nodes under one policy, with the real controller once a second on every node.
+/// Replays a trace on identical nodes under one policy, running the real QoS controller once a second on every node.
 package struct IterativeTraceRun: Sendable {
     package var trace: IterativeTrace
     package var policy: JobSpecification.Policy
@@ -36,7 +36,7 @@ package struct IterativeTraceRun: Sendable {
     /// Whether each iteration starts on the least committed node, as with Chronos and Mesos, instead of staying in
     /// place.
     package var placesEachIteration = true
-    /// Fraction of its plan that an application may be ahead before that counts as overprogress.
+    /// The fraction by which an application may be ahead of its planned progress before it counts as too fast.
     package var maxOverprogress = 0.2
     package var configuration = QoSConfiguration()
 
@@ -50,7 +50,8 @@ package struct IterativeTraceRun: Sendable {
     fileprivate struct Host {
         var controller: QoSController
         var node: NodeSimulator
-        /// The vCPUs committed to each application: what its deadline requires, or its share under `paper`.
+        /// The vCPUs committed to each application: the amount that its deadline requires, or its allocation under the
+        /// `paper` policy.
         var committed: [JobID: Double] = [:]
 
         func load(without job: JobID) -> Double {
@@ -127,7 +128,7 @@ package struct IterativeTraceRun: Sendable {
         }
     }
 
-    /// The node with the least committed to other jobs; ties go to the current node, then to the first.
+    /// The node with the fewest vCPUs committed to other jobs; ties go to the current node, then to the lowest index.
     private func leastCommitted(_ hosts: [Host], for job: JobID, now: Int?) -> Int {
         hosts.indices.min { left, right in
             let a = hosts[left].load(without: job)

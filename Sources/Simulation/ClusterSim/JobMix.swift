@@ -15,7 +15,7 @@ package struct JobMix: Sendable {
     package struct Shape: Sendable, Equatable {
         /// vCPUs of the node.
         package var capacity = 2.0
-        /// Jobs with a deadline; every mix has exactly as many.
+        /// The exact number of jobs with a deadline in each mix.
         package var deadlineJobs = 10
         /// The maximum number of best-effort jobs, each of which would use the whole node.
         package var greedyNeighbours = 2
@@ -29,10 +29,10 @@ package struct JobMix: Sendable {
         package var uneven = 0.4
         /// CPU seconds of one job.
         package var work = 60.0...600.0
-        /// A job's slack after its end in the witness schedule, as a fraction of its time in that schedule.
+        /// The range of a deadline's slack, as a fraction of the time that the job takes in a known feasible schedule.
         package var slack = 0.05...0.6
 
-        /// The mixes of the published figures.
+        /// The default parameters, which were used for the published measurements.
         package init() {}
     }
 

@@ -6,11 +6,11 @@ package struct JobResult: Sendable, Equatable, Codable {
     package var job: JobID
     /// The deadline, in seconds after submission.
     package var frame: Double
-    /// Seconds after submission; nil when it had not ended when the run was over.
+    /// The end time in seconds after submission; nil if the job had not ended when the run was over.
     package var ended: Double?
     /// Whether it ended after its deadline, or not at all.
     package var isMissed: Bool
-    /// The declared work, which is all that the controller knows unless the run is clairvoyant.
+    /// The declared CPU time, which is all that the controller knows unless ``MixRun/isClairvoyant`` is set.
     package var declaredCPUSeconds: Double
     /// The actual work.
     package var actualCPUSeconds: Double
@@ -41,9 +41,9 @@ package struct MixResult: Sendable, Equatable, Codable {
     package var misses: Int { jobs.count(where: \.isMissed) }
 }
 
-/// Drives the real controller over virtual time, once a second, as an agent does.
+/// Runs a mix of jobs on one simulated node, calling the real QoS controller once per virtual second.
 package struct MixRun: Sendable {
-    /// The mix with every job under one policy.
+    /// The jobs to run, all of which use `policy`.
     package var mix: JobMix
     package var policy: JobSpecification.Policy
     package var configuration: QoSConfiguration

@@ -1,7 +1,7 @@
 package import JobModel
 package import QoS
 
-/// The totals of many mixes under one policy.
+/// The summed results of many random job mixes under one CPU allocation policy.
 package struct MixStudy: Sendable, Codable, Equatable {
     package var policy: JobSpecification.Policy
     /// The number of runs.

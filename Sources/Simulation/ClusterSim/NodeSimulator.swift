@@ -3,7 +3,8 @@ package import QoS
 
 /// A fluid model of a node's CPU, which jobs share by cgroup weight, each up to its parallelism.
 ///
-/// There are no time slices or caches, and no CPU idles that a job could use. Weights are rounded as for the kernel.
+/// The model has no time slices or caches, and never leaves a CPU idle that a job could use. Weights are rounded like
+/// real cgroup weights.
 /// Time advances from event to event, so results do not depend on the caller's step size.
 package struct NodeSimulator: Sendable {
     /// A job on the node, and its progress.
@@ -20,7 +21,7 @@ package struct NodeSimulator: Sendable {
         package fileprivate(set) var stepUsage = 0.0
         /// The seconds of the last step in which the job waited for CPU, as PSI counts them.
         package fileprivate(set) var stepStarved = 0.0
-        /// vCPUs that it is guaranteed under contention; `weight` follows from it.
+        /// The vCPUs that the job is guaranteed under contention, from which `weight` is derived.
         package var allocation: Double
         var weight: Double
         /// A CPU limit, or nil if the allocation is only a guarantee.
@@ -55,7 +56,7 @@ package struct NodeSimulator: Sendable {
         self.time = time
     }
 
-    /// A job arrives; it competes with the given allocation from now on.
+    /// Adds a job, which competes for CPU with the given allocation from now on.
     package mutating func add(_ job: SimulatedJob, allocation: Double) {
         residents.append(Resident(job: job, allocation: allocation, weight: 0))
         enter(residents.count - 1)
@@ -178,7 +179,7 @@ package struct NodeSimulator: Sendable {
         residents[index].iterationBegan = nil
     }
 
-    /// The policy's view of a job after a step of `step` seconds, which is nil before the first.
+    /// The policy's view of a job after a simulation step of `step` seconds; `step` is nil before the first step.
     package func view(_ index: Int, step: Double?, reportsPressure: Bool) -> JobView {
         let resident = residents[index]
         var view = resident.job.declared

@@ -9,7 +9,7 @@ package struct SimulatedJob: Sendable, Equatable {
         case compute(cpuSeconds: Double, width: Double)
         /// Waits for something other than CPU.
         case wait(seconds: Double)
-        /// The container of an iteration runs from here.
+        /// Marks the moment at which an iteration's container starts running.
         case iterationBegins
         /// The container of an iteration has ended.
         case iterationEnds

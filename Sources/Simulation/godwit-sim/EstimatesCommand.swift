@@ -2,7 +2,7 @@ import ArgumentParser
 import ClusterSim
 import JobModel
 
-/// Measures deadlines whose work is estimated.
+/// Measures how well deadlines are met for jobs whose CPU time is estimated instead of declared.
 struct EstimatesCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "estimates",

@@ -2,7 +2,7 @@ import ArgumentParser
 import ClusterSim
 import JobModel
 
-/// Compares shared GPUs with whole ones.
+/// Compares sharing GPUs between jobs with giving each job a whole GPU.
 struct GPUsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "gpus",

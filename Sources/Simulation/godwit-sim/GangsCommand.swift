@@ -1,7 +1,7 @@
 import ArgumentParser
 import ClusterSim
 
-/// Checks the scheduling of jobs on several nodes.
+/// Checks gang scheduling, which starts all members of a multi-node job together.
 struct GangsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "gangs",

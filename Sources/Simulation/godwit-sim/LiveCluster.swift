@@ -6,7 +6,7 @@ import LinuxSystem
 
 /// Queries a cluster by running `godwit`, so that the simulator needs no TLS.
 struct LiveCluster: ParsableArguments, ClusterSource {
-    /// The output limit in bytes, about four times the listing of a full archive and queue.
+    /// The output limit in bytes, about four times the size of the job list when the archive and the queue are full.
     private static let outputLimit = 1 << 30
     /// The exit status of `godwit` when an object is not found.
     private static let notFound: Int32 = 3
@@ -27,7 +27,7 @@ struct LiveCluster: ParsableArguments, ClusterSource {
         _ = try seconds()
     }
 
-    /// The jobs that `--since` asks for.
+    /// The cluster's job history for the period that `--since` gives.
     func trace() throws -> JobTrace {
         try JobTrace(of: self, last: seconds(), before: Date().timeIntervalSince1970)
     }

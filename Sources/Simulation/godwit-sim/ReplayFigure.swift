@@ -2,7 +2,7 @@ import JobModel
 import ClusterSim
 import FoundationEssentials
 
-/// Writes the figure of some replays.
+/// Writes an SVG chart of the replays to a file.
 func writeFigure(of runs: [NamedReport], title: String, to path: String) throws {
     do {
         try Data(ReplayFigure(runs).document(title: title).utf8).write(to: URL(filePath: path))
@@ -17,13 +17,13 @@ func writeFigure(of runs: [NamedReport], title: String, to path: String) throws 
 private struct ReplayFigure {
     private typealias Sample = ReplayReport.Sample
 
-    /// Counts that are drawn on top of each other, the first at the bottom.
+    /// A stacked area chart, whose first layer is at the bottom.
     private struct Chart {
         var title: String
         var layers: [(name: String, colour: String, count: (Sample) -> Int)]
     }
 
-    /// The colours are Okabe and Ito's, which colour-blind readers tell apart.
+    /// The charts, in the Okabe-Ito palette, whose colours remain distinct for colour-blind readers.
     private let charts = [
         Chart(title: "Jobs", layers: [("running", "#0072b2", \.running), ("waiting", "#d55e00", \.waiting)]),
         Chart(

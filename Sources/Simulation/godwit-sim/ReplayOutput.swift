@@ -1,7 +1,7 @@
 import JobModel
 import ClusterSim
 
-/// One of the replays that are set side by side.
+/// A replay's report, with the name of its column in the comparison table.
 struct NamedReport: Encodable {
     var name: String
     var report: ReplayReport

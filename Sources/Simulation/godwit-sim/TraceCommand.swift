@@ -37,7 +37,7 @@ struct ReplayOptions: ParsableArguments {
         var results: [TraceResult]
     }
 
-    /// The nodes of the iterations: `1 2x3` is one iteration on node 1, then two on node 3.
+    /// Formats the node of each iteration: `1 2x3` means one iteration on node 1, and then two on node 3.
     private func runs(_ nodes: [Int]) -> String {
         var parts: [(node: Int, count: Int)] = []
         for node in nodes {

@@ -5,7 +5,8 @@ import StateCore
 package enum AccessCommand: SubsystemCommand {
     /// Enforces (`closed`) or relaxes security settings; `by` is nil for the defaults of a new cluster.
     ///
-    /// `startsPrivate` enforces `privacy` in a new cluster without raising its version, so that 0.4.0 can still join.
+    /// `startsPrivate` enforces `privacy` in a new cluster without raising the state format version, so that nodes of
+    /// release 0.4.0 can still join.
     case setGates([SecuritySetting], closed: Bool, by: UserID?, time: Timestamp, startsPrivate: Bool? = nil)
     /// Allows a host path, replacing the entry for the same path and user.
     case allowPath(AllowedPath, by: UserID, time: Timestamp)
@@ -13,7 +14,7 @@ package enum AccessCommand: SubsystemCommand {
     case withdrawPath(String, user: UserID?, by: UserID, time: Timestamp)
     /// Maps a user to a Unix user; nil removes the mapping.
     case setAccount(UnixUser?, user: UserID, by: UserID, time: Timestamp)
-    /// Opens an address for forwarding, or closes it again.
+    /// Allows or disallows users' port forwarding to an address.
     case setAddress(OpenAddress, isOpen: Bool, by: UserID, time: Timestamp)
     /// Limits which nodes may be voters; empty allows all.
     case allowVoters([NodeID], by: UserID, time: Timestamp)

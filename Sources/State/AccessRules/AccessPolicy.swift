@@ -23,7 +23,8 @@ package enum SecuritySetting: String, Sendable, Codable, CaseIterable {
     }
 }
 
-/// Where batch scripts and other foreign job files without an image run, and how they recover.
+/// The rules for Slurm and PBS scripts and other imported job files: where they run without an image, and how they
+/// recover.
 package struct ScriptRules: Sendable, Codable, Equatable {
     /// The default image, or a folder with a root file system if it ends with a slash; nil for none.
     package var image: String?
@@ -42,7 +43,7 @@ package struct ScriptRules: Sendable, Codable, Equatable {
 
 /// The security settings and allowlists of a cluster.
 package struct AccessPolicy: Sendable, Codable, Equatable {
-    /// The enforced settings in declaration order, without `privacy`, whose name 0.4.0 cannot read.
+    /// The enforced settings in declaration order, except `privacy`, which release 0.4.0 could not decode.
     private var closedGates: [SecuritySetting] = []
     /// Whether `privacy` is enforced; nil when it is not.
     private var isPrivate: Bool?
@@ -50,7 +51,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     package private(set) var paths: [AllowedPath] = []
     /// The Unix user of each user name.
     package private(set) var accounts: [String: UnixUser] = [:]
-    /// The nodes that may vote, sorted; empty when any may.
+    /// The nodes that may be Raft voters, sorted; empty if every node may.
     package private(set) var voters: [NodeID] = []
     /// The storage for `openAddresses`; nil, and so not encoded, until an address is opened.
     private var addresses: [OpenAddress]?
@@ -101,7 +102,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
     /// How long audit entries and usage records are kept.
     package var recordRetention: Duration { retention ?? .seconds(400 * 86400) }
 
-    /// Whether administrators let a node vote.
+    /// Whether administrators allow a node to be a Raft voter.
     package func mayVote(_ node: NodeID) -> Bool { voters.isEmpty || voters.contains(node) }
 
     /// The part of the policy that a user-owned node needs to run the jobs of these users.

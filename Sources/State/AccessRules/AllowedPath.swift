@@ -9,7 +9,7 @@ package struct AllowedPath: Sendable, Codable, Hashable {
     /// The user whose jobs may use it; nil means every user who has a Unix user.
     package let user: UserID?
 
-    /// Does not validate the values; the policy does.
+    /// Creates an entry without validating it; `AccessPolicy` validates it when it is added.
     package init(_ path: String, isWritable: Bool = false, user: UserID? = nil) {
         self.path = path
         self.isWritable = isWritable
@@ -17,14 +17,14 @@ package struct AllowedPath: Sendable, Codable, Hashable {
     }
 }
 
-/// A path as the kernel compares it: name by name and byte by byte.
+/// A path that is compared as the kernel compares it: component by component and byte by byte.
 ///
 /// `String` would treat two Unicode spellings of a letter as equal, and miss a slash that has a combining accent.
 package struct NodePath: Sendable, Equatable {
     /// The path's components.
     package var names: [[UInt8]]
 
-    /// Cuts a path at its slashes.
+    /// Splits a path into its components.
     package init(_ path: String) { names = path.utf8.split(separator: UInt8(ascii: "/")).map(Array.init) }
 
     /// Whether the other path equals this one or is below it, without following symbolic links.

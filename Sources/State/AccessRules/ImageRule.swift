@@ -7,10 +7,10 @@ package struct ImageRule: Sendable, Codable, Hashable {
     package let scope: String
     /// The public key that must have signed each image: a sigstore key in PEM, or OpenPGP keys in ASCII armor.
     package let key: String?
-    /// The URL below which OpenPGP signatures are published; nil leaves that to the nodes' `registries.d`.
+    /// The base URL of the OpenPGP signatures; nil uses the location in each node's `registries.d` configuration.
     package let signatures: String?
 
-    /// Does not validate the values; the policy does.
+    /// Creates a rule without validating it; `AccessPolicy` validates it when it is added.
     package init(_ scope: String, key: String? = nil, signatures: String? = nil) {
         self.scope = scope
         self.key = key

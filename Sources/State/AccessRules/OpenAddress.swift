@@ -8,7 +8,7 @@ package struct OpenAddress: Sendable, Codable, Hashable, CustomStringConvertible
     package let port: UInt16
     /// The node that may connect; nil for any.
     ///
-    /// This matters because one address can belong to a different machine in each site.
+    /// This matters because a private address can belong to a different machine in each site.
     package let node: NodeID?
 
     /// Creates an entry, clearing the host bits of `network`.
@@ -20,7 +20,8 @@ package struct OpenAddress: Sendable, Codable, Hashable, CustomStringConvertible
 
     /// Whether this entry allows a node to connect to an address and port.
     ///
-    /// Loopback services trust every caller, so a wide network such as 0.0.0.0/0 does not include them.
+    /// Services on loopback addresses trust every caller, so a network wider than /8, such as 0.0.0.0/0, does not cover
+    /// those addresses.
     package func covers(_ address: IPv4Address, port: UInt16, from node: NodeID) -> Bool {
         port == self.port && self.node ?? node == node && network.contains(address)
             && (address.isUnicastHost || network.length >= 8)

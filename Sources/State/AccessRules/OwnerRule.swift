@@ -10,7 +10,7 @@ package struct OwnerRule: Sendable, Codable, Equatable {
     package var user: UserID?
     /// An account whose jobs may also run on the user's nodes.
     ///
-    /// Its members must trust that user.
+    /// The account's members must trust that user, who controls the machines on which their jobs run.
     package var account: AccountID?
     /// The maximum number of nodes per user.
     package var nodeLimit: Int
@@ -26,7 +26,7 @@ extension AccessPolicy {
     /// The rules for owned nodes, sorted by user.
     package var ownerRules: [OwnerRule] { owners ?? [] }
 
-    /// The rule for a user; nil when they may bring no nodes.
+    /// The rule that applies to a user; nil if the user may not add nodes.
     package func ownerRule(for user: UserID) -> OwnerRule? {
         ownerRules.first { $0.user == user } ?? ownerRules.first { $0.user == nil }
     }

@@ -14,7 +14,7 @@ package struct RouteClaim: Sendable, Codable, Equatable, CustomStringConvertible
     /// The user who may use the target; nil for every user.
     package var user: UserID?
 
-    /// Does not validate the values; the policy does.
+    /// Creates a claim without validating it; `AccessPolicy` validates it when it is added.
     package init(_ target: Target, user: UserID?) {
         self.target = target
         self.user = user

@@ -1,6 +1,6 @@
 package import JobModel
 
-/// The host paths and the Unix user of one job; both the leader and the job's node check the job against it.
+/// The host paths and the Unix user that one job may use, which both the leader and the job's node enforce.
 package struct SecurityContext: Sendable, Hashable {
     /// The user who submitted the job.
     package let user: UserID
@@ -72,7 +72,7 @@ package struct SecurityContext: Sendable, Hashable {
         return open
     }
 
-    /// Refuses a path that is not allowed; this compares names only, so the node checks again after resolving links.
+    /// Refuses a path that is not allowed; this compares only text, so the node checks again after resolving symlinks.
     package func check(_ path: String, isWritten: Bool) throws(AccessDenial) {
         let wanted = NodePath(path)
         let coveringPaths = paths.filter { NodePath($0.path).contains(wanted) }

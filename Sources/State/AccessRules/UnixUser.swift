@@ -3,7 +3,7 @@ package struct UnixUser: Sendable, Codable, Hashable, CustomStringConvertible {
     /// The maximum number of supplementary groups.
     package static let groupLimit = 64
 
-    /// A placeholder for a job that may use paths only on its submitter's owned nodes.
+    /// A placeholder for a job that may use host paths only on nodes that its submitter owns.
     package static let forOwnNodes = UnixUser(uid: UInt32(Int32.max), gid: UInt32(Int32.max))
 
     /// The numeric user ID.
@@ -13,7 +13,7 @@ package struct UnixUser: Sendable, Codable, Hashable, CustomStringConvertible {
     /// The supplementary groups, sorted.
     package let groups: [UInt32]
 
-    /// Sorts the groups.
+    /// Creates a Unix user, sorting the supplementary groups and removing duplicates.
     package init(uid: UInt32, gid: UInt32, groups: [UInt32] = []) {
         self.uid = uid
         self.gid = gid

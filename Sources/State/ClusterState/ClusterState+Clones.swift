@@ -1,7 +1,8 @@
 package import JobModel
 
 extension ClusterState {
-    /// The checkpoint of a running sibling that a new instance starts from, if its service has `sleep.clones`.
+    /// The checkpoint of another running instance from which a new service instance is cloned, if `sleep.clones` is
+    /// set.
     ///
     /// Only an instance's first start is cloned, because a restart from the same memory could fail in the same way.
     package func cloneSource(for record: JobRecord) -> (job: JobID, checkpoint: CatalogEntry)? {

@@ -1,16 +1,19 @@
 package import JobModel
 
-// Collects the evidence from which a job's work is estimated.
+// Collects the data from which a job's CPU time is estimated.
 extension ClusterState {
     /// The users' completed runs.
     ///
-    /// A single node keeps an older state format until it needs a newer one, and has only its job records until then.
+    /// A single-node cluster keeps an older state format until it needs a newer feature. That format stores no run
+    /// history, so the history is then derived from the records of ended jobs.
     package var runHistory: RunHistory { has(.workEstimates) ? jobTable.runHistory : jobTable.historyOfEndedJobs() }
 
-    /// Whether a job's own deadline is admitted, or the one that it shares with its array or workflow.
+    /// Whether admission has accepted a job's deadline, which may be shared with the job's array or workflow.
     package func isDeadlineAdmitted(of job: JobRecord) -> Bool { jobTable.isDeadlineAdmitted(of: job) }
 
-    /// An estimator with all that is known of a job; for an array, a function or a schedule, of one of its children.
+    /// An estimator that is loaded with the job's history, usage and progress.
+    ///
+    /// For an array, a function or a schedule, it estimates a single child job.
     package func estimator(for job: JobRecord, at now: Timestamp) -> WorkEstimator {
         let parent = job.role.queuesChildren ? job.id : job.sharesParentsEstimate ? job.parent : nil
         var estimator = jobTable.runHistory.estimator(for: job.specification, of: job.submitter, parent: parent)
@@ -19,7 +22,7 @@ extension ClusterState {
             estimator.used = RunSample(cpuTime: job.ledger.total, runTime: job.runTime(at: now))
             reported = job.reportedProgress
         } else if job.role.queuesChildren, estimator.siblings.isEmpty, estimator.earlierRuns.isEmpty {
-            // Until a child has completed, the most advanced one stands for all.
+            // Until a child has completed, use the furthest progress among a sample of the children.
             let reports = jobs(in: .children(of: job.id)).prefix(16).compactMap(\.reportedProgress)
             reported = reports.max { $0.fraction < $1.fraction }
         }

@@ -9,13 +9,13 @@ extension ClusterState {
         jobTable.upcomingTasks(of: array, limit: limit)
     }
 
-    /// The record that an array task without one would get; nil for any other ID.
+    /// The record that an array task would get if it has no record yet; nil for any other ID.
     package func implicitTask(_ id: JobID) -> JobRecord? { jobTable.implicitTask(id) }
 
     /// The array or workflow whose deadline a job shares, or else the job itself.
     package func deadlineOwner(of job: JobRecord) -> JobRecord { jobTable.deadlineOwner(of: job) }
 
-    /// An ended task as its array remembers it, with its state and exit but without its times; nil for any other ID.
+    /// An ended task rebuilt from its array's summary, with its state and exit but no times; nil for any other ID.
     package func endedTask(_ id: JobID) -> JobRecord? {
         guard let (parent, index) = id.lineage, let array = job(parent),
             let task = try? array.task(at: array.position(ofTask: index))
@@ -30,7 +30,7 @@ extension ClusterState {
         jobTable.dueRuns(at: now, in: context, zone: zone).map(Command.flow)
     }
 
-    /// The templates whose copies can start as soon as a run begins, because they wait for no other step.
+    /// The job templates of a schedule that depend on no other step, and so can start as soon as a run begins.
     package func initialTemplates(of schedule: JobRecord) -> [JobRecord] {
         jobTable.templates(of: schedule).filter { !$0.role.isTemplate || $0.mayQueueChildren }
     }

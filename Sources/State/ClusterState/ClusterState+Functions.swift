@@ -7,7 +7,7 @@ extension ClusterState {
         jobTable.function(named: name, of: owner)
     }
 
-    /// The objects for which a function's trigger has already created calls.
+    /// The input files and objects for which a function's trigger has already created calls.
     package func handledObjects(of function: JobID) -> HandledObjects { jobTable.handled[function] ?? HandledObjects() }
 
     /// The calls that failed and were neither replaced nor discarded, oldest first.
@@ -18,7 +18,7 @@ extension ClusterState {
         count(of: .failedCalls(of: function.id)) >= FunctionStatus.failureLimit
     }
 
-    /// Refuses a function whose results would reach its own trigger.
+    /// Refuses a function whose output would fire its own trigger, which would loop forever.
     package func requireNoLoop(through function: JobSpecification, of owner: UserID) throws(Refusal) {
         try jobTable.requireNoLoop(through: function, of: owner)
     }

@@ -13,7 +13,7 @@ extension ClusterState {
 
     /// A job's checkpoints as users see them.
     ///
-    /// For a gang, every node that has a member's part is listed as a holder.
+    /// For a gang, every node that stores the checkpoint of any member is listed as a holder.
     package func listedCheckpoints(of job: JobRecord) -> [CatalogEntry] { jobTable.listedCheckpoints(of: job) }
 
     /// The record whose container represents a job: member 0 of a placed gang, an instance of a service, or the job
@@ -36,7 +36,7 @@ extension ClusterState {
 extension Command {
     /// Whether the command only reports CPU time or allocations.
     ///
-    /// Such commands are frequent, and never end a gang's attempt.
+    /// Such commands are frequent, and never cause a gang to stop or restart.
     var isMeasurement: Bool {
         switch self {
         case .job(.ledger), .job(.allocate): true

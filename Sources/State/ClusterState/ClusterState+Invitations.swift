@@ -33,9 +33,10 @@ extension ClusterState {
         return time < invitation.expires ? .open : .expired
     }
 
-    /// Why the user who made an invitation may not grant it now; nil when they may.
+    /// Why the creator of an invitation now lacks the role that it requires; nil if they still have that role.
     ///
-    /// The leader checks this before it proposes. A check in `apply` would change the effect of stored logs.
+    /// The leader checks this before it proposes. Checking in `apply` would change the outcome of commands that are
+    /// already in stored logs.
     package func refusal(forCreatorOf invitation: Invitation) -> Refusal? {
         let needed: UserRole = if case .ownedNodes = invitation.grant { .submit } else { .admin }
         if users.permissionLimit(of: invitation.by).allowRequests(of: needed.permissions) { return nil }
@@ -142,7 +143,7 @@ extension ClusterState {
         )
     }
 
-    /// Whether an identity was revoked at a time or after it.
+    /// Whether an identity was revoked at or after the given time.
     private func revokes(_ uri: String, _ time: Timestamp) -> Bool {
         revocation(of: .identity(uri)).map { $0.time >= time } ?? false
     }

@@ -25,7 +25,7 @@ extension ClusterState {
     /// The bounds of the state.
     package var limits: StateLimits { jobTable.limits }
 
-    /// The number of the newest decision.
+    /// The sequence number of the newest decision, which is an entry in a job's history.
     package var lastDecision: UInt64 { jobTable.lastDecision }
 
     /// A copy of every job record, in submission order.
@@ -37,13 +37,13 @@ extension ClusterState {
     /// The live jobs except ``waitingJobs``, in submission order.
     package var activeJobs: [JobRecord] { jobTable.activeJobs }
 
-    /// The live jobs that a node runs, ran last or is assigned, or that are migrating to or from it.
+    /// The live jobs that run on a node, last ran on it, are assigned to it, or are migrating to or from it.
     package func activeJobs(on node: NodeID) -> [JobRecord] { Array(jobs(in: .on(node))) }
 
     /// The jobs that are waiting in the queue, in submission order.
     package var waitingJobs: JobSequence { jobs(in: .waiting) }
 
-    /// The waiting jobs that have an objective.
+    /// The waiting jobs that have a deadline.
     package var waitingDeadlineJobs: [JobRecord] { Array(jobs(in: .waitingDeadline)) }
 
     /// The number of ``waitingJobs``.
@@ -71,7 +71,7 @@ extension ClusterState {
     /// The jobs that changed between two states, sorted; the cost depends only on the number of changes.
     package func changedJobs(since older: ClusterState) -> [JobID] { jobTable.changedJobs(since: older.jobTable) }
 
-    /// The live job that keeps a user from giving a new job this name.
+    /// The live job that already has this name, and so prevents the user from giving it to a new job.
     package func holder(ofName name: String, for user: UserID) -> JobRecord? {
         jobTable.holder(ofName: name, for: user, in: context)
     }
@@ -130,7 +130,7 @@ extension ClusterState {
     /// The record of a job.
     package func job(_ id: JobID) -> JobRecord? { jobTable.job(id) }
 
-    /// The job that a user's submission with this idempotency key made, while it is remembered.
+    /// The job that a user submitted with this idempotency key, as long as the state retains the key.
     package func job(submittedBy user: UserID, withKey key: String) -> JobID? {
         jobTable.job(submittedBy: user, withKey: key)
     }

@@ -65,7 +65,8 @@ extension ClusterState {
         for name in changed {
             try applyPowerChange(name, from: before[name], at: command.time ?? .epoch, into: &acceptance)
         }
-        // Every agent applies several commands for each machine that starts, so these must not visit every node.
+        // Update only the changed nodes, unless a class has changed. Every agent applies several commands for each
+        // machine that starts, so visiting every node each time would be too slow.
         let affectedNodes = before.classes == machines.classes ? changed.filter { node($0) != nil } : nodes.map(\.node)
         acceptance.changedNodes = Set(acceptance.changedNodes + affectedNodes.filter { bind($0) }).sorted()
         assert(
@@ -76,7 +77,7 @@ extension ClusterState {
         return acceptance
     }
 
-    /// Whether each node's record has the labels, queues and rank that it would be given now.
+    /// Whether every node's labels, queues and machine class rank are up to date.
     private var areNodeRecordsCurrent: Bool {
         var copy = self
         return !nodes.contains { copy.bind($0.node) }

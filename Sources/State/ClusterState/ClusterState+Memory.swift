@@ -1,18 +1,18 @@
 package import JobModel
 
-// Keeps growing memory limits within nodes and quotas.
+// Keeps automatic increases of jobs' memory limits within node capacity and account quotas.
 extension ClusterState {
-    /// The highest memory limit that a running job can have on a node, beside the other jobs there.
+    /// The highest memory limit that a running job can have on a node, given the limits of the other jobs there.
     package func memoryAvailable(to job: JobRecord, on name: NodeID) -> ByteCount {
         jobs(in: .on(name)).reduce(node(name)?.memory ?? .zero) { free, other in
             other.id != job.id && other.occupiedNodes.contains(name) ? free - (other.memoryLimit ?? .zero) : free
         }
     }
 
-    /// The highest memory limit that a running job can have beside the other jobs of its account.
+    /// The highest memory limit that the account's quota leaves for a running job, given the account's other jobs.
     package func memoryQuotaAvailable(to job: JobRecord) -> ByteCount {
         guard let quota = shares.effectiveSettings(of: job.shareAccount).quota.memory else { return .bytes(.max) }
-        // The usage ledger lacks the jobs that are only assigned, and those on owned nodes.
+        // Sum over the jobs, because the usage ledger omits jobs that have not started yet or run on user-owned nodes.
         return jobs(in: .active).reduce(quota) { free, other in
             let isCounted = other.id != job.id && other.shareAccount == job.shareAccount && !other.occupiedNodes.isEmpty
             return isCounted ? free - (other.memoryLimit ?? .zero) : free

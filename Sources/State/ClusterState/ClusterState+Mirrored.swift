@@ -1,9 +1,9 @@
 package import JobModel
 
-// Budget accounting for mirrored jobs, which run in an external batch system. They use the same site allocation as
-// pilots (agents started as batch jobs), so the two share a budget.
+// Budget accounting for mirrored jobs, which run in an external batch system such as Slurm. They consume the same
+// allocation of core hours there as pilots (agents started as batch jobs), so the two share a budget.
 extension ClusterState {
-    /// The first budgeted class of pilots whose site and owner match those of a login node.
+    /// The first machine class of pilots that has a budget, and the same site and owner as the given login node.
     package func budgetedClass(ofMirrorNode name: NodeID) -> ClassSettings? {
         guard let node = node(name) else { return nil }
         return machines.classes.first {
@@ -22,7 +22,7 @@ extension ClusterState {
         }
     }
 
-    /// Charges the core hours of an allocation whose end the command has reported.
+    /// Charges a mirrored job's core hours to the budget, if the command reported that its batch allocation has ended.
     mutating func chargeMirroredJob(after command: Command, _ acceptance: Acceptance) {
         guard !acceptance.usage.isEmpty else { return }
         switch command {

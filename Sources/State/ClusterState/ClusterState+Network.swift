@@ -39,10 +39,10 @@ extension ClusterState {
         return plan
     }
 
-    /// The addresses of reused containers.
+    /// The addresses that are reserved for containers which successive array tasks reuse.
     package var addressLeases: [AddressLease] { jobTable.addressLeases }
 
-    /// The leases of a node that no task uses.
+    /// The address leases on a node that no task currently uses.
     package func idleAddressLeases(on node: NodeID) -> [AddressLease] {
         addressLeases.filter { $0.node == node && jobTable.isIdle($0) }
     }
@@ -97,7 +97,7 @@ extension ClusterState {
 extension AddressLease {
     /// The address as routes and firewalls see it, which is the same for all tasks that use the lease.
     package var placedAddress: PlacedAddress {
-        // A rule that names an array does not apply to its tasks.
+        // The `[]` suffix keeps a firewall rule that names the array from applying to its tasks.
         var placed = PlacedAddress(address: address, node: node, job: array, name: "\(name)[]")
         placed.owner = owner
         placed.account = account

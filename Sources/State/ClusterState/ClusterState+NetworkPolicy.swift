@@ -30,7 +30,7 @@ extension ClusterState {
             let name = job.networkName
             let ownerDomain = try domain(job.submitter)
             let isRouted = job.address?.isRouted ?? true
-            // Resolvers append their search domain to `NAME.godwit` too, when that is not found.
+            // If `NAME.godwit` is not found, resolvers retry with their search domain appended, so list that form too.
             var privateNames = ["\(name).\(ownerDomain)", "\(name).godwit.\(ownerDomain)"]
             if !job.specification.isIsolated {
                 shared += lines(["\(name).godwit", privateNames[0]], address, isRouted: isRouted)

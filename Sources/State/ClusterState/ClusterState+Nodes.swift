@@ -48,7 +48,7 @@ extension ClusterState {
 
     private mutating func register(_ registration: NodeRegistration) throws(Refusal) -> Acceptance {
         let node = registration.node
-        // The agent sent this before it learned of its removal. Accepting it would bring the removed node back.
+        // Ignore a registration that the agent sent before it learned of its removal, which would bring the node back.
         if has(.finalDepartures), registration.isReady, let known = nodeTable[node], known.state == .left,
             known.member == registration.member
         {
@@ -63,7 +63,8 @@ extension ClusterState {
         let isNewNodeWithoutPrivacy =
             !nodes.isEmpty && nodeTable[node] == nil && !StateFeature.privacy.exists(in: registration.speaks)
         guard try nodeTable.register(registration, version: version, audit: &auditLog) else { return Acceptance() }
-        // An older node can join only before the first private job, because that job raises the state format.
+        // Turn privacy off for a node that is too old to enforce it. This exposes no job: the first private job raises
+        // the state format, after which such a node cannot join.
         if isNewNodeWithoutPrivacy { access.relaxPrivacy() }
         _ = bind(node)
         if isNewSite, has(.sites) { sites.recordAdditionalSite(at: registration.time) }

@@ -53,7 +53,7 @@ extension ClusterState {
         return admitted
     }
 
-    /// Refuses the reports that a learner may send about its jobs, but an owned node may not.
+    /// Refuses an owned node's checkpoint or migration report for a job whose checkpoints that node may not hold.
     func require(_ command: Command, ofOwned node: NodeRecord) throws(Refusal) {
         let id: JobID
         switch command {

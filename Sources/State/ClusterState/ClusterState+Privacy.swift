@@ -2,7 +2,7 @@ package import JobModel
 
 // The visibility and isolation rules of the `privacy` security setting.
 extension ClusterState {
-    /// Problems whose messages are about nodes and never name a job; any other is shown only by its code.
+    /// The problems whose messages never name a job; restricted viewers see other cluster problems only by their code.
     private static let publicProblems: Set<Reason.Code> = [
         .replicaStopped, .snapshotTooLarge, .prerequisiteMissing, .tooFewVoters, .ownCertificateExpiring, .peerRefused,
         .siteProblem, .networkProblem, .autoscalingProblem, .outputKept, .noUserNamespaces, .storageFailed,
@@ -14,12 +14,12 @@ extension ClusterState {
         .nodeRegistered, .nodeCordoned, .nodeDraining, .nodeUncordoned, .leaderElected,
     ]
 
-    /// The node itself, link-local addresses, and the IPv6 address of EC2's metadata service.
+    /// Loopback and link-local networks, and the IPv6 network of EC2's metadata service.
     private static let localNetworks = [
         "0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "::/127", "fe80::/10", "fd00:ec2::/32",
     ].compactMap { IPPrefix($0) }
 
-    /// Enforcing `privacy` also isolates the work that was submitted before and has no container yet.
+    /// Applies an access command; enforcing `privacy` also isolates earlier jobs that have not started yet.
     mutating func accept(_ command: AccessCommand) throws(Refusal) -> Acceptance {
         let wasPrivate = context.isPrivate
         var acceptance = try access.apply(command, audit: &auditLog)
@@ -27,8 +27,8 @@ extension ClusterState {
         guard !wasPrivate, context.isPrivate, case .setGates(_, _, let user?, let time, _) = command else {
             return acceptance
         }
-        // Jobs do not record their owner's role, and the state does not know the roles in certificates. So collect the
-        // administrators that it does know.
+        // Administrators' jobs are not isolated. Jobs do not record their owner's role, and the state does not know the
+        // roles in certificates, so this exempts only the administrators whom the state knows.
         let administrators = Set(
             [user] + users.keys(at: time).filter { $0.role == .admin }.map(\.user)
                 + users.records.values.filter { $0.membership.flatMap(users.role) == .admin }.map(\.name)
@@ -52,9 +52,10 @@ extension ClusterState {
         )
     }
 
-    /// Whether an isolated job gets an address.
+    /// Whether an isolated job gets its own address in the cluster network.
     ///
-    /// An address would keep a portable job off its user's owned nodes, which are outside the cluster network.
+    /// A portable job of a user who may own nodes gets none. User-owned nodes are outside the cluster network, so an
+    /// address would keep the job from running there.
     package func assignsAddress(to job: JobSpecification, of user: UserID) -> Bool {
         network.settings != nil && !(job.isPortable && access.owner(user) != nil)
     }
@@ -72,12 +73,12 @@ extension ClusterState {
         return isShared ? other.shareAccount == job.shareAccount : other.submitter == job.submitter
     }
 
-    /// Whether a viewer sees the job with this ID; one that has left the state counts as hidden.
+    /// Whether a viewer may see a job; a job that is no longer in the state is hidden from restricted viewers.
     package func shows(_ job: JobID, to viewer: Visibility) -> Bool {
         !viewer.isRestricted || (self.job(job) ?? implicitTask(job)).map(viewer.includes) == true
     }
 
-    /// Whether a viewer sees an audit entry: their own requests, those about work that they see, and events of nodes.
+    /// Whether a viewer may see an audit entry, which is true for their own requests, visible jobs and node events.
     package func shows(_ entry: AuditEntry, to viewer: Visibility) -> Bool {
         guard viewer.isRestricted else { return true }
         if entry.origin != nil, entry.by == viewer.user?.rawValue { return true }
@@ -121,7 +122,7 @@ extension ClusterState {
         )
     }
 
-    /// Problems as a viewer may see them; those of hidden jobs are only counted.
+    /// Filters problems for a viewer, replacing the problems of hidden jobs with a count.
     package func problems(_ all: [Problem], for viewer: Visibility) -> [Problem] {
         guard viewer.isRestricted else { return all }
         let all = all.filter { !$0.isWorkloadProblem || $0.reason.job.map { shows($0, to: viewer) } ?? true }

@@ -2,7 +2,7 @@ package import JobModel
 
 // The agents that take part in starting a machine: they call its provider, issue its certificate and let it join.
 extension ClusterState {
-    /// The active agents that a machine class names and that have its provider.
+    /// The active agents in a machine class's `via` list that have the class's provider configured.
     package func agents(for settings: ClassSettings) -> [NodeID] {
         settings.via.filter { name in
             guard let record = node(name), record.owner == nil || record.owner?.user == settings.owner else {

@@ -25,8 +25,8 @@ extension ClusterState {
 
     /// The nodes from before the recovery whose leases may still be valid, sorted by name.
     ///
-    /// No container may start until all of them are declared lost, because the recovered log may not know where jobs
-    /// run.
+    /// No container may start until all of them are declared lost. The recovered log may lack jobs that those nodes
+    /// still run, which could then run twice.
     package var nodesWithOldLeases: [NodeID] { nodes.filter(mayHoldOldLease).map(\.node) }
 
     /// Whether a node from before the recovery may still hold a lease.
@@ -46,14 +46,14 @@ extension ClusterState {
         var recovery = recovery
         recovery.formerMembers = nodes.filter { $0.node != recovery.node && $0.state.isLive }.map(\.member).sorted()
         self.recovery = recovery
-        // The lost writes may include uses and revocations of invitations and keys.
+        // Discard all invitations and keys, because the lost writes may have used up or revoked some of them.
         invitations = InvitationTable()
         users.removeKeys { _ in true }
-        // Skip the numbers that lost jobs may have had, because they appear in file names such as slurm-N.out.
+        // Skip a million numbers, so that the number of a lost job is not reused in file names such as slurm-N.out.
         jobTable.lastNumber += 1_000_000
         volumes.skipNumbers(1_000_000)
-        // Since state format 11, a job can wait for an administrator to adopt checkpoints that are newer than this
-        // state.
+        // Nodes may hold checkpoints that are newer than this state. Raise the state format, so that such a job can
+        // wait for an administrator to adopt those checkpoints.
         if setsOwnVersion, count(of: .checkpointed) > 0 {
             version = max(version, StateFeature.checkpointAdoption.version)
         }

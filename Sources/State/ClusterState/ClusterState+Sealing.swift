@@ -8,7 +8,7 @@ package enum SealingCommand: SubsystemCommand {
     case addSealedKey(number: UInt64, shares: [KeyShare], gossipKey: UInt16, time: Timestamp)
     /// Replaces the set of voters that can decrypt a checkpoint key.
     case shareKey(number: UInt64, shares: [KeyShare])
-    /// Replaces the values of a job's environment, plain or encrypted.
+    /// Replaces a job's environment variables, whether plain or already encrypted, with newly encrypted values.
     case sealEnvironment(job: JobID, environment: SealedEnvironment)
 
     /// The stored names of the commands.
@@ -41,7 +41,7 @@ struct SealingRecords: Sendable, Codable, Equatable {
 
     var recipients: [Recipient] = []
     var lastErasure = 0
-    /// The number of the last erasure that concerns every agent, because a plaintext secret was encrypted.
+    /// The number of the last erasure that every agent must perform, because old logs hold a secret in plaintext.
     var erasureForAll = 0
 
     mutating func eraseEverywhere() {

@@ -8,19 +8,21 @@ extension ClusterState {
     /// The live service with this ID.
     package func service(_ id: JobID) -> ServiceView? { job(id).flatMap(jobTable.view) }
 
-    /// The live service that `NAME` or `USER/NAME` means to a viewer.
+    /// Resolves `NAME` or `USER/NAME` to a live service that the viewer may see.
     package func service(named name: String, for viewer: Visibility) throws(Refusal) -> ServiceView? {
         try liveJob(named: name, for: viewer).flatMap(jobTable.view)
     }
 
-    /// The record with the specification, files and encrypted environment of a version that is kept.
+    /// The template record of a retained service version, with its specification, files and encrypted environment.
     package func template(of service: ServiceView, version: Int) -> JobRecord? {
         service.status.versions.first { $0.number == version }.flatMap { job($0.template) }
     }
 }
 
 extension ClusterState {
-    /// The service to which a warm function, or one of its calls, posts its files instead of starting a container.
+    /// The service that handles the calls of a warm function, given the function or one of its calls.
+    ///
+    /// A warm function posts each call's files to a running service instead of starting a container.
     package func service(calledBy job: JobRecord) -> ServiceView? {
         let owner = job.submitter
         return job.specification.function?.service.flatMap { holder(ofName: $0, for: owner) }
@@ -39,7 +41,9 @@ extension ClusterState {
 }
 
 extension ServiceView {
-    /// Refuses to remove a service if a sleeping instance has unsaved data and an access lock prevents waking it.
+    /// Refuses to remove a service if a sleeping instance has unsaved data and cannot be woken to save it.
+    ///
+    /// An instance cannot be woken while it is locked, which happens when its owner loses access.
     package func requireWakeable() throws(Refusal) {
         for job in instances where job.needsWakeToStop && job.instance?.retirement?.purpose != .stop {
             guard let lock = job.lockMessage else { continue }

@@ -16,7 +16,8 @@ extension ClusterState {
             try requireUnused("queue", name) { $0.specification.scheduling.queue == name }
         case .removeAccountShare(let name, _, _):
             try requireUnused("account", name) { $0.shareAccount == name && $0.submitter.rawValue != name.rawValue }
-        // Jobs that name an earlier reservation of this name could use the new one, whatever their account.
+        // Refuse to reuse the name of an ended reservation while jobs still name it, because they could then use the
+        // new reservation regardless of their account.
         case .reserve(let new, _, let time) where shares.reservation(new.name).map({ $0.end > time }) != true:
             try requireUnused("reservation", new.name) { $0.specification.scheduling.reservation == new.name }
         default: break

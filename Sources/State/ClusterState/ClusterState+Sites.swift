@@ -8,8 +8,8 @@ extension ClusterState {
 
     /// How long a node keeps its containers running without a leader; zero means `cluster.partitionTimeout`.
     ///
-    /// Only a live, registered member gets its site's timeout, because the leader waits for no other member's
-    /// confirmation before it lowers the timeout.
+    /// Only a live, registered member uses its site's timeout. When that timeout is lowered, the leader waits for
+    /// confirmations only from such members, so any other node could keep using the longer timeout unnoticed.
     package func partitionTimeout(usedBy node: NodeID, member: UInt64, at site: SiteID) -> Duration {
         guard let record = self.node(node), record.state.isLive, record.member == member, record.site == site else {
             return .zero
@@ -19,8 +19,9 @@ extension ClusterState {
 
     /// Whether a node may renew its lease less often.
     ///
-    /// A node with jobs may not, because they would stop sooner in a partition. Neither may a node outside the leader's
-    /// site, because a partition would be noticed later. Older leaders would consider the node silent.
+    /// A node with jobs may not, because its jobs would stop sooner in a partition. Neither may a node outside the
+    /// leader's site, because a partition would be noticed later. All nodes must support the feature, because a leader
+    /// of an older release would mistake the longer interval for a failure.
     package func mayRenewLessOften(_ node: NodeID, under leader: NodeID) -> Bool {
         guard has(.quiescence), let record = self.node(node), record.state == .active else { return false }
         return record.site == self.node(leader)?.site && count(of: .on(node)) == 0
@@ -28,7 +29,7 @@ extension ClusterState {
 
     /// How long the leader must assume that a silent node's containers run; zero means `cluster.partitionTimeout`.
     package func partitionTimeout(assumedFor record: NodeRecord) -> Duration {
-        // A recovered log may lack the latest timeout, and even some nodes.
+        // A recovered log may lack the latest timeout and even some nodes, so assume the longest timeout of any site.
         mayHoldOldLease(record) ? sites.longestPartitionTimeout : sites[record.site].partitionTimeout.settled
     }
 

@@ -5,7 +5,7 @@ extension ClusterState {
     /// The cluster's name; nil until it is given one.
     package var clusterID: ClusterID? { trustRecords.clusterID }
 
-    /// The present keyring; nil before the first.
+    /// The current keyring for encrypting gossip; nil until the first keyring is stored.
     package var keyring: StoredKeyring? { trustRecords.keyring }
 
     /// The CAs that are trusted in addition to the cluster's root CA, oldest first.

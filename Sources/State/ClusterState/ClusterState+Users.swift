@@ -7,7 +7,7 @@ extension ClusterState {
         var changed = self
         var acceptance = Acceptance()
         try changed.execute(command, into: &acceptance)
-        // One pass over the jobs, however many users have lost their access.
+        // Revoke the keys and job tokens of all users who have lost access in a single pass over the jobs.
         let table = changed.users
         if table.records != users.records || table.providers != users.providers {
             changed.revokeKeys(into: &acceptance) { table[$0.user].map(table.hasAccess) == false }
@@ -86,7 +86,7 @@ extension ClusterState {
         }
     }
 
-    /// Ends the token of a new job if a revocation was committed after an agent had checked the submitter.
+    /// Revokes a new job's token if the submitter's credential was revoked between authentication and this commit.
     mutating func endTokenIfRevoked(into acceptance: inout Acceptance) {
         guard let id = acceptance.submitted, let token = job(id)?.token, isRevoked(token) else { return }
         revokeKeys(into: &acceptance) { $0 == token }
@@ -215,7 +215,8 @@ extension ClusterState {
             expires: login.time + provider.loginLifetime
         )
         try users.add(key)
-        // The limit on volumes must not keep anybody from logging in; the first job that mounts the home retries.
+        // Ignore a failure, so that the limit on volumes cannot block a login. The first job that mounts the home
+        // volume tries again to create it.
         if role.permissions.contains(.run) { try? createHome(of: record.name, at: login.time) }
         let origin = login.address.isEmpty ? "" : " from \(login.address)"
         let message = "Logged in at \(provider.name)\(origin) with the role \(role), as \(key.kind) \(key.id)."

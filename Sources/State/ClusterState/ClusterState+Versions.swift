@@ -10,17 +10,17 @@ extension ClusterState {
     /// Whether an agent may begin to use a feature: the state has it, or there is no other node to wait for.
     package func mayUse(_ feature: StateFeature) -> Bool { setsOwnVersion || has(feature) }
 
-    /// The command that a single node proposes before it relies on a feature; nil when none is needed.
+    /// The command that raises a single-node cluster's version to include a feature; nil if none is needed.
     package func versionRaise(for feature: StateFeature) -> Command? {
         guard setsOwnVersion, !has(feature) else { return nil }
         let raises: [Command] = [.flow(.raiseVersion), .flow(.raiseToVersion11)]
         return raises.first { feature.exists(in: $0.requiredVersion) }
     }
 
-    /// Why a command must not enter the log; nil when every live node reads it and applies it as this program does.
+    /// Why a command must not enter the log yet; nil if every live node would decode and apply it as this release does.
     ///
-    /// The proposing agent checks this, because the leader may be too old to read the command. The version never falls,
-    /// so a lagging replica can only refuse too much.
+    /// The proposing agent checks this, because the leader may be too old to decode the command. The version never
+    /// falls, so a lagging replica may refuse a safe command, but never accepts an unsafe one.
     package func versionRefusal(to command: Command) -> Refusal? {
         versionRefusal(toVersion: command.content.safeVersion)
     }
@@ -30,8 +30,7 @@ extension ClusterState {
         setsOwnVersion || needed <= version ? nil : upgradeNeeded(to: needed)
     }
 
-    /// Whether the first command that needs a newer version raises it, as is safe when there is no other node to
-    /// upgrade.
+    /// Whether a command that needs a newer version raises the state's version, which is safe on a single node.
     ///
     /// Earlier releases did this only while there was no node record, and replaying their logs must give the same
     /// state.

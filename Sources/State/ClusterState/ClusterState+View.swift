@@ -30,9 +30,9 @@ extension ClusterState {
 
     /// Whether an owned node gets the record of a job.
     ///
-    /// A node that users connect to gets all jobs of its owner, because it stores the files that they uploaded there.
-    /// An autoscaled machine gets only its own jobs. `isKnown` means that the node already has the record, and so keeps
-    /// it.
+    /// A permanent node gets all jobs of its owner, because it may store files that the owner uploaded for them. An
+    /// autoscaled machine gets only the jobs that involve it. `isKnown` means that the node already has the record, and
+    /// so keeps it.
     package func shows(_ job: JobRecord, toOwned node: NodeID, isKnown: Bool) -> Bool {
         guard let user = node.owner else { return false }
         let involvesNode =

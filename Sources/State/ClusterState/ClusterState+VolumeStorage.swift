@@ -2,7 +2,7 @@ import JobModel
 
 // Keeps volumes reachable when their nodes, paths or records change.
 extension ClusterState {
-    /// The storages that hold files, and whose nodes have all left.
+    /// The storages (host folders for volumes) that hold files, but whose nodes have all left the cluster.
     package var strandedStorages: [VolumeStorage] { volumes.storages.filter { isStranded($0, without: nil) } }
 
     private func isStranded(_ storage: VolumeStorage, without departingNode: NodeID?) -> Bool {
@@ -12,7 +12,7 @@ extension ClusterState {
 
     /// Refuses the departure of the last node of a storage with volumes, unless it is forced.
     func requireVolumeAccess(after departure: NodeDeparture) throws(Refusal) {
-        // Autoscaling starts another machine that has the shared folder.
+        // An autoscaled machine may always leave, because autoscaling can start another with the same shared folder.
         guard has(.volumeDepartureCheck), !departure.abandonsCheckpoints, machines[departure.node] == nil,
             let departingNode = node(departure.node)
         else { return }

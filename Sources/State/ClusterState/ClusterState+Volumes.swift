@@ -24,7 +24,7 @@ extension ClusterState {
         return boundJob
     }
 
-    /// The live jobs, schedules, services and functions that name one of these volumes.
+    /// The live jobs, schedules, services and functions that mount any of these volumes.
     package func jobs(mounting ids: Set<VolumeID>, limit: Int = .max) -> [JobRecord] {
         var found: [JobRecord] = []
         visit(.live) { job in
@@ -36,7 +36,7 @@ extension ClusterState {
         return found
     }
 
-    /// The storage of a volume, if a node has it.
+    /// The storage that holds a volume; throws if the given node has no access to that storage.
     package func storage(of volume: Volume, on name: NodeID) throws(Refusal) -> VolumeStorage {
         let storage = try volumes.existingStorage(volume.storage)
         if node(name)?.hasStorage(of: storage.nodes) == true { return storage }
@@ -120,7 +120,7 @@ extension ClusterState {
         if let home = try volumes.createHome(of: user, at: time) { audit(created: home, by: user) }
     }
 
-    /// Restricts the volumes that a job can write, then the jobs that mount those, and so on.
+    /// Propagates a job's site restriction to the volumes that it can write, to the jobs that mount them, and so on.
     private mutating func spreadRestriction(from first: JobID, at time: Timestamp) -> Acceptance {
         var acceptance = Acceptance()
         var pending = [first]

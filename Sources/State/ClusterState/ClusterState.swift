@@ -58,7 +58,8 @@ package struct ClusterState: Sendable, Equatable {
         let required = command.requiredVersion
         // Once the version is raised, older agents can no longer join.
         if setsOwnVersion, required >= StateVersion.firstRaisedByCommands { version = max(version, required) }
-        // Older logs contain such commands, from leaders that did not check the version before they proposed.
+        // Refuse a command that needs a newer version. Old logs contain such commands, because earlier leaders did not
+        // check the version before they proposed.
         guard required <= version else { return .refused(upgradeNeeded(to: required)) }
         do throws(Refusal) {
             let lastEntry = auditLog.last
@@ -164,7 +165,7 @@ extension ClusterState: Codable {
         // Stored since state format 11.
         case addressLeases
         case runHistory
-        // Present only after a recovery; the other nodes then reject an agent that is too old to know it.
+        // Present only after a recovery. An agent that is too old to know this key is then rejected by the other nodes.
         case recovery
         // Present only after a job has been archived.
         case lastArchived

@@ -70,7 +70,7 @@ package indirect enum Command: Sendable, Equatable {
         }
     }
 
-    /// The decoder for each stored name; this traps if two subsystems use the same name.
+    /// The decoder for each stored command name; this traps if two subsystems use the same name.
     private static let readers = Dictionary(
         uniqueKeysWithValues: [
             reading(Self.attributed), reading(Self.site),
@@ -113,7 +113,7 @@ extension Command: Codable {
         init?(intValue: Int) { nil }
     }
 
-    /// Throws ``UnknownCommand`` for a name that this program lacks, and a `DecodingError` for damage.
+    /// Decodes a command; throws ``UnknownCommand`` for an unknown name, and a `DecodingError` for corrupt data.
     package init(from decoder: any Decoder) throws {
         let keys = try decoder.container(keyedBy: AnyKey.self).allKeys
         guard let name = keys.first?.stringValue, keys.count == 1 else {

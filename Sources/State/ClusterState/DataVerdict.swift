@@ -17,7 +17,8 @@ extension ClusterState {
 
     /// Decides whether a node keeps a checkpoint that is on its disk.
     ///
-    /// `wasKnown` says whether this state has ever had the job; purged jobs leave no record, so the node remembers it.
+    /// `wasKnown` says whether this state has ever contained the job. The node must remember that itself, because a
+    /// purged job leaves no record.
     package func verdict(
         onCheckpoint generation: CheckpointGeneration,
         of id: JobID,
@@ -28,7 +29,8 @@ extension ClusterState {
         guard let job = job(id) else { return wasKnown ? .deleted : .unknown }
         let entry = job.checkpoint(generation)
         if entry?.holders.contains(node) == true { return .wanted }
-        // A recovered state reuses the generation numbers of the checkpoints that it has missed.
+        // A state recovered after a loss of quorum may lack checkpoints from before the recovery. It then reuses their
+        // generation numbers, so a matching number does not prove that this is the same checkpoint.
         let mayBeMissed = recovery.map { taken < $0.time + Self.clockMargin } ?? false
         if let entry, entry.taken == taken || !mayBeMissed {
             if entry.wantedCopies.contains(node) { return .wanted }

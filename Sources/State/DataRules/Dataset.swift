@@ -24,7 +24,7 @@ package struct Dataset: Sendable, Codable, Equatable {
     package internal(set) var versions: [DatasetVersion] = []
     /// The greatest number that a version has had.
     package internal(set) var lastNumber = 0
-    /// The fingerprints of individually withdrawn files; nil if there are none.
+    /// The fingerprints of files that were individually withdrawn (recalled from use); nil if there are none.
     package internal(set) var withdrawnFiles: WithdrawnFiles?
     /// The time of removal.
     ///

@@ -9,7 +9,7 @@ package indirect enum DatasetCommand: SubsystemCommand {
     case createDataset(Dataset, first: NewDatasetVersion?)
     /// Adds a version, unless the newest usable one has the same content.
     case addDatasetVersion(NewDatasetVersion, name: DatasetID, by: UserID, time: Timestamp)
-    /// Adds the output of a job that has not ended yet; the job's node holds it.
+    /// Adds a job's output as a version before the job ends; the job's node stores the first replica.
     case addDatasetOutput(DatasetContent, job: JobID, incarnation: Incarnation, time: Timestamp)
     /// Makes a change that only the owner or an administrator may make.
     case manageDataset(DatasetChange, name: DatasetID, by: UserID, isAdministrator: Bool, time: Timestamp)
@@ -21,7 +21,7 @@ package indirect enum DatasetCommand: SubsystemCommand {
     case placeDataset(DatasetVersionID, wanted: [NodeID], dropped: [NodeID])
     /// A node reports that it has received a complete version, or that it no longer has it.
     case holdDataset(DatasetVersionID, node: NodeID, isHeld: Bool)
-    /// A node names the image that it runs a job with, for the job's provenance.
+    /// A node reports the digest of the image that a job runs, for the job's provenance record.
     case reportImage(job: JobID, digest: String)
     /// The leader has sent a withdrawal notice by mail, or has given up on it.
     case finishWithdrawalMail(WithdrawalMail)
@@ -80,7 +80,7 @@ package enum DatasetChange: Sendable, Codable, Equatable {
     case revoke(DatasetGrant.Grantee)
     /// Lifts the site restrictions that a version inherited from the caller's data sets, even if another user owns it.
     case release(version: Int)
-    /// Withdraws the given versions, or all for nil.
+    /// Withdraws the given versions from use, or all versions for nil, which also invalidates all derived versions.
     ///
     /// `successor` is a new version without the withdrawn files.
     case withdraw(versions: [Int]?, successor: NewDatasetVersion?, search: WithdrawalSearch? = nil)

@@ -1,7 +1,9 @@
 package import JobModel
 package import StateCore
 
-/// Metadata that a node stores beside a version's files, so that a restored state can adopt a version that it lacks.
+/// Metadata that a node stores beside the files of a data set version.
+///
+/// If the cluster state is restored from a backup that lacks the version, its record can be rebuilt from this note.
 package struct DatasetNote: Sendable, Codable, Equatable {
     /// The data set, without its versions and grants.
     package var dataset: Dataset
@@ -21,9 +23,9 @@ package struct DatasetNote: Sendable, Codable, Equatable {
         inputManifests = version.inputs.map { table[$0]?.content.manifest ?? "" }
     }
 
-    /// Creates a note for files that have none.
+    /// Creates a note for files that were found without a note.
     ///
-    /// `sites` replaces their unknown original restrictions.
+    /// Their original site restrictions are unknown, so they are restricted to `sites`.
     package init(_ content: DatasetContent, of dataset: Dataset, created: Timestamp, sites: [SiteID]?) {
         self.dataset = dataset.withoutContent
         let id = DatasetVersionID(dataset.name, dataset.lastNumber + 1)
@@ -56,7 +58,9 @@ extension DatasetTable {
         all.contains { $0.sites?.contains(where: sites.contains) == true }
     }
 
-    /// Adds a noted version, under its old number if that is free, and its data set if that is missing.
+    /// Recreates a version from its note, and also its data set if that is missing.
+    ///
+    /// The version keeps its old number unless that number is now taken.
     package mutating func adopt(_ note: DatasetNote, holders: [NodeID]) throws(Refusal) -> DatasetVersion {
         let name = note.dataset.name
         let noted = note.version

@@ -64,7 +64,7 @@ extension DatasetTable {
         return events
     }
 
-    /// Gives a data set another owner, who needs no grant any more.
+    /// Transfers a data set to a new owner, and deletes that user's now redundant grant.
     package mutating func transfer(_ name: DatasetID, from old: UserID, to new: UserID) -> DatasetEvent {
         update(name) { dataset in
             dataset.owner = new
@@ -104,7 +104,7 @@ extension DatasetTable {
         var events: [DatasetEvent] = []
         for version in descendants(of: roots) {
             let id = version.id
-            // The order is breadth first, so one of its inputs has been seen.
+            // The order is breadth first, so a derived version always has an input whose source is already known.
             guard let source = sources[id] ?? version.inputs.compactMap({ sources[$0] }).first else { continue }
             sources[id] = source
             guard source == id ? !version.isWithdrawn : version.withdrawal == nil else { continue }
@@ -120,7 +120,9 @@ extension DatasetTable {
         return events
     }
 
-    /// Removes one version, or all of them; see ``Dataset/beforeRemoval`` for `keepsGrants`.
+    /// Removes one version, or the whole data set if `number` is nil.
+    ///
+    /// With `keepsGrants`, the readers of a removed data set can still access the logs of jobs that used it.
     package mutating func remove(
         _ number: Int?,
         of name: DatasetID,

@@ -7,14 +7,14 @@ package struct WithdrawalMail: Sendable, Codable, Hashable {
     package var time: Timestamp
 }
 
-// Telling users of withdrawals.
+// Notifies users when data set versions that they own or have read are withdrawn from use.
 extension DatasetTable {
     private static let noticePeriod = Duration.seconds(30 * 86400)
     private static let noticeLimit = 10
 
     /// A user's withdrawal notices, newest first.
     ///
-    /// Each is shown for 30 days, or for as long as the user keeps the invalid version.
+    /// Each notice is shown for 30 days, or for as long as the user keeps a version derived from the withdrawn data.
     package func notices(for user: UserID, at time: Timestamp) -> [String] {
         var found: [(time: Timestamp, text: String)] = []
         for dataset in all {
@@ -54,7 +54,7 @@ extension DatasetTable {
 extension Dataset {
     /// The users to notify of a withdrawal.
     ///
-    /// The owner and creator are left out if the owner withdrew the version, or it is removed.
+    /// All readers are notified. The owner and creator are too, unless the owner withdrew the version or it is removed.
     fileprivate func usersToNotify(of version: DatasetVersion) -> [UserID] {
         let isKnown = version.isWithdrawn && version.withdrawal?.by == owner || version.removed != nil
         return version.readers + (isKnown ? [] : [owner, version.creator])

@@ -105,7 +105,7 @@ package struct DatasetTable: Sendable, Codable, Equatable {
         for restriction in restrictions where !version.restrictions.contains(restriction) {
             version.restrictions.append(restriction)
         }
-        // The job also had access to restricted data outside data sets, such as in a volume.
+        // Add the job's own restriction if it is stricter, for example because it mounted a site-restricted volume.
         if let sites = producer?.sites, version.sites?.allSatisfy(sites.contains) != true {
             version.restrictions.append(SiteRestriction(source: nil, sites: sites))
         }
@@ -152,7 +152,7 @@ package struct DatasetTable: Sendable, Codable, Equatable {
         update(id) { $0.readers = ($0.readers + [user]).sorted() }
     }
 
-    /// See ``DatasetCommand/placeDataset(_:wanted:dropped:)``.
+    /// Sets the nodes that should fetch a replica of a version, and drops existing replicas.
     package mutating func place(_ id: DatasetVersionID, wanted: [NodeID], dropped: [NodeID]) throws(Refusal) {
         guard self[id]?.keepsFiles == true else { throw Refusal(.stale, "No node keeps \(id) any more.") }
         update(id) {
@@ -161,7 +161,7 @@ package struct DatasetTable: Sendable, Codable, Equatable {
         }
     }
 
-    /// See ``DatasetCommand/holdDataset(_:node:isHeld:)``; a node cannot make itself a holder.
+    /// Records whether a node has a replica of a version; refused unless the leader chose that node to store it.
     package mutating func hold(_ id: DatasetVersionID, on node: NodeID, isHeld: Bool) throws(Refusal) {
         guard let version = self[id], (version.holders + version.wantedHolders).contains(node) else {
             throw Refusal(.stale, "Node \(node) was not chosen to store \(id).")

@@ -4,7 +4,7 @@ package import JobModel
 package struct DatasetContent: Sendable, Codable, Equatable {
     /// The location of the files.
     package enum Origin: Sendable, Codable, Equatable {
-        /// On the version's holders.
+        /// On the cluster nodes that are listed in the version's `holders`.
         case stored
         /// Under a prefix in S3.
         ///
@@ -22,7 +22,7 @@ package struct DatasetContent: Sendable, Codable, Equatable {
     package var origin: Origin
     /// True if the creator was not an administrator, and otherwise nil.
     ///
-    /// The access rules for the creator's jobs then also apply to the source.
+    /// If true, the access rules for the creator's jobs also apply to reading the files from their origin.
     package var isConfined: Bool?
 
     package init(manifest: String, size: ByteCount, fileCount: Int, origin: Origin = .stored) {
@@ -47,7 +47,7 @@ package struct DatasetVersion: Sendable, Codable, Equatable {
     package let content: DatasetContent
     package let creator: UserID
     package let created: Timestamp
-    /// The job that wrote this version, or the version that it is based on.
+    /// The job that wrote this version, or that wrote the earlier version on which this one is based.
     package internal(set) var job: JobID?
     /// The versions that it is directly derived from, sorted.
     package internal(set) var inputs: [DatasetVersionID] = []

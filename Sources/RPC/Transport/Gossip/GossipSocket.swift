@@ -12,11 +12,11 @@ package final class GossipSocket: Sendable {
     package struct Statistics: Sendable, Equatable {
         /// Datagrams that arrived.
         package var packetsIn: UInt64 = 0
-        /// Their bytes, without the headers of UDP and IP.
+        /// The bytes received, excluding UDP and IP headers.
         package var bytesIn: UInt64 = 0
-        /// Datagrams that the kernel took.
+        /// Datagrams that the kernel accepted for sending.
         package var packetsOut: UInt64 = 0
-        /// Their bytes, without the headers of UDP and IP.
+        /// The bytes sent, excluding UDP and IP headers.
         package var bytesOut: UInt64 = 0
         /// The counts of send and receive errors by `errno`, where `EAGAIN` means a full queue.
         package var failures: [Int32: UInt64] = [:]
@@ -24,10 +24,12 @@ package final class GossipSocket: Sendable {
 
     /// Called on the event loop with each datagram that arrives.
     package typealias Receive = @Sendable (_ bytes: [UInt8], _ source: DatagramAddress) -> Void
-    /// Reports errors at most once a second: the last one, and their number since the previous call.
+    /// Called at most once a second with the latest error and the number of errors since the previous call.
     package typealias ReportError = @Sendable (_ message: String, _ count: Int) -> Void
 
-    /// Datagrams that are read before timers run, so that a delayed agent counts the acks that have already arrived.
+    /// The maximum number of datagrams read before timers run.
+    ///
+    /// An agent that was stalled thus sees the queued acknowledgements before its probes time out.
     private static let batchCount: UInt = 64
 
     /// The bound address, with the actual port.
@@ -86,7 +88,7 @@ package final class GossipSocket: Sendable {
     package func close() async { try? await channel.close().get() }
 }
 
-/// Why the gossip port cannot be opened; the text has the remedy.
+/// A failure to open the gossip port, whose description also says how to fix it.
 package struct GossipSocketError: Error, Sendable, CustomStringConvertible {
     /// The address that could not be bound.
     package let address: DatagramAddress

@@ -1,6 +1,6 @@
 /// A sliding anti-replay window, which accepts each counter of a sender once, in any order.
 ///
-/// A ring of bits as in RFC 6479, so that a step forward clears whole words.
+/// The window is a ring of bits as in RFC 6479, so that advancing it clears whole 64-bit words.
 struct ReplayWindow {
     private static let wordCount = 32
     /// The window's size.

@@ -42,9 +42,9 @@ package struct ClusterBugs: OptionSet, Sendable {
     package static let countsLeaseFromAnswer = ClusterBugs(rawValue: 1 << 26)
     /// A lease takes effect before the log index in its grant is applied.
     package static let ignoresIndexOfGrant = ClusterBugs(rawValue: 1 << 27)
-    /// A node is declared lost after half of the time.
+    /// A node is declared lost after only half of the required delay.
     package static let declaresLostEarly = ClusterBugs(rawValue: 1 << 28)
-    /// A new leader counts silence from before its term.
+    /// A new leader measures a node's silence from before its own term began.
     package static let keepsLivenessOverTerms = ClusterBugs(rawValue: 1 << 29)
     /// A leader grants leases without confirming its leadership.
     package static let grantsWithoutConfirmation = ClusterBugs(rawValue: 1 << 30)
@@ -70,7 +70,7 @@ package struct ClusterBugs: OptionSet, Sendable {
     // Membership.
     /// Messages from a revoked node are still accepted.
     package static let listensToRevoked = ClusterBugs(rawValue: 1 << 40)
-    /// The voter plan is told that all members answer.
+    /// The choice of voters assumes that all members are responsive.
     package static let choosesVotersBlindly = ClusterBugs(rawValue: 1 << 41)
 
     // Arrays and schedules.

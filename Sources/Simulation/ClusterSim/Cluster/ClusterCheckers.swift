@@ -42,7 +42,7 @@ struct ClusterCheckers {
         if violations.count < 8 { violations.append(violation) }
     }
 
-    // MARK: Raft, figure 3
+    // MARK: Raft's safety properties (figure 3 of the Raft paper)
 
     /// Election safety, and leader completeness: a leader has all that was committed in earlier terms.
     mutating func noteLeader(_ id: RaftMemberID, term: Term, log: @autoclosure () -> (base: LogIndex, entries: [Entry]))
@@ -62,7 +62,7 @@ struct ClusterCheckers {
         }
     }
 
-    /// Log matching: equal index and term mean equal entries, and equal terms before.
+    /// Log matching: entries with the same index and term are identical, and their predecessors have the same term.
     mutating func noteAppended(
         _ new: [Entry],
         by id: RaftMemberID,
@@ -99,7 +99,7 @@ struct ClusterCheckers {
         if !overlap { report("membership: \(next) at \(index) follows \(last)") }
     }
 
-    /// The voter plan never loses the quorum: enough voters respond after each of its steps.
+    /// Checks that a change of voters leaves a quorum of responsive voters.
     mutating func noteVoters(_ next: Membership, silent: Set<RaftMemberID>, by agent: Int) {
         // A joint membership needs a quorum in both halves.
         for voters in [next.voters, next.outgoingVoters] where !voters.isEmpty {
@@ -120,7 +120,7 @@ struct ClusterCheckers {
             if outcomes[position] != outcome {
                 return report("equal states: entry \(entry.index) has a different outcome at agent \(agent)")
             }
-            // Comparing whole states costs as much as a hundred outcomes, so it is sampled.
+            // Comparing whole states costs as much as comparing a hundred outcomes, so it is done every 32nd entry.
             if entry.index % 32 == 0 { compare(state, at: entry.index, of: agent) }
         } else if position == committed.count {
             committed.append(entry)
@@ -156,8 +156,9 @@ struct ClusterCheckers {
         if states[position] != state { report("equal states: agent \(agent) has a different state after \(index)") }
     }
 
-    /// An agent's history has each decision once, in order and as on other agents, except those that a snapshot
-    /// skipped.
+    /// Checks that an agent stores each decision at most once, in order, and with the same content as other agents.
+    ///
+    /// Gaps are allowed, because an agent that installs a snapshot skips decisions.
     mutating func noteStored(_ decision: NumberedDecision, after last: UInt64, by agent: Int) {
         if decision.sequence <= last {
             report("decisions: agent \(agent) stores number \(decision.sequence) after \(last)")

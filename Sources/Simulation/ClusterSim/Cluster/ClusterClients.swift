@@ -5,7 +5,7 @@ import ClusterState
 struct ObservedJob: Sendable, Equatable {
     let id: JobID
     let isFinal: Bool
-    /// The value that the last resize wrote, or 0 if there was none.
+    /// The allocation that the last resize set, in hundredths of a vCPU, or 0 if there was no resize.
     let value: Int
 
     init(_ record: JobRecord) {
@@ -40,7 +40,7 @@ struct SimulatedClient {
 
 extension ClusterSimulation {
     static let user = UserID(rawValue: "ada")
-    /// Longer histories find no more bugs, and are slower to check.
+    /// The maximum length of a job's operation history, beyond which checks get slower without finding more bugs.
     private static let operationLimitPerJob = 56
 
     func clientStep(_ number: Int) {

@@ -12,7 +12,7 @@ package struct ClusterProfile: Sendable {
         case lossy
         /// Symmetric and asymmetric partitions of halves, single agents and single links.
         case partitions
-        /// Agents that do not run for a while, although their containers do.
+        /// Agent processes that are paused for a while, during which their containers keep running.
         case pauses
         /// Agents that are killed, and machines that lose their power.
         case crashes
@@ -28,7 +28,9 @@ package struct ClusterProfile: Sendable {
         case clocks
         /// Partitions between sites while their timeouts are raised and lowered; not part of `mixed`.
         case sites
-        /// Rare requests, and faults that wait for quiescence, with the default timeouts; not part of `mixed`.
+        /// A mostly idle cluster with the default timeouts, whose faults strike once Raft is quiescent.
+        ///
+        /// This profile is not part of `mixed`.
         case rest
     }
 
@@ -72,7 +74,7 @@ package struct ClusterProfile: Sendable {
         case pauseLeaderWithFriend
         /// A node's messages are dropped, and it is paused just as a reply is on its way.
         case pauseAndMute
-        /// A machine loses its power when its agent has just begun a container.
+        /// A machine loses power just after its agent has created a container.
         case crashAtCreation
         /// A busy node is partitioned until it is declared lost; then that leader is partitioned, and the node returns.
         case deposeAtLoss
@@ -122,7 +124,7 @@ package struct ClusterProfile: Sendable {
         agentCount = count
         voterCount = min(count, count >= 5 && draw(0...1) == 0 ? 5 : 3)
         let hasLossyNetwork = name == .lossy || name == .storm
-        // A single lost or late heartbeat ends quiescence.
+        // The idle profile `rest` needs a reliable network, because one lost or late heartbeat ends quiescence.
         let hasReliableNetwork = name == .calm || name == .rest
         lossPermille = hasLossyNetwork ? draw(1...150) : draw(0...3) == 0 && !hasReliableNetwork ? draw(1...30) : 0
         duplicatePermille = hasLossyNetwork ? draw(0...100) : 0

@@ -22,7 +22,8 @@ extension ClusterSimulation {
 
     func injectFault() {
         guard now >= quietUntil else { return }
-        // A group with a partitioned voter never becomes quiescent.
+        // The idle profile injects faults only into a quiescent group. Until then it heals partitions, because a group
+        // with a partitioned voter never becomes quiescent.
         let awaitsQuiescence = profile.name == .rest && !agents.contains { $0.raft?.isQuiescent == true }
         let fault = awaitsQuiescence ? .mend : profile.faults[draw(0..<profile.faults.count)]
         statistics.faults[fault.rawValue, default: 0] += 1
@@ -42,7 +43,7 @@ extension ClusterSimulation {
                 down: 50..<6000
             )
         case .powerFailure:
-            // Occasionally hit all agents at once.
+            // A power failure hits all agents at once, so three of four are skipped.
             guard draw(0..<4) == 0 else { return }
             for number in agents.indices { crash(number, losesPower: true, down: 50..<2000) }
         case .cutHalves:
@@ -153,7 +154,7 @@ extension ClusterSimulation {
         revoked = draw(0..<3) == 0 ? randomLeader() ?? randomBusyAgent() : randomBusyAgent()
     }
 
-    /// Revokes a node as an administrator would: waits until the quorum can spare it, and retries at the leader.
+    /// Proposes the pending revocation if this agent leads and the other responsive voters form a quorum.
     func proposeRevocation(at agent: SimulatedAgent) {
         guard let revoked, let raft = agent.raft, raft.isLeader, let liveness = agent.liveness,
             liveness.term == raft.term, !agent.machine.state.isRevoked(agents[revoked].identity)
@@ -228,7 +229,7 @@ extension ClusterSimulation {
         }
     }
 
-    /// A learner becomes a voter, or a voter a learner, or both.
+    /// Promotes a learner, demotes a voter, or does both in one membership change.
     private func changeVoters() {
         guard let number = randomLeader(), agents[number].busyUntil <= now, let raft = agents[number].raft,
             agents.count > 3

@@ -375,7 +375,9 @@ package final class ClusterSimulation {
 
     // MARK: Jobs
 
-    /// Most jobs are short; some outlast every timeout, and among sites all outlast the faults.
+    /// Draws a job's run time in nanoseconds.
+    ///
+    /// Most jobs are short, and some outlast every timeout. With the `sites` profile, all jobs outlast the fault phase.
     func runTime() -> Int64 {
         if profile.name == .sites, now < faultsEnd { return faultsEnd - now + Int64(draw(0..<2000)) * 1_000_000 }
         return Int64(draw(0..<3) == 0 ? draw(2000..<9000) : draw(20..<1500)) * 1_000_000 * profile.timeScale
@@ -410,7 +412,7 @@ package struct ClusterStatistics: Sendable {
     package var acknowledged = 0
     /// Reads that were answered.
     package var reads = 0
-    /// Containers that were begun.
+    /// Containers that were created.
     package var containers = 0
     /// Containers that were frozen or killed because their node's lease had expired.
     package var fenced = 0
@@ -438,13 +440,13 @@ package struct ClusterStatistics: Sendable {
     package var pauses = 0
     /// Messages that agents sent to each other.
     package var messages = 0
-    /// Messages that went to a link that was cut.
+    /// Messages that a network partition dropped.
     package var cut = 0
     /// Messages that were lost by chance.
     package var lostMessages = 0
-    /// Messages that came twice.
+    /// Messages that were delivered twice.
     package var repeated = 0
-    /// Messages that came up to three seconds too late.
+    /// Messages that were delayed by up to three extra seconds.
     package var late = 0
     /// Syncs of a disk that took 200 ms to 1.5 s.
     package var stalls = 0

@@ -28,7 +28,7 @@ package struct IdleTrafficStudy: Sendable, Encodable {
         options.bugs = bugs
         let profile = ClusterProfile(quiet: agents, voters: 5)
         let world = ClusterSimulation(seed, options, profile, .defaults, SeededGenerator(seed: seed), origin: origin)
-        // Register the nodes in the initial state; through the log, the work would be quadratic.
+        // Register the nodes in the initial state, because replicating each registration would take quadratic time.
         for agent in world.agents { _ = world.values.founding.apply(.node(.registerNode(agent.registration))) }
         for agent in world.agents { agent.start() }
         // Allow time for an election, and for two idle periods.
@@ -63,7 +63,7 @@ package struct IdleTrafficStudy: Sendable, Encodable {
         }
     }
 
-    /// Describes any harm that the reduced traffic has caused, or returns nil.
+    /// Describes how the idle cluster has lost its quiescence, its leader or a lease; nil if it is healthy.
     private static func violation(in world: ClusterSimulation, under leaderAgent: SimulatedAgent) -> String? {
         guard leaderAgent.raft?.isQuiescent == true, let liveness = leaderAgent.liveness else {
             return "the leader is not quiescent"

@@ -67,6 +67,6 @@ package struct LeaderLoad: Sendable {
     /// Plans without applying the result, and returns the number of commands.
     package func plan() -> Int { Placement.plan(state, now: now).count }
 
-    /// Runs the voter plan once, and returns whether it advises no change.
+    /// Runs the selection of Raft voters once, and returns whether it advises no change.
     package func chooseVoters() -> Bool { VoterPlan().next(members, leader: 1).step == nil }
 }

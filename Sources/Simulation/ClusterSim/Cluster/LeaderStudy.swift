@@ -60,7 +60,7 @@ package struct LeaderStudy: Sendable, Encodable {
 
     private mutating func run(_ seed: UInt64, _ minutes: Int, _ origin: ContinuousClock.Instant) {
         let hasSites = measure == .siteLoss || measure == .farSiteLoss
-        // With sites, start from one voter and let the plans choose the others and the election timeout.
+        // With several sites, start with one voter and let the leader choose the others and the election timeout.
         var profile = ClusterProfile(quiet: agents, voters: hasSites ? 1 : voters)
         var times = ClusterSimulation.Times.defaults
         if hasSites {
@@ -136,7 +136,7 @@ extension ClusterSimulation {
         hasEnded ? Double(now - start) / 1e9 : nil
     }
 
-    /// Lets time pass, with a write every 100 ms at each agent that leads.
+    /// Advances virtual time, proposing a write every 100 ms at each agent that leads.
     private func write(until end: Int64, _ condition: () -> Bool) -> Bool {
         while now < end {
             for agent in agents where agent.raft?.isLeader == true {

@@ -57,7 +57,7 @@ struct LinearizabilityChecker<Operation: RecordedOperation> {
 
     private func isDone(_ number: Int) -> Bool { done[number / 64] & (1 << UInt64(number % 64)) != 0 }
 
-    /// Tries every order from here on; all operations before `first` are done.
+    /// Searches for a valid order of the remaining operations; all operations before `first` are already linearized.
     private mutating func search(from first: Int, _ state: Operation.State) -> Bool {
         if linearizedCount == answeredCount { return true }
         guard visited.count < searchLimit else {

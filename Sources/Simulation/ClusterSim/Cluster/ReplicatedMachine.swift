@@ -19,7 +19,7 @@ struct ValueTable {
     /// The state before the first entry.
     var founding = ClusterState()
 
-    /// A proposal's bytes; `padding` makes some of them long.
+    /// Stores a command, and returns its table index as bytes followed by `padding` filler bytes.
     mutating func proposal(of command: Command, padding: Int) -> [UInt8] {
         commands.append(command)
         return Self.bytes(UInt64(commands.count - 1), padding: padding)

@@ -20,13 +20,15 @@ struct SimulatedContainer {
     var phase = Phase.creating
     /// When the supervisor freezes the container unless the lease is renewed; nil for never.
     var fence: ContinuousClock.Instant?
-    /// Whether its supervisor has killed it while it was being created, or is about to.
+    /// Whether the supervisor kills the container because the lease expired while the container was not running.
     var isFenced = false
     /// Whether a restarted agent has overlooked it.
     var isForgotten = false
 
     var isGone: Bool { if case .gone = phase { true } else { false } }
-    /// Whether it is gone or frozen; a revoked node never learns that it may kill a frozen one.
+    /// Whether the container is gone or frozen.
+    ///
+    /// A revoked node receives no state updates, so it never learns that it may kill a frozen container.
     var isGoneOrFrozen: Bool { if case .frozen = phase { true } else { isGone } }
     var exit: ContainerExit? { if case .gone(let exit) = phase { exit } else { nil } }
 }
@@ -36,7 +38,7 @@ enum ContainerStep {
     case created, done, fenced, frozen, killed
 }
 
-// MARK: The node's part
+// MARK: Reconciling the node's jobs
 
 extension SimulatedAgent {
     /// The agent's periodic work.
@@ -85,7 +87,7 @@ extension SimulatedAgent {
 
     /// Reconciles the containers with the applied state.
     func control() {
-        for job in machine.state.liveJobs where job.node == node || job.assignedNode == node { carryOut(job) }
+        for job in machine.state.liveJobs where job.node == node || job.assignedNode == node { reconcileJob(job) }
         for container in containers where !container.isForgotten {
             let record = machine.state.job(container.job)
             let isWanted =
@@ -107,7 +109,7 @@ extension SimulatedAgent {
         }
     }
 
-    private func carryOut(_ job: JobRecord) {
+    private func reconcileJob(_ job: JobRecord) {
         let ownContainer = containers.last { $0.job == job.id && $0.incarnation == job.incarnation && !$0.isForgotten }
         let key = "\(job.id) \(job.incarnation) "
         switch job.task {

@@ -9,7 +9,8 @@ extension SimulatedAgent {
     func lead() {
         guard let raft, raft.isLeader, let liveness, liveness.term == raft.term else { return }
         if world.profile.siteCount > 1 {
-            // As in the real agent, act only on a state that includes every committed timeout.
+            // As in the real agent, wait until every committed entry is applied, so that the sites' partition timeouts
+            // are current.
             guard machine.applied >= raft.commitIndex, raft.snapshotMetadata(at: machine.applied)?.term == raft.term
             else { return }
             reconcileSites(liveness, voters: raft.membership.voters)
@@ -40,7 +41,7 @@ extension SimulatedAgent {
         adjustVoters(liveness)
     }
 
-    /// Nodes that have not been heard from for a moment: nothing new is placed there.
+    /// The nodes that have been silent for longer than `silenceLimit`, on which no new jobs are placed.
     func suspects(by liveness: NodeLiveness) -> Set<NodeID> {
         Set(machine.state.nodes.map(\.node).filter { liveness.silence(of: $0, at: now) > world.silenceLimit })
     }
@@ -105,7 +106,7 @@ extension SimulatedAgent {
 
     // MARK: Voters
 
-    /// Records a node's lease request, so that the voter plan knows how long it has been responding.
+    /// Records a node's lease request, so that the choice of voters can consider how long the node has been responsive.
     func noteAnswering(_ node: NodeID) {
         let silence = liveness?.silence(of: node, at: now) ?? .zero
         if answeringSince[node] == nil || silence > world.silenceLimit { answeringSince[node] = now }

@@ -77,7 +77,7 @@ extension SimulatedAgent {
         renewFences()
         guard world.allowsQuiescence else { return }
         raft?.recordReply(from: world.agents[leader].member, pause: renewal.pause, now: now)
-        // End the pause between two regular renewal times, so that clock drift skips none.
+        // End the pause halfway between two regular renewal times, so that clock drift cannot skip a renewal.
         idleBackoff.nextRenewal = renewal.sent + renewal.pause + world.fencing.period / 2
     }
 

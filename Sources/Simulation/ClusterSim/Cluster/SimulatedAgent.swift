@@ -152,14 +152,15 @@ final class SimulatedAgent {
     // MARK: Driving Raft
 
     func tick() {
-        // Quiescence moves the deadline back and forth, and each superseded tick would start its own chain of ticks.
+        // Ignore a superseded tick. Quiescence reschedules Raft's timer often, and every stale tick would otherwise
+        // schedule further ticks.
         if world.allowsQuiescence, world.now < nextTick { return }
         nextTick = .max
         raft?.tick(now: now)
         drain()
     }
 
-    /// Takes Raft's pending work and starts on it.
+    /// Takes the Raft node's pending output, starts processing it, and schedules the next tick.
     func drain() {
         while let ready = raft?.ready() {
             noteLeadership()
@@ -170,7 +171,7 @@ final class SimulatedAgent {
             }
             work.append(ready)
             if bugs.contains(.sendsEarly) { send(ready.messages) }
-            if work.count == 1 { carryOut() }
+            if work.count == 1 { processPendingWork() }
         }
         noteLeadership()
         guard let deadline = raft?.deadline else { return }
@@ -201,8 +202,8 @@ final class SimulatedAgent {
         }
     }
 
-    /// Processes pending work in order, until some has to wait for the disk.
-    private func carryOut() {
+    /// Processes pending work in order, until an item has to wait for a disk sync.
+    private func processPendingWork() {
         while let ready = work.first {
             guard ready.needsPersisting, !bugs.contains(.forgetsSync) else {
                 if ready.needsPersisting {
@@ -220,7 +221,7 @@ final class SimulatedAgent {
     func synced() {
         disk.syncOldest()
         if !bugs.contains(.forgetsSync) { finishOldest() }
-        carryOut()
+        processPendingWork()
         drain()
     }
 
@@ -287,7 +288,7 @@ final class SimulatedAgent {
             if waiter.term == entry.term, let outcome {
                 answer(waiter.requester, .outcome(outcome))
             } else {
-                // Another leader's entry took the place; this one will never be committed.
+                // Another leader's entry has this index, so the waiter's proposal will never be committed.
                 answer(waiter.requester, .unavailable)
             }
         }
@@ -441,7 +442,7 @@ final class SimulatedAgent {
             serveReaders()
         case .node(let other, let renewal):
             guard case .index = reply, let raft else { return }
-            // No decision about the node follows this entry for a while, because `liveness` has just heard from it.
+            // The leader has just heard from the node, so no later entry can declare it lost while this lease lasts.
             let index = raft.lastIndex
             if other == number {
                 granted(renewal, index: index, by: number)

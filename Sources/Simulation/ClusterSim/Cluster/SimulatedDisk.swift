@@ -1,7 +1,7 @@
 import JobModel
 import Raft
 
-/// A disk that loses or tears what was not synced when its machine crashes.
+/// A disk whose unsynced writes are lost or only partly written when its machine crashes.
 struct SimulatedDisk {
     /// The data of one `Ready` that must be persisted.
     private struct Write {
@@ -30,8 +30,9 @@ struct SimulatedDisk {
         store(unsynced.removeFirst())
     }
 
-    /// Drops the unsynced writes except for a random prefix, which may end inside a write, and returns how many were
-    /// unfinished.
+    /// Simulates a crash, and returns the number of writes that were unsynced.
+    ///
+    /// A random prefix of those writes may survive, and that prefix may end in the middle of a write.
     mutating func crash(using generator: inout SeededGenerator) -> Int {
         let unfinished = unsynced.count
         if !unsynced.isEmpty, Bool.random(using: &generator) {

@@ -2,8 +2,10 @@ import JobModel
 import ClusterState
 
 extension ClusterSimulation {
-    /// Turns a client's job into a workflow: an array, a schedule, a job that depends on the array, and one that
-    /// depends on a task.
+    /// Turns a client's job into a workflow of four steps.
+    ///
+    /// The steps are an array, a schedule, a job that depends on the whole array, and a job that depends on one of the
+    /// array's tasks.
     func workflow(_ submission: Submission) -> Command {
         func job(_ name: String, _ change: (inout Submission) -> Void) -> Submission {
             var job = submission
@@ -46,7 +48,7 @@ extension ClusterSimulation {
 extension SimulatedAgent {
     /// The leader's commands for due schedules, plus any task commands of injected bugs.
     ///
-    /// Each is paired with the key that rate-limits its retries.
+    /// Each command is paired with the key that rate-limits its retries.
     func flowCommands(isNewLeadership: Bool) -> [(String, Command)] {
         var commands: [(String, Command)] = []
         for case .flow(.processDueRun(let job, let due, var next, let time)) in machine.state.dueRuns(at: wall) {
@@ -79,8 +81,9 @@ extension SimulatedAgent {
     }
 }
 
-/// Checks that no task or scheduled run is lost, skipped or started twice, from container exits rather than parents'
-/// counters.
+/// Checks that no array task or scheduled run is lost, skipped or started twice.
+///
+/// The checks rely on observed container exits, because the parent jobs' counters could be wrong.
 struct FlowChecker {
     static let runCount = 5
 
@@ -114,7 +117,7 @@ struct FlowChecker {
         return count > limit ? "too many: \(count) of \(parent.specification.name) run at once" : nil
     }
 
-    /// Checks at the end of the run that a parent has had all its children.
+    /// Checks at the end of the run that every expected child of a parent job has ended and was counted.
     func violation(atEndOf parent: JobRecord, _ state: ClusterState) -> String? {
         guard let counts = parent.counts, parent.state != .cancelled else { return nil }
         let name = parent.specification.name

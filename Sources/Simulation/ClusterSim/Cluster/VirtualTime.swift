@@ -70,13 +70,13 @@ struct EventQueue<Event> {
     }
 }
 
-/// A machine's clocks: they start anywhere and run a little too fast or too slow.
+/// A machine's monotonic and wall clocks, which have an arbitrary offset and a slight drift.
 struct SimulatedClock {
     /// The instant from which all machines' clocks count.
     let origin: ContinuousClock.Instant
     /// Nanoseconds that this clock is ahead at time zero.
     let offset: Int64
-    /// Nanoseconds of this clock in a nanosecond of true time.
+    /// The clock's speed relative to true time, where 1 means no drift.
     let rate: Double
     /// The error of the wall clock, in nanoseconds.
     let wallError: Int64

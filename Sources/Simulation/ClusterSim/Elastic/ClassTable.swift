@@ -13,7 +13,7 @@ package struct SimulatedClass: Sendable, Equatable {
     package var shutdown = 0.0
     /// The provider refuses machines beyond this number.
     package var quota = Int.max
-    /// The fraction of starts that never join, and of stop orders that are lost.
+    /// The fraction of started machines that never join the cluster, and also of stop requests that are lost.
     package var failureRate = 0.0
     /// The mean seconds until a machine fails, or nil if none does.
     package var lifetime: Double?

@@ -106,7 +106,7 @@ package struct ElasticReplay {
         }
     }
 
-    /// Runs until all jobs have ended and scale-down is complete; `log` receives each order and warning.
+    /// Runs until all jobs have ended and scale-down is complete; `log` receives each scaling action and warning.
     package consuming func run(log: ((Double, String) -> Void)? = nil) -> ReplayReport {
         self.log = log
         expectSubmission()
@@ -134,12 +134,12 @@ package struct ElasticReplay {
         time > max(times.progress, times.submission) + ReplayStatistics.stuckAfter + maximumRunTime
     }
 
-    /// Schedules an event, keyed by the time's bit pattern, which sorts like the time if that is not negative.
+    /// Schedules an event, keyed by the time's bit pattern, because non-negative doubles sort like their bit patterns.
     private mutating func push(_ event: Event, at time: Double) {
         events.push(event, at: Int64(time.magnitude.bitPattern))
     }
 
-    /// Returns whether anything has changed.
+    /// Handles an event, and returns whether any job or machine has changed.
     private mutating func handle(_ event: Event) -> Bool {
         switch event {
         case .reconcile: return false

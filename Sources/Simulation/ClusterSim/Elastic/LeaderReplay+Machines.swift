@@ -17,11 +17,11 @@ struct ReplayedMachines {
     var provider: SimulatedProvider
     var plan = ScalingPlan()
     var observation = MachineObservation()
-    /// For each machine, the step whose order has been sent to the provider.
+    /// For each machine, the latest power transition that was passed on to the provider.
     var ordered: [Int: MachineStep] = [:]
     /// Machines that were destroyed rather than suspended, and so need a full start.
     var destroyed: Set<Int> = []
-    /// Machines that were asked for, and have not joined.
+    /// Machines that were requested from the provider and have not joined the cluster yet.
     var unjoined: Set<Int> = []
     var tokenCount = 0
     var lastPass = -Double.infinity

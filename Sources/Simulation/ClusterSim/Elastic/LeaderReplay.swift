@@ -7,7 +7,8 @@ import Queueing
 
 /// Replays a job trace through the real state, admission, scheduler, deadline rescue and autoscaler.
 ///
-/// Each node has its own QoS controller.
+/// Deadline rescue migrates jobs that would otherwise be late. Each node has its own QoS controller, which allocates
+/// its vCPUs.
 package struct LeaderReplay {
     enum Event {
         case answer(SimulatedProvider.Answer)
@@ -110,7 +111,7 @@ package struct LeaderReplay {
 
     // MARK: Time
 
-    /// Does all that is due now.
+    /// Processes all events, submissions and scheduling work that are due at the current time.
     private mutating func processDueEvents() throws(Refusal) {
         while nextEvent <= seconds, let (_, event) = events.pop() {
             switch event {
@@ -170,7 +171,8 @@ package struct LeaderReplay {
             }
         }
         try apply(.job(.ledger(readings: readings, time: now)))
-        // Run a pass now, because a machine's idle time counts from the last pass in which it had a job.
+        // Run the autoscaler before removing the jobs, because a machine's idle time counts from the last autoscaling
+        // pass in which it had a job.
         if !ended.isEmpty { try scale() }
         for (machine, id) in ended { try end(id, on: machine) }
     }

@@ -11,7 +11,7 @@ package struct PublishedRun: Sendable {
     /// Changes to the class table, each of which gets its own replay.
     package var variants: [String] = []
 
-    /// Data analytics on Mesos, medical imaging, audio on a hybrid cluster, and ten calls of a function.
+    /// The experiments: data analytics on Mesos, medical imaging, audio on a hybrid cluster, and serverless inference.
     package static let all = [
         PublishedRun(name: "data-analytics-20-jobs", result: "longest queue 1", policy: .reactive),
         PublishedRun(

@@ -17,9 +17,9 @@ struct ReplayJobs {
     }
 
     private(set) var jobs: [Job] = []
-    /// The machine classes of each pool.
+    /// The pools, each of which lists the indices of the machine classes that its jobs may run on.
     private(set) var pools: [[Int]] = []
-    /// The GPU request of each pool; all nil if the trace has no shared GPUs, since counts then suffice.
+    /// The GPU request of each pool; all nil if no job shares a GPU, because counting whole GPUs then suffices.
     private(set) var gpuRequests: [GPURequest?] = []
     private(set) var accountCount = 0
     private(set) var notes: [String] = []

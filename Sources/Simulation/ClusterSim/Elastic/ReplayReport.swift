@@ -4,7 +4,9 @@ package struct ReplayReport: Sendable, Codable, Equatable {
     package struct ClassUse: Sendable, Codable, Equatable {
         /// The class name.
         package var name: String
-        /// The machine time from start order to stop, or to the last job's end for machines that stay on.
+        /// The billed machine time, from the start request until the machine stops.
+        ///
+        /// Machines that stay on are billed until the last job ends.
         package var paidSeconds = 0.0
         /// The part of `paidSeconds` after the last job ended.
         package var lateSeconds = 0.0
@@ -12,7 +14,7 @@ package struct ReplayReport: Sendable, Codable, Equatable {
         package var busySeconds = 0.0
         /// The price of `paidSeconds`.
         package var cost = 0.0
-        /// Orders to start or to wake.
+        /// The number of requests to start or resume a machine.
         package var starts = 0
         /// Starts that were refused or never joined, and machines that vanished.
         package var failures = 0
@@ -24,7 +26,7 @@ package struct ReplayReport: Sendable, Codable, Equatable {
 
     /// The job and machine counts at one time.
     package struct Sample: Sendable, Codable, Equatable {
-        /// The start of the sample, which holds until the next.
+        /// The sample's time; its counts apply until the next sample.
         package var time = 0.0
         /// Waiting jobs; the maximum if samples were merged.
         package var waiting = 0
@@ -42,7 +44,7 @@ package struct ReplayReport: Sendable, Codable, Equatable {
     package var done = 0
     /// Jobs that never finished, because no machine stayed up for them.
     package var stuck = 0
-    /// Runs that vanished with their machine.
+    /// Job runs that were lost because their machine failed.
     package var lostRuns = 0
     /// When the last job ended.
     package var end = 0.0
@@ -89,7 +91,7 @@ package struct ReplayReport: Sendable, Codable, Equatable {
     }
 }
 
-/// Keeps a bounded number of samples of a run of any length.
+/// A time series of bounded length, which merges neighbouring samples as the run grows.
 struct SampleLog {
     private static var limit: Int { 4096 }
 

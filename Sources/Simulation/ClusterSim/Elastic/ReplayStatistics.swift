@@ -2,7 +2,9 @@ import Elasticity
 
 /// Collects the statistics of a replay for its report.
 struct ReplayStatistics {
-    /// The remaining jobs count as stuck if none ends for this many seconds, which exceeds every budget period.
+    /// The seconds without a job ending after which the remaining jobs count as stuck.
+    ///
+    /// Two months exceed every budget period, so a job that only waits for a new budget is not counted.
     static var stuckAfter: Double { 62 * 86400 }
 
     var report = ReplayReport()

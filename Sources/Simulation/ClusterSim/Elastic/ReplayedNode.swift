@@ -1,11 +1,11 @@
 import JobModel
 import QoS
 
-/// A node of a ``LeaderReplay``: its vCPUs, and the controller that shares them out.
+/// A node of a ``LeaderReplay``: its simulated vCPUs, and the controller that allocates them to jobs.
 struct ReplayedNode {
     private var cpus: NodeSimulator
     private var controller = QoSController()
-    /// Seconds of the last step.
+    /// The length of the last simulation step, in seconds.
     private var step = 0.0
     /// The number of jobs at the start of `residents` that were present during the last step.
     private var measuredCount = 0

@@ -6,7 +6,7 @@ import Queueing
 package enum ScalingPolicy: String, Sendable, CaseIterable {
     /// Godwit's policy.
     case godwit
-    /// The published systems' policy, which starts machines for jobs that have waited 5 s without looking ahead.
+    /// The policy of the systems in ``PublishedRun``, which start machines only for jobs that have waited 5 s.
     case reactive
     /// Like `reactive`, through an orchestrator that starts one machine at a time.
     case serial
@@ -29,7 +29,7 @@ package enum ScalingPolicy: String, Sendable, CaseIterable {
 struct ReactivePolicy {
     /// Seconds that a job waits before a machine is started.
     static var threshold: Double { 5 }
-    /// Seconds after an order in which no machine is stopped.
+    /// The cooldown after starting a machine, in seconds, during which no machine is stopped.
     static var coolDown: Double { 300 }
     /// The default idle timeout in seconds.
     static var idle: Double { 1200 }
@@ -73,7 +73,7 @@ struct ReactivePolicy {
         return plan
     }
 
-    /// The machines needed for the minimum, and those that would get a job if they and all booting ones were on.
+    /// The machines to start, either to reach a class's minimum or for jobs that the booting machines cannot take.
     private func machinesToStart(_ demand: Demand, _ fleet: Fleet, booting: [Int], now: Double) -> [Int] {
         var free = [Int]()
         var found = Set<Int>()

@@ -83,7 +83,7 @@ struct SimulatedProvider {
         paidSince.indices.filter { classIndices[$0] == classIndex }.compactMap { paidSince[$0] }
     }
 
-    /// Whether a class has more machines than it keeps without any job.
+    /// Whether a class has more machines than its minimum and its spare capacity require.
     func hasSurplus(_ classIndex: Int, keepsSpare: Bool) -> Bool {
         let settings = classes[classIndex].settings
         let slots = Int((settings.spareMilliCPUs + settings.capacity.milliCPUs - 1) / settings.capacity.milliCPUs)

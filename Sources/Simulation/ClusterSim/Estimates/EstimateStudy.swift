@@ -1,7 +1,10 @@
 import JobModel
 import QoS
 
-/// Measures deadlines without declared work: how many are missed, what is reserved, and when a late job is reported.
+/// Measures how well deadlines work for jobs whose CPU time is estimated instead of declared.
+///
+/// It reports the missed deadlines, the CPU time reserved, and how early a late job is flagged. A mix is a set of jobs
+/// that share one node.
 package struct EstimateStudy: Sendable, Encodable, Equatable {
     /// What the estimator knows about the jobs.
     package enum Evidence: String, Sendable, Encodable, CaseIterable {
@@ -30,26 +33,26 @@ package struct EstimateStudy: Sendable, Encodable, Equatable {
         }
     }
 
-    /// The largest deviation from the mean run time in the shipped traces, whose audio tasks take 15 to 20 s.
+    /// The largest relative deviation from the mean run time in the bundled traces, whose audio tasks take 15 to 20 s.
     package static let variationOfTraces = 2.5 / 17.5
 
     package let evidence: Evidence
-    /// Missed deadlines in the mixes without a fault, including those that were not admitted.
+    /// Missed deadlines in the mixes without a fault, including deadlines that were not admitted.
     package private(set) var missed = Tally()
-    /// The CPU seconds that the jobs of those mixes used.
+    /// The CPU seconds used by the jobs of the fault-free mixes.
     package private(set) var used = 0.0
-    /// The vCPU seconds that were allocated to them.
+    /// The vCPU seconds allocated to the jobs of the fault-free mixes.
     package private(set) var reserved = 0.0
-    /// The CPU seconds of their first estimates, which admission counts.
+    /// The sum of those jobs' first CPU time estimates, in seconds, on which admission is based.
     package private(set) var booked = 0.0
-    /// Late jobs of all mixes that were at risk before half of their time had passed.
+    /// How many late jobs were flagged as at risk in the first half of the time until their deadline.
     package private(set) var warned = Tally()
-    /// The same by the name of the job's fault, or `none`.
+    /// Like `warned`, but by the name of the job's fault, or `none`.
     package private(set) var warnedByFault: [String: Tally] = [:]
-    /// Punctual jobs of all mixes that were ever at risk.
+    /// How many jobs that met their deadline were flagged as at risk at some point.
     package private(set) var falseAlarms = Tally()
 
-    /// Runs six programs for each seed: in four mixes that can be finished in time, and again with one fault in each.
+    /// Runs six programs per seed in four feasible mixes, and then repeats each mix with one injected fault.
     ///
     /// A run takes the program's usual time multiplied by `1 - variation ... 1 + variation`.
     package init(evidence: Evidence, seeds: Range<UInt64>, variation: Double = variationOfTraces) {

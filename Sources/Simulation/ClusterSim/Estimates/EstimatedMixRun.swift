@@ -1,7 +1,9 @@
 import JobModel
 import QoS
 
-/// Runs jobs with bare deadlines beside a greedy neighbour, with the real estimator, admission and controller.
+/// Runs jobs that declare a deadline but no CPU time, on a node with a job that would use all vCPUs.
+///
+/// The estimator, admission and the QoS controller are real.
 struct EstimatedMixRun {
     /// What is known and measured of one job.
     struct Job {
@@ -21,7 +23,7 @@ struct EstimatedMixRun {
 
         var isLate: Bool { used.runTime > frame }
 
-        /// Adds what the cluster knows to the node's measurements.
+        /// Adds the job's progress, estimate and admission status to the node's measurements.
         fileprivate func completing(_ measured: JobView) -> JobView {
             var view = measured
             view.progress = progress
@@ -34,7 +36,9 @@ struct EstimatedMixRun {
             return view
         }
 
-        /// Stores an estimate that has changed by a tenth, as the leader does, and returns whether it needs admission.
+        /// Updates the estimate if it has changed by more than 10 %, as the leader does.
+        ///
+        /// Returns whether the job needs a new admission check.
         fileprivate mutating func updateEstimate(earlierRuns: [RunSample]) -> Bool {
             var estimator = WorkEstimator()
             estimator.earlierRuns = earlierRuns
@@ -56,7 +60,7 @@ struct EstimatedMixRun {
     }
 
     static let capacity = 4.0
-    /// The seconds between the readings that reach the leader.
+    /// The interval between the usage reports that a node sends to the leader, in seconds.
     private static let ledgerPeriod = 5
 
     let readsProgress: Bool

@@ -1,7 +1,7 @@
 import JobModel
 import QoS
 
-/// A program that its user runs again and again, with a deadline and without declaring its work.
+/// A program that is run repeatedly, with a deadline but without a declared CPU time.
 struct RepeatedProgram {
     /// Run times in the shipped traces: an audio task, a small imaging job and a Spark job.
     private static let runTimes = [17.5, 240, 240, 660]
@@ -15,7 +15,7 @@ struct RepeatedProgram {
     /// The fraction of each step in which it waits.
     private let waiting: Double
     private let steps: Int
-    /// How much cheaper its first steps are than the mean; the last ones are dearer by as much.
+    /// The fraction by which the first steps take less CPU time than the mean, and the last steps take more.
     private let skew: Double
     var earlierRuns: [RunSample] = []
 
@@ -43,7 +43,7 @@ struct RepeatedProgram {
         return SimulatedJob(declared: view, segments: segments)
     }
 
-    /// The run with a fault; slow input and more work stretch it to `seconds` on an idle node.
+    /// Injects a fault into a run; `slowInput` and `moreWork` stretch the run to `seconds` on an idle node.
     func disturbed(_ job: SimulatedJob, by fault: EstimateStudy.Fault, seconds: Double) -> SimulatedJob {
         var result = job
         switch fault {
@@ -62,7 +62,7 @@ struct RepeatedProgram {
         return result
     }
 
-    /// The fraction that it prints after the fraction `done` of its CPU time.
+    /// The progress that the program reports once it has used the fraction `done` of its CPU time.
     func reportedFraction(done: Double) -> Double {
         let exact = done + skew * done * (1 - done)
         return min(1, (exact * Double(steps) + 1e-6).rounded(.down) / Double(steps))

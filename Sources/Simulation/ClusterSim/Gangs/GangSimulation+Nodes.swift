@@ -4,7 +4,9 @@ import QoS
 
 /// A node of a ``GangSimulation``.
 struct GangNode {
-    /// The running containers, with the attempt of each gang member; the checks rely only on this.
+    /// The running containers, each with its gang's attempt number if it is a member of a gang (a multi-node job).
+    ///
+    /// The invariant checks treat this as the truth about what runs.
     var containers: [JobID: Incarnation?] = [:]
     /// The CPU model, which holds the busy-waiting members and the jobs with deadlines.
     var cpus = ReplayedNode(vcpus: GangSimulation.vcpus)

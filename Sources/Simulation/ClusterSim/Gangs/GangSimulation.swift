@@ -7,11 +7,11 @@ import QoS
 ///
 /// The state, admission, scheduler and preemption are real.
 ///
-/// The flood lasts until every gang has ended, so a gang that small jobs can overtake never ends.
+/// Small jobs keep arriving until every gang has ended, so a scheduler that lets them starve a gang fails the run.
 package struct GangSimulation {
     /// The scenario that runs beside the small jobs.
     package enum Profile: String, Sendable, CaseIterable {
-        /// Gangs and single jobs come with deadlines, and every admitted one must be met.
+        /// Gangs and single jobs have deadlines, and every admitted deadline must be met.
         case deadlines
         /// Nodes are slow, lost and drained, members fail, and leaders change.
         case faults

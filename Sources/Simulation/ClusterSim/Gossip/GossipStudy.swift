@@ -1,7 +1,7 @@
 import JobModel
 import SWIM
 
-/// Measures gossip traffic and failure detection time in a pool, over several runs with one crash each.
+/// Measures gossip traffic and failure detection time in a gossip pool, over several runs with one crash each.
 package struct GossipStudy: Sendable, Encodable {
     /// The pool and network to simulate.
     package struct Shape: Sendable {
@@ -41,7 +41,7 @@ package struct GossipStudy: Sendable, Encodable {
 
     /// The datagrams that one member sends per second in a stable pool.
     package var packetsPerSecond: Double { packets / Double(max(1, runs)) }
-    /// The encrypted size of those datagrams.
+    /// The bytes that one member sends per second in a stable pool, including encryption overhead.
     package var bytesPerSecond: Double { bytes / Double(max(1, runs)) }
 
     private enum CodingKeys: String, CodingKey {

@@ -35,7 +35,7 @@ package struct SimulatedPool {
         case crashed
         /// Paused until this time, while incoming messages are queued.
         case stopped(until: Int64)
-        /// Runs `share` of each `period`.
+        /// Starved of CPU, so that it runs for only `share` nanoseconds of each `period`.
         case starved(period: Int64, share: Int64)
     }
 
@@ -87,7 +87,7 @@ package struct SimulatedPool {
     package private(set) var packetBytes: UInt64 = 0
     /// The bytes of full state exchanges.
     package private(set) var streamBytes: UInt64 = 0
-    /// A running hash of all that was delivered, to compare two runs.
+    /// A running hash of all delivered datagrams, for checking that two runs are identical.
     package private(set) var trace: UInt64 = 0
     private var steps = TimerQueue<Step>()
     private var generator: SeededGenerator
@@ -291,7 +291,7 @@ package struct SimulatedPool {
             }
             steps.add(step, at: until)
         case .starved(let period, let share):
-            // Nodes are starved at different moments.
+            // An arbitrary offset per node staggers the moments at which the nodes run.
             let phase = (now + Int64(index) * 7_919_000) % period
             if phase < share { return true }
             steps.add(step, at: now + period - phase)
@@ -373,7 +373,7 @@ extension SimulatedPool {
         }
     }
 
-    /// Whether all living nodes consider this one dead or left.
+    /// Whether all live nodes consider the given node to have died or left.
     package func allDetectedDeparture(of index: Int) -> Bool {
         let key = MemberKey(nodes[index].membership.own.node)
         return liveNodes.allSatisfy { nodes[$0].membership.members[key]?.status.isLive != true }
@@ -391,7 +391,7 @@ extension SimulatedPool {
         }
     }
 
-    /// Reports of one kind of change, of all nodes or of one.
+    /// The reports of one kind of membership change, about `node` or, if that is nil, about any node.
     package func reports(_ change: MemberChange, of node: NodeID? = nil) -> [Record] {
         records.filter { record in
             guard case .changed(let member, change) = record.event else { return false }

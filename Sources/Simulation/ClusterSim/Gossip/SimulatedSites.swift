@@ -3,7 +3,8 @@ package import SWIM
 
 /// A deterministic simulation of gossip across sites, each with its own pool of real SWIM members.
 ///
-/// Each node joins the pools that the plan assigns it. A node in two pools relays between them, as the agent does.
+/// Each node joins the gossip pools that `PoolPlan` assigns to it. A gateway is also in a pool that spans the sites,
+/// and relays membership changes between its two pools, as the real agent does.
 package struct SimulatedSites {
     /// A node with its memberships.
     package struct Node {

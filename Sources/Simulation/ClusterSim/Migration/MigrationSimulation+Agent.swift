@@ -29,8 +29,8 @@ extension MigrationSimulation {
 
     /// Recovers containers after an agent restart.
     ///
-    /// It thaws and adopts the job's container unless that may have been handed over, in which case it asks the leader.
-    /// Unknown containers are killed.
+    /// The agent thaws and adopts the job's container. If a disk marker shows that the job may have been handed over to
+    /// a migration's destination, the agent first asks the leader which node owns it. Unknown containers are killed.
     private mutating func adopt(_ machine: Int) {
         let node = machines[machine].node
         for container in machines[machine].containers {
@@ -59,7 +59,7 @@ extension MigrationSimulation {
         }
         if machines[machine].agent?.source == nil {
             machines[machine].mark = nil
-            // Keep only the dump that belongs to a frozen container.
+            // No migration is being resumed, so no memory dump is needed any more.
             machines[machine].dumps = []
         }
     }

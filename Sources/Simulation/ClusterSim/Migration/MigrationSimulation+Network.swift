@@ -4,7 +4,7 @@ import ClusterState
 
 // Models the packets sent to the job's address, and their buffering during a migration.
 extension MigrationSimulation {
-    /// Sends a packet to the machine that last announced the address, or floods it if that one does not accept it.
+    /// Sends a packet to the machine that last announced the job's address, or else to any machine that accepts it.
     mutating func sendFrame() {
         let order = [addressOwner] + machines.indices.filter { $0 != addressOwner }
         guard machines.contains(where: { !$0.containers.isEmpty }) else { return }

@@ -40,7 +40,9 @@ extension MigrationSimulation {
         reconcile(machine)
     }
 
-    /// Fetches post-copy memory from the source; the shim kills a container that cannot get it.
+    /// Fetches a container's remaining post-copy memory from the source.
+    ///
+    /// If the memory is unavailable, the container is killed, as its supervisor process would do.
     private mutating func drain(_ machine: Int, _ incarnation: Incarnation, isCut: Bool) {
         guard let index = machines[machine].container(incarnation),
             let number = machines[machine].containers[index].pendingPostCopy
@@ -95,7 +97,7 @@ extension MigrationSimulation {
             if !fails { machines[machine].mark = (incarnation, source.request.number) }
             event = event ?? .marked
         case .thaw:
-            // The memory can no longer be served.
+            // Once thawed, the container's memory changes, so it can no longer be served to the destination.
             machines[machine].agent?.heldMemory.remove(source.request.number)
             if !fails {
                 machines[machine].freeze(incarnation, false)

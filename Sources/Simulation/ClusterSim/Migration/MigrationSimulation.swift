@@ -16,7 +16,7 @@ package struct MigrationSimulation {
         case thawsWithoutAsking
         /// A restarted agent thaws every container.
         case thawsWhatItFinds
-        /// A restarted agent trusts its stale state instead of asking through the log.
+        /// A restarted agent trusts its stale state instead of confirming through the log that it still owns the job.
         case trustsItsMemory
         /// The destination restores without waiting for the hand-over.
         case restoresEarly
@@ -33,7 +33,7 @@ package struct MigrationSimulation {
         /// A source that resumes its container does not deliver the buffered packets.
         case thawsLocked
 
-        /// The start of the violation message that the bug causes.
+        /// A phrase from the violation message that the bug causes.
         package var symptom: String {
             switch self {
             case .thawsWithoutAsking, .thawsWhatItFinds, .trustsItsMemory, .restoresEarly, .forgetsToCleanUp,
@@ -63,11 +63,11 @@ package struct MigrationSimulation {
         package var restarts = 0
         /// The number of injected faults.
         package var faults = 0
-        /// Frames that were sent to the job's address since it ran for the first time.
+        /// The number of network frames sent to the job's address since the job first ran.
         package var frames = 0
         /// The frames that the last container received, in order.
         package var received: [Int] = []
-        /// The last steps.
+        /// A log of the most recent events, for diagnosing a violation.
         package var trace: [String] = []
     }
 
@@ -89,7 +89,7 @@ package struct MigrationSimulation {
     var log: [Command] = []
     var committedState = ClusterState()
     var machines: [SimulatedMachine]
-    /// Proposals under way.
+    /// Proposals in flight.
     var proposals: [SimulatedProposal] = []
     /// The containers that ran briefly in a failed restore, whose sources must therefore not resume.
     var ranBriefly: Set<Incarnation> = []
@@ -209,7 +209,7 @@ package struct MigrationSimulation {
         check(step)
     }
 
-    /// Advances leases, shims and timers.
+    /// Renews leases, freezes the containers of machines whose lease has expired, and fires due timers.
     mutating func advanceTimers() {
         for machine in machines.indices {
             if machines[machine].isReachable, machines[machine].agent != nil {
@@ -228,7 +228,7 @@ package struct MigrationSimulation {
         }
     }
 
-    /// The leader's own work.
+    /// Runs the leader once: it detects lost nodes, places the job, and randomly starts or aborts migrations.
     private mutating func runLeaderPass() {
         let lossTime = injectedBug == .declaresLostEarly ? 4 : Self.lossTime
         for machine in machines.indices {
@@ -361,7 +361,7 @@ package struct MigrationSimulation {
     private mutating func checkMigration(_ command: Command, _ migration: Migration?) {
         guard let migration, let next = migration.next else { return }
         switch command {
-        // With that injected bug, wait for the more serious violation.
+        // `forgetsToCleanUp` is exempt here, so that the run goes on to detect two containers running at once.
         case .migration(.migrationFailed) where ranBriefly.contains(next) && injectedBug != .forgetsToCleanUp:
             report.violation =
                 "the job goes back to \(migration.source) although \(next) has run on \(migration.destination)"

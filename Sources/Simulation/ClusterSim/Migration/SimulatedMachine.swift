@@ -7,13 +7,13 @@ struct SimulatedMachine: Sendable {
     struct Container: Sendable, Equatable {
         var incarnation: Incarnation
         var isFrozen = false
-        /// Whether its shim has frozen it because the lease expired.
+        /// Whether the container's supervisor process has frozen it because the node's lease expired.
         var isFenced = false
         /// The migration whose source still has some of the container's memory.
         var pendingPostCopy: UInt64?
         /// The migration that brought the container here, or 0 if it started here.
         var move: UInt64 = 0
-        /// Frames that its kernel has taken, and acknowledged.
+        /// The network frames that the container has received and acknowledged.
         var received: [Int] = []
         /// The buffered incoming packets, or nil while none are being buffered.
         var bufferedFrames: [Int]?
@@ -70,7 +70,7 @@ struct SimulatedMachine: Sendable {
         if let index = container(incarnation) { containers[index].isFrozen = isFrozen }
     }
 
-    /// Ends a container; its agent, if there is one, will see it.
+    /// Kills a container, and queues its exit for the agent if the agent is running.
     mutating func kill(_ incarnation: Incarnation) {
         guard let index = container(incarnation) else { return }
         containers.remove(at: index)
@@ -94,7 +94,7 @@ struct SimulatedMachine: Sendable {
         for container in containers where container.pendingPostCopy != nil { kill(container.incarnation) }
     }
 
-    /// Power off: nothing in memory is left.
+    /// Simulates a power loss, which destroys all containers and migration data.
     mutating func crash() {
         isUp = false
         containers = []
@@ -122,7 +122,7 @@ struct SimulatedMigrationAgent: Sendable {
     var heldMemory: Set<UInt64> = []
     /// Whether the restored container has run.
     var hasRun = false
-    /// Whether this process has been granted a lease; one from before its restart does not allow new starts.
+    /// Whether this process has been granted a lease; a lease from before a restart does not allow starting containers.
     var hasLease = false
     /// The pending asynchronous steps.
     var steps: [SimulatedStep] = []

@@ -6,7 +6,7 @@ package struct PathStudy: Sendable, Encodable {
     package let seed: UInt64
     /// How often the routes formed a loop.
     package private(set) var loopCount = 0
-    /// For each failure, the time until all connected pairs had a path again, or ``timeLimit`` if they did not.
+    /// For each failure, the time until every still connected pair had a route again, capped at ``timeLimit``.
     package private(set) var healingMilliseconds: [Int] = []
     /// Each path's length divided by that of the shortest path, sampled before each failure.
     ///
@@ -88,6 +88,7 @@ extension SimulatedGateways {
                 waiting.append(to)
             }
         }
+        // Each site has two gateways, so `other ^ 1` is the second gateway of that site.
         return [best[other], best[other ^ 1]].compactMap(\.self).min()
     }
 }

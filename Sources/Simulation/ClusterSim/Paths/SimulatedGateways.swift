@@ -31,7 +31,7 @@ package struct SimulatedGateways {
     package var dead: Set<Int> = []
     /// The time since the start.
     package private(set) var milliseconds = 0
-    /// The route updates after which a packet would have looped.
+    /// The number of route updates after which a packet would have looped.
     package private(set) var loopCount = 0
 
     private var generator: SeededGenerator
@@ -39,7 +39,7 @@ package struct SimulatedGateways {
     private var isAdvertInFlight: [[Bool]]
     private var maps: [[UInt32: Gateway.Steering]]
     private var exits: [[SiteID: TunnelID]]
-    /// The receiver index of each end, and whether its handshake is done.
+    /// For each tunnel end, its WireGuard receiver index, whether its handshake is done, and when that began.
     private var sessions: [TunnelID: (index: UInt32, isDone: Bool, at: Int)] = [:]
     private let numbers: [NodeID: Int]
 
@@ -71,7 +71,7 @@ package struct SimulatedGateways {
         links[other][one] = links[one][other]
     }
 
-    /// Opens a gateway's tunnels to the site of another.
+    /// Opens tunnels from one gateway to both gateways of the site that `other` belongs to.
     package mutating func openTunnels(from one: Int, toSiteOf other: Int) {
         for far in [other, other ^ 1] where far < gateways.count {
             let id = TunnelID(near: .init(gateways[one].node, [1]), far: .init(gateways[far].node, [1]))

@@ -18,7 +18,7 @@ package struct GPUSimulation: Sendable {
         var account: String
     }
 
-    /// Times in seconds.
+    /// The results of a run, with times in seconds.
     package struct Report: Sendable {
         /// When the last job ended.
         package var end = 0.0
@@ -47,7 +47,7 @@ package struct GPUSimulation: Sendable {
     private var cluster: QueueSimulation
     private var runs: [Run] = []
 
-    /// Nodes with one GPU each, and enough of everything else.
+    /// Creates a cluster of nodes with one GPU each, and enough CPU and memory that only GPUs limit placement.
     package init(gpus: Int, memory: ByteCount, overhead: Double) throws(Refusal) {
         self.overhead = overhead
         cluster = try QueueSimulation(
@@ -58,7 +58,9 @@ package struct GPUSimulation: Sendable {
         )
     }
 
-    /// Time slicing: jobs slow down once they need more than all of the device's time, and switching adds overhead.
+    /// The factor by which jobs that time-slice one GPU slow down.
+    ///
+    /// They slow down once their combined demand exceeds the device's time, and context switches add overhead.
     func slowdown(of jobs: [Job]) -> Double {
         let busy: Double = jobs.reduce(0) { $0 + $1.busy }
         return jobs.count > 1 ? max(1, busy) * (1 + overhead) : 1
@@ -153,7 +155,7 @@ extension GPUSimulation {
         }
     }
 
-    /// Jobs of two accounts that would keep whole devices 90 % occupied.
+    /// Generates jobs of two accounts that would keep the GPUs 90 % occupied if no GPU were shared.
     ///
     /// Four in five are small: 2.5 to 20 % of the memory for 1 to 9 min. The others need a device for 5 to 25 min.
     package static func mix(count: Int, gpus: Int, memory: ByteCount, busy: Double, seed: UInt64) -> [Job] {

@@ -19,7 +19,7 @@ package struct QueueSimulation: Sendable {
     /// The current virtual time.
     package var now: Timestamp { Self.origin + .seconds(seconds) }
 
-    /// Numbered nodes of one size, each with its `class` as a label.
+    /// Creates one identical node per element of `classes`, which becomes the value of the node's `class` label.
     package init(classes: [String], vcpus: Double, memory: ByteCount, gpus: [GPUDevice]? = nil) throws(Refusal) {
         for (number, name) in zip(UInt64(1)..., classes) {
             var registration = NodeRegistration(

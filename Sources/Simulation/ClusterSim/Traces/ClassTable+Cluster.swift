@@ -2,8 +2,9 @@ import JobModel
 
 // Imports the nodes and machine classes of a real cluster.
 extension ClassTable {
-    /// Imports the machine classes, and groups permanent nodes into classes `own`, `own-2` and so on, which the notes
-    /// list.
+    /// Imports a cluster's machine classes, and groups its permanent nodes by size into additional classes.
+    ///
+    /// The additional classes are named `own`, `own-2` and so on, and are described in the returned notes.
     package static func of(_ cluster: some ClusterSource) throws -> (table: ClassTable, notes: [String]) {
         let scale: Listed.Scale = try cluster.ask("scale", "status")
         let classes = scale.classes ?? []

@@ -4,7 +4,7 @@ import JobModel
 package protocol ClusterSource {
     /// The output of `godwit` for these arguments, or nil if the object no longer exists.
     func answer(to arguments: [String]) throws -> [UInt8]?
-    /// Decodes JSON, which this pure module cannot do itself.
+    /// Decodes JSON, which this module cannot do itself because it does not import Foundation.
     func decode<Value: Decodable>(_ type: Value.Type, from json: [UInt8]) throws -> Value
 }
 
@@ -96,7 +96,7 @@ enum Listed {
         }
 
         let value: Double
-        /// The bytes of a shared GPU.
+        /// The requested GPU memory in bytes, if the amount describes a shared GPU.
         var share: Double?
 
         init(from decoder: any Decoder) throws {

@@ -86,7 +86,7 @@ extension JobTrace {
         // A line of 18 numbers has at least 36 bytes, and unused reserved memory costs nothing.
         jobs.reserveCapacity(min(Self.jobLimit, text.utf8.count / 36))
         while line.advance() {
-            // The states 2 to 4 mark parts of a job, which has a line of its own as well.
+            // Skip status 2 to 4, which marks a partial execution of a job that also has a summary line.
             if let state = try number(11, limit: 1e9), (2...4).contains(state) { continue }
             let allocatedCPUs = try number(5, limit: 1e7)
             let requestedCPUs = try number(8, limit: 1e7)
@@ -97,7 +97,7 @@ extension JobTrace {
             var job = Job(name: line.text(1), cpus: cpus, length: length)
             job.submitted = try number(2, limit: 1e10) ?? 0
             job.declared = try number(9, limit: 1e10)
-            // KiB for each processor.
+            // The memory fields are in KiB per processor.
             let requestedMemory = try number(10, limit: 1e12)
             let usedMemory = try number(7, limit: 1e12)
             job.megabytes = (requestedMemory ?? usedMemory ?? 0) * cpus / 1024

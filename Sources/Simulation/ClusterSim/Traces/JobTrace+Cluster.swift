@@ -94,7 +94,7 @@ extension JobTrace {
                 all.append(task)
             }
         }
-        // A parent's `left` count includes its listed children, which must not be counted twice.
+        // A parent's count of unfinished children (`left`) includes those in the list, so subtract them here.
         var left = Dictionary(parents.map { ($0.id, Int($0.counts?.left ?? 0)) }) { first, _ in first }
         for job in all where job.endedUnixSeconds == nil { if let parent = job.parentId { left[parent]? -= 1 } }
         all.removeAll { $0.counts != nil }
@@ -139,7 +139,7 @@ private struct ResourceRequests {
 extension Listed.Job {
     /// The ID of the original submission.
     ///
-    /// Tasks and scheduled runs share its resources, and their IDs start with it.
+    /// Tasks and scheduled runs have the resources of that submission, and their IDs start with its ID.
     fileprivate var origin: Substring { id.prefix { $0 != "-" } }
 
     fileprivate var family: [Substring] { [(user ?? "")[...], name.prefix { $0 != "[" }] }

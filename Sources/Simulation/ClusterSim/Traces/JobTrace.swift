@@ -22,7 +22,7 @@ package struct JobTrace: Sendable {
         package var megabytes = 0.0
         /// The number of whole GPUs.
         package var gpus = 0
-        /// MiB of one shared GPU, in place of whole ones; 0 without a share.
+        /// The MiB of memory requested on a shared GPU instead of whole GPUs; 0 if the job shares no GPU.
         package var gpuMegabytes = 0.0
         /// How long it runs with all of its vCPUs.
         package var length: Double

@@ -18,7 +18,7 @@ struct TextTable {
         /// Whether a comma in a number may be its decimal point.
         var hasDecimalComma = false
 
-        /// The first of these columns that is there and not empty.
+        /// The first non-empty cell among the named columns.
         func cell(_ names: [String]) -> (name: String, text: String)? {
             for name in names {
                 if let index = columns[name], index < cells.count, !cells[index].isEmpty { return (name, cells[index]) }
@@ -34,7 +34,8 @@ struct TextTable {
 
         func missing(_ column: String) -> TableProblem { problem(column, "it is empty; fill it in") }
 
-        /// A cell as a number within a range, parsed by `unit` if it is not plain; nil if it is empty.
+        /// Parses a cell as a number within a range, using `unit` for text that is not a plain number; nil if it is
+        /// empty.
         func number(
             _ names: String...,
             in range: ClosedRange<Double>,
@@ -150,7 +151,8 @@ struct TextTable {
 }
 
 extension String {
-    /// The first `limit` lines, including empty ones, split as bytes because a trace may have millions.
+    /// The first `limit` lines, including empty lines, split by byte for speed because a trace may have millions of
+    /// lines.
     func lines(limit: Int = .max) -> [Substring.UTF8View] {
         let lines = self[...].utf8.split(
             separator: UInt8(ascii: "\n"),

@@ -92,7 +92,7 @@ extension ClusterState {
         if let name = job.specification.outputDataset { _ = try dataset(name, for: user, to: .write, at: time) }
     }
 
-    /// Checks whether a user may access the logs, files, checkpoints or ports of a job that uses data sets; nil if so.
+    /// Why a user may not access the logs, files, checkpoints or ports of a job that uses data sets; nil if they may.
     ///
     /// The user needs access to each of those data sets, even if they own the job.
     package func refusal(ofDataOf job: JobRecord, to user: UserID, at time: Timestamp) -> Refusal? {
@@ -102,7 +102,7 @@ extension ClusterState {
         return refusal(ofJob: job.specification.name, using: names, inputs: inputs, to: user, at: time)
     }
 
-    /// Makes the same check from the provenance record, for a job whose own record is gone.
+    /// Checks a user's access to a job's output by its provenance record, for a job whose own record is gone.
     package func refusal(ofDataOf job: ProvenanceRecord, to user: UserID, at time: Timestamp) -> Refusal? {
         refusal(ofJob: job.name, using: job.inputs.map(\.name), inputs: job.inputs, to: user, at: time)
     }

@@ -8,7 +8,7 @@ extension NodeRecord {
 }
 
 extension ClusterState {
-    /// A usable version that would be lost with a node.
+    /// A usable data set version whose only replica is on this node, if there is one.
     package func datasetHeldOnly(by holder: NodeID) -> DatasetVersionID? {
         for dataset in datasets.all {
             for version in dataset.versions where version.isUsable && version.holders.contains(holder) {

@@ -1,7 +1,7 @@
 import JobModel
 
-// Pins jobs to versions of data sets, and stops jobs that lose access. This happens in the same log entry as its cause,
-// so a change of leader cannot separate the two.
+// Pins jobs to versions of data sets, and stops jobs that lose access. Both happen while the command that causes them
+// is applied, so a change of leader cannot leave them undone.
 extension ClusterState {
     /// Refuses a submission that may not use its data sets, and returns the data sets to create for its output.
     func admitDatasets(of command: Command) throws(Refusal) -> [Dataset] {
@@ -22,11 +22,12 @@ extension ClusterState {
         return try admitDatasets(of: submissions.map(\.specification), for: first.submitter, at: first.time)
     }
 
-    /// Pins the jobs that are due, stops those that have lost their access, and records uses.
+    /// Pins jobs that are ready for it to data set versions, stops jobs that have lost access, and audits reads.
     mutating func reconcileDatasets(after command: Command, creating new: [Dataset], into acceptance: inout Acceptance)
     {
         guard !datasets.all.isEmpty || !new.isEmpty, let time = command.time else { return }
-        // `admitDatasets` has already tried these on a copy of the state.
+        // Creation cannot fail here, because `admitDatasets` has already created these data sets in a copy of the
+        // state.
         for dataset in new where (try? datasets.create(dataset)) != nil {
             log([DatasetEvent(created: dataset)], by: dataset.owner, at: time)
         }
@@ -41,7 +42,7 @@ extension ClusterState {
         while !pending.isEmpty {
             var round = Acceptance()
             for id in pending { review(id, at: time, into: &round) }
-            // A job that fails here can let others start.
+            // A job that fails here can unblock dependent jobs, which the next round reviews.
             jobTable.propagateChanges(&round, at: time, in: context)
             acceptance.append(round)
             if !round.changed.isEmpty { acceptance.changed = Set(acceptance.changed).sorted() }
@@ -78,17 +79,17 @@ extension ClusterState {
     private mutating func pin(_ job: JobRecord, at time: Timestamp, into acceptance: inout Acceptance) throws(Refusal) {
         if let source = jobTable.pinSource(of: job) {
             review(source.id, at: time, into: &acceptance)
-            // The first review may have unpinned a service version.
+            // The first review may have unpinned a service's template, so review it again to pin it anew.
             if source.role.isTemplate { review(source.id, at: time, into: &acceptance) }
         }
         let chosen: (inputs: [DatasetVersionID], sites: [SiteID]?)
         if let source = jobTable.pinSource(of: job), let pinned = source.datasets, pinned.denial == nil {
             chosen = (pinned.inputs, source.specification.allowedSites)
         } else {
-            // Runs of a workflow may overlap, so the newest version is not always that of this run.
+            // Prefer the versions that this workflow run wrote, because the newest may come from an overlapping run.
             let steps: [JobID] = job.parent.flatMap(self.job)?.flow?.steps?.map(\.job) ?? []
             let earlier: [JobID] = steps + (job.flow?.awaited?.map(\.job) ?? [])
-            // The first member writes the output of a gang.
+            // The output of a multi-node job is written by its member 0.
             let producers = Set(earlier + earlier.map { $0.child(0) })
             chosen = try pins(of: job.specification, for: job.submitter, preferring: producers, at: time)
         }
@@ -143,13 +144,13 @@ extension ProvenanceRecord {
             places.append(output.destination.description)
         }
         for staged in specification.files.stageOut ?? [] {
-            // The query of a URL is private.
+            // Drop the URL's query string, which may contain credentials.
             places.append(String(staged.destination.text.prefix { $0 != "?" }))
         }
         destinations = Self.shortened(places)
     }
 
-    /// The words that fit the limit; the last one ends with `...` if any are cut.
+    /// Truncates a list of words to `commandLimit` bytes, and marks a truncation with `...`.
     private static func shortened(_ words: [String]) -> [String] {
         var remaining = commandLimit
         for (index, word) in words.enumerated() {

@@ -6,7 +6,8 @@ extension ClusterState {
     ///
     /// Administrators need a grant like everybody else.
     package func access(of user: UserID, to dataset: Dataset, at time: Timestamp) -> DatasetAccess? {
-        // Since state format 11, a disabled user's jobs are locked. Denying access here would fail them instead.
+        // Since state format 11, a disabled user's jobs are only kept from starting (locked). Such a user keeps access
+        // here, because denying it would make those jobs fail.
         guard dataset.removed == nil, has(.accessLocks) || users[user]?.isDisabled != true else { return nil }
         guard dataset.owner != user else { return .write }
         let held = dataset.grants.filter { grant in
@@ -140,7 +141,7 @@ extension ClusterState {
             content.origin == .stored
         else { throw Refusal(.stale, "Job \(id) can no longer write a data set.") }
         try requireAccess(of: job, to: pinned.inputs, at: time)
-        // An agent that restarts stores the output again.
+        // Ignore a duplicate, which an agent sends if it restarts after storing the output.
         guard pinned.outputs.last.flatMap({ table[$0] })?.content != content else { return }
         let version = try table.add(
             NewDatasetVersion(content, holder: node),

@@ -3,7 +3,7 @@ import JobModel
 // Locks jobs, so that they cannot start, when their owner loses access or an account or queue membership.
 // `reconcileDatasets` makes the corresponding check for data set grants.
 extension ClusterState {
-    /// A warning about a lost node that may not learn of a revocation; empty if no node is lost.
+    /// A warning that a lost node may not learn of a revocation; empty if no node is lost.
     package var revocationWarnings: [String] {
         members.filter { $0.state == .lost }.prefix(1).map {
             "Node \($0.node) is lost. If its agent still runs, it answers read requests with this credential."
@@ -15,7 +15,7 @@ extension ClusterState {
     /// Runs, calls, tasks and instances created later in that entry need no check, because they copy a checked record.
     mutating func reviewAccess(after command: Command, from oldVersion: Int, into acceptance: inout Acceptance) {
         let isUpgrade = !StateFeature.accessLocks.exists(in: oldVersion)
-        // The command with which a single node raises its version has no time.
+        // A single node's command to raise the state version has no timestamp, so use that of the last audit entry.
         guard has(.accessLocks), let time = command.time ?? (isUpgrade ? audit.last?.time : nil) else { return }
         var changes: [(job: JobID, lock: AccessLock?)] = []
         if isUpgrade || command.mayChangePermissions {
@@ -90,7 +90,7 @@ extension ClusterState {
         if knows(user: user, at: time) { account.members = Set(account.members + [user]).sorted() }
     }
 
-    /// The live jobs, arrays, workflows, schedules, services and functions that fulfil a condition, without children.
+    /// The live top-level jobs, arrays, workflows, schedules, services and functions that match a condition.
     package func work(where isSelected: (JobRecord) -> Bool) -> [JobRecord] {
         var found: [JobRecord] = []
         visit(.live) { job in

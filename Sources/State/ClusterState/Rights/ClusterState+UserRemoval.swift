@@ -1,6 +1,6 @@
 package import JobModel
 
-/// Something that belongs to a user, or that is allowed to that user by name.
+/// A resource that a user owns, or a permission that is granted to that user by name.
 package struct UserResource: Sendable, Equatable {
     /// The type of a resource.
     package enum Kind: String, Sendable {
@@ -148,7 +148,8 @@ extension ClusterState {
             account.members.removeAll { $0 == user }
             account.formerMembers?.removeAll { $0 == user }
         }
-        // Versions in S3 or on a shared file system are read with their creator's secret or Unix user.
+        // Keep the secrets and the Unix user that remaining data set versions need: versions in S3 or on a shared file
+        // system are read with their creator's credentials.
         let origins = datasets.all.flatMap(\.versions).filter { $0.creator == user && $0.isUsable }.map(
             \.content.origin
         )

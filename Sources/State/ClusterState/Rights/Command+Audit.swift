@@ -1,7 +1,7 @@
 import JobModel
 
 extension Command {
-    /// The kind of this command's audit entries, unless its rules give a more specific one.
+    /// The reason code of this command's audit entries, unless applying the command sets a more specific code.
     var auditCode: Reason.Code? {
         switch self {
         case .job(.submit), .flow(.submitTogether), .flow(.restartTasks), .flow(.trigger): .jobSubmitted
@@ -29,7 +29,7 @@ extension Command {
     }
 }
 
-// The kinds by which the audit log is searched.
+// The reason codes by which the audit log can be filtered.
 extension Reason.Code {
     static let jobSubmitted = Self(rawValue: "jobSubmitted")
     static let jobCancelled = Self(rawValue: "jobCancelled")

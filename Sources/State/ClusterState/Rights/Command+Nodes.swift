@@ -12,7 +12,7 @@ enum NodeClaim {
     case copy(JobID, CheckpointGeneration, NodeID)
     /// The sender has the job, or the only available copy of the checkpoint.
     case checkpoint(JobID, CheckpointGeneration)
-    /// No condition, but entries about the jobs of other nodes are dropped.
+    /// Any node may send the command, which is a list of reports, but those about other nodes' jobs are dropped.
     case list
 }
 
@@ -28,7 +28,7 @@ extension Command {
 
     /// The condition under which a non-voter may send this command.
     ///
-    /// It is nil for users' and leaders' commands, and by default for any new command.
+    /// It is nil, which forbids the command, for users' and leaders' commands and by default for any new command.
     var claim: NodeClaim? {
         switch self {
         case .job(let command): command.claim
@@ -120,7 +120,7 @@ extension MigrationCommand {
 }
 
 extension JobRecord {
-    /// Whether a node may report on this job: it will run it, runs it, ran it last, or takes part in its migration.
+    /// Whether a node may report on this job, as its assigned, current or last node, or as either end of its migration.
     package func isHeld(by node: NodeID) -> Bool {
         let holder = state == .queued ? assignedNode ?? lease?.node ?? self.node : self.node
         return holder == node || migration?.source == node || migration?.destination == node

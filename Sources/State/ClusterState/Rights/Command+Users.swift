@@ -2,7 +2,7 @@ import JobModel
 
 // Which commands are users' requests, and how the audit log describes them.
 extension Command {
-    /// How a request appears in the audit log; the rules for nodes and the cluster write their own messages.
+    /// How a request appears in the audit log; commands on nodes or the cluster write their own messages when applied.
     enum AuditAction {
         /// The text is the start of a message that ends with the job's name, such as "Cancelled".
         case onJob(JobID, String)

@@ -19,7 +19,7 @@ package enum VolumeCommand: SubsystemCommand {
     /// Sent before a job starts, to create its owner's home volume and pass its site restriction on to its writable
     /// volumes.
     case useVolumes(job: JobID, time: Timestamp)
-    /// A node has created or measured the folder.
+    /// A node reports that it has created a volume's folder or measured its disk usage.
     case volumeMeasured(id: VolumeID, number: Int, measurement: Volume.Measurement)
     /// A node has deleted the files of a removed volume.
     case volumeDeleted(id: VolumeID, number: Int, node: NodeID)

@@ -41,11 +41,11 @@ package struct Volume: Sendable, Codable, Equatable {
     /// A volume's state, which determines how jobs may use it.
     package enum State: String, Sendable {
         case ready
-        /// Over its quota: jobs may delete files, and are killed when it grows.
+        /// Over its quota: jobs may still delete files, but are killed if the volume grows further.
         case full
         /// Read-only, because the volume is far over its quota.
         ///
-        /// This stops repeated overruns from adding up without limit.
+        /// Otherwise successive jobs could each add data before being killed, and the volume would grow without limit.
         case locked
         case removing
     }
@@ -78,7 +78,7 @@ package struct Volume: Sendable, Codable, Equatable {
     package internal(set) var sites: [SiteID]?
     /// When it was removed; the record stays until its files are deleted.
     var removed: Timestamp?
-    /// The volume's ID before its first transfer, which still names its folder.
+    /// The volume's ID before it was first transferred to another owner; its folder is still named after this ID.
     ///
     /// Stored since state format 11.
     package internal(set) var firstID: VolumeID?

@@ -173,11 +173,12 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     /// Skips numbers after a recovery, so that no new volume takes over the folder of one whose record was lost.
     package mutating func skipNumbers(_ count: Int) { lastNumber += count }
 
-    /// The folder names of the volumes of all storages, because two storages may be the same folder under different
-    /// paths.
+    /// The folder names of all volumes, regardless of their storage.
+    ///
+    /// They are not grouped by storage, because two storages may be the same folder under different paths.
     package var folderNames: Set<VolumeFolderName> { Set(all.map(\.folderName)) }
 
-    /// Makes a record for an existing folder, in place of a volume of that name that has no folder yet.
+    /// Creates a volume record for an existing folder, replacing a volume of the same name that has no folder yet.
     package mutating func adopt(
         _ folder: VolumeFolderName,
         on storage: VolumeStorage,
@@ -197,7 +198,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
         guard all.count < Self.volumeLimit else {
             throw Refusal(.exhausted, "A cluster can have \(Self.volumeLimit) volumes. Remove one first.")
         }
-        // The old quota is unknown, so the new one must be large enough that the existing files kill no job.
+        // The old quota is unknown. Choose a quota above the current usage, so that no job is killed for exceeding it.
         let used = min(max(.zero, measurement.used), Self.quotas.upperBound)
         let defaultQuota =
             self[id]?.quota ?? (id.name == VolumeMount.home ? homeStorage?.homeQuota : nil) ?? .gibibytes(1)
@@ -254,7 +255,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
         self[change.id]?.quota = change.quota
     }
 
-    /// Marks a volume for deletion by a node; one that never had a folder is gone at once.
+    /// Marks a volume so that a node deletes its files; a volume that never had a folder is deleted at once.
     package mutating func remove(_ id: VolumeID, at time: Timestamp) throws(Refusal) {
         var volume = try existing(id)
         volume.removed = time
