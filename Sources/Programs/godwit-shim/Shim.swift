@@ -65,7 +65,7 @@ struct Shim {
             runtime = initPID
         }
         emulator?.start(runtime: runtime)
-        if specification.memoryStatistics != nil { MemoryGuard()?.start(specification) }
+        MemoryGuard()?.start(specification)
         fence?.markRunning()
         announce(initPID)
         let end = wait(for: initPID)
