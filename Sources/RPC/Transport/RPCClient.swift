@@ -223,6 +223,9 @@ package final class RPCClient: Sendable {
                         .unary { result in continuation.resume(with: result.mapError { $0 as any Error }) }
                     )
                 )
+                // If the task was already cancelled, the handler ran before the call existed. A call with a timeout
+                // still goes ahead, so that the task can clean up.
+                if timeout == nil, Task.isCancelled { queue.push(.cancel(stream: stream)) }
             }
         } onCancel: {
             queue.push(.cancel(stream: stream))
