@@ -145,7 +145,7 @@ extension Draft {
 extension Reason {
     static let onePort = "only the service's first port has routes; inside the cluster all its ports are reachable"
     static let restarts = "an instance is always restarted, with Godwit's backoff"
-    static let updates = "updates follow Godwit's rules; convert the file and change update"
+    static let updates = "updates follow Godwit's rules; convert the file and edit its `update` section"
     static let oneCheck = "a service has one check of each kind; this one is left out"
     static let probes = "only plain HTTP, TCP and commands can be checked; this check is left out"
     static let ownAddress = "each instance has its own address in the cluster's network"

@@ -83,7 +83,7 @@ extension JobKey {
 
 // These lists fix the order that users see. Unlisted keys come last, so no key is ever dropped.
 extension JobKey {
-    /// A top-level key, with its own binding or with those of the keys in its mapping.
+    /// A top-level key and its bindings: either its own, or one for each nested key.
     struct Section {
         let name: String
         let isMapping: Bool

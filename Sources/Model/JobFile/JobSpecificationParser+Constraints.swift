@@ -19,7 +19,7 @@ extension JobSpecificationParser {
                 reader.report(
                     element.place,
                     path,
-                    "'\(text)' cannot be a name here: names have 1 to 63 of a-z, 0-9 and -, not - at either end"
+                    "'\(text)' cannot be a name here: names have 1 to 63 of a-z, 0-9 and -, with no hyphen first or last"
                 )
                 continue
             }

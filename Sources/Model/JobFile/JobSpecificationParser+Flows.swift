@@ -106,7 +106,11 @@ extension JobSpecificationParser {
             result.append(.init(job: job, on: on ?? .success))
         }
         if result.count > Self.dependencyLimit {
-            reader.report(node.place, "after", "a job waits for at most \(Self.dependencyLimit); make them an array")
+            reader.report(
+                node.place,
+                "after",
+                "a job waits for at most \(Self.dependencyLimit) other jobs; combine them into an array"
+            )
         }
         return result.isEmpty ? nil : result
     }

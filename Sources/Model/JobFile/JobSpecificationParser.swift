@@ -72,7 +72,7 @@ extension JobSpecificationParser {
         reader.report(
             node.place,
             key,
-            "'\(text)' cannot be a name: use 1 to 63 of a-z, 0-9 and -, not - at either end\(remedy)"
+            "'\(text)' cannot be a name: use 1 to 63 of a-z, 0-9 and -, with no hyphen first or last\(remedy)"
         )
     }
 

@@ -144,7 +144,7 @@ extension Membership {
         var theirs: [MemberKey: MemberExchange.Entry] = [:]
         theirs.reserveCapacity(exchange.entries.count)
         for entry in exchange.entries { theirs[MemberKey(entry.member.node)] = entry }
-        // Read the requester's entry before the merge, so that it learns what this node remembered about it.
+        // Read the requester's entry before the merge, so that the reply can include the previous entry.
         let old = exchange.sender == key ? nil : members[exchange.sender]
         if exchange.sender != key { merge(exchange, shouldGossip: true) }
         var answer = entries(in: exchange.buckets, unknownTo: theirs)

@@ -15,7 +15,7 @@ package struct ShareAccount: Sendable, Codable, Equatable {
     package var highestPriority = 0
     /// Whether members see each other's jobs in this account even if `privacy` is enforced; nil means false.
     package var sharesWork: Bool?
-    /// Whether the account has ever had members.
+    /// Whether this is a group account, not a personal one; it stays true once the account has had a member.
     ///
     /// If so, it is not the personal account of a user with the same name. Stored since state format 11.
     package var isGroup: Bool?

@@ -127,7 +127,7 @@ extension TrustRecords {
         guard isLabel(id.rawValue) else {
             throw Refusal(
                 .invalid,
-                "'\(id)' cannot name a cluster: use 1 to 63 of a-z, 0-9 and -, not - at either end."
+                "'\(id)' cannot name a cluster: use 1 to 63 of a-z, 0-9 and -, with no hyphen first or last."
             )
         }
         var acceptance = Acceptance()

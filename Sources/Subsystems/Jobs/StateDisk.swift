@@ -36,7 +36,7 @@ package final class StateDisk: Sendable {
         if let inodes = freeInodes(folder), inodes < 512 {
             return
                 "The disk of \(folder) is out of inodes (\(inodes) free, see `df -i`): no container is started on this "
-                + "node. Delete files there, or move folders.state."
+                + "node. Delete files there, or set `folders.state` to another disk."
         }
         guard let free = available(folder) else { return nil }
         let isFull = isFull.withLock { isFull in
@@ -44,7 +44,7 @@ package final class StateDisk: Sendable {
             return isFull
         }
         return isFull
-            ? "The disk of \(folder) is full (\(free) free): no container is started on this node. Free space there, or move folders.state."
+            ? "The disk of \(folder) is full (\(free) free): no container is started on this node. Free space there, or set `folders.state` to another disk."
             : nil
     }
 }

@@ -4,7 +4,7 @@ import FoundationEssentials
 import LinuxSystem
 import TLS
 
-/// This node's X25519 sealing keys, which decrypt its shares of the cluster's keys.
+/// This node's X25519 sealing keys, which decrypt its wrapped copies of the cluster's keys.
 ///
 /// A share is a copy of a cluster key that is encrypted for one node. The sealing keys are independent of the node's
 /// certificate, so renewing the certificate does not affect them.
@@ -37,7 +37,7 @@ package struct OwnKeys: Sendable {
 
     private static func read(_ path: String) throws -> SealingKey {
         let remedy =
-            "restore it from a backup, or else delete it so that the other voters encrypt the secrets for it again"
+            "restore it from a backup, or delete it; the other voters then encrypt the secrets for this node again"
         let secret = try SecretStore.read(path, missingHint: remedy)
         guard secret.count == SealingKey.byteCount else { throw Refusal(.invalid, "\(path) is damaged: \(remedy)") }
         return try SealingKey(secret: secret)

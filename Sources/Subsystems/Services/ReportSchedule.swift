@@ -11,7 +11,7 @@ struct ReportSchedule {
     /// Whether the last report with proxy data showed load.
     ///
     /// A report without proxy data leaves this flag unchanged, because the proxy may just have failed to answer.
-    private var awaitsProxy = false
+    private var wasProxyBusy = false
     private var sinceDelivery = Duration.zero
 
     /// Whether to send this report.
@@ -19,7 +19,7 @@ struct ReportSchedule {
     /// Call it exactly once per report.
     mutating func isDue(_ report: ServiceReport) -> Bool {
         sinceDelivery += report.period
-        if report.proxy != nil { awaitsProxy = report.isBusy }
+        if report.proxy != nil { wasProxyBusy = report.isBusy }
         // Report a busy work space at once, because its idle timeout may be shorter than the idle report interval.
         if report.usage.values.contains(where: { $0.isBusy == true }) { return true }
         return report.isBusy || wasBusy || !report.usage.isEmpty && sinceDelivery >= Self.idlePeriods.report
@@ -32,7 +32,7 @@ struct ReportSchedule {
 
     /// The time until the next report, or nil to wait for an event.
     func pause(after report: ServiceReport, hasInstances: Bool) -> Duration? {
-        report.isBusy ? Self.busyPeriod : hasInstances || awaitsProxy ? Self.idlePeriods.measure : nil
+        report.isBusy ? Self.busyPeriod : hasInstances || wasProxyBusy ? Self.idlePeriods.measure : nil
     }
 }
 

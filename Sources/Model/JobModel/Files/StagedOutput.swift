@@ -1,4 +1,4 @@
-/// An entry of `stageOut`: a file, folder or pattern of the container, with a destination of its own.
+/// An entry of `stageOut`: a path or glob in the container, with a destination of its own.
 package struct StagedOutput: Sendable, Codable, Equatable {
     /// The location to which the output is copied.
     package enum Destination: Sendable, Codable, Equatable {
@@ -53,7 +53,7 @@ extension JobFiles {
     /// The paths and patterns of the container that are stored.
     package var outputPaths: [String] { output?.paths ?? stageOut?.map(\.path) ?? [] }
 
-    /// The paths of the node that `files` reads and `stageOut` writes.
+    /// The host paths that `files` reads and `stageOut` writes.
     package var stagedNodePaths: [(path: String, isWritten: Bool)] {
         var all: [(path: String, isWritten: Bool)] = []
         for case .node(let path) in (inputs ?? []).map(\.source) { all.append((path, false)) }

@@ -112,7 +112,7 @@ struct TextTable {
             guard let last = cells.lastIndex(where: { !$0.isEmpty }) else { continue }
             guard last < columns.count else {
                 throw TableProblem(
-                    "line \(index + 1) has \(last + 1) cells, and the header \(columns.count); put a cell that has a "
+                    "line \(index + 1) has \(last + 1) cells, but the header has \(columns.count); put a cell that has a "
                         + "'\(Character(Unicode.Scalar(separator)))' in it between double quotes."
                 )
             }

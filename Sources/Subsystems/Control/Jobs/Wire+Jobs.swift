@@ -5,7 +5,7 @@ import Jobs
 import Transport
 
 extension JobRecord {
-    /// The summary that lists and watches show.
+    /// The summary of a job in list and watch responses.
     func wireSummary(status: JobRuntimeStatus?, now: Timestamp) -> WireJobSummary {
         var summary = WireJobSummary()
         summary.id = id.rawValue
@@ -82,7 +82,7 @@ extension JobRecord {
         if let finalDeadlineOutcome { return finalDeadlineOutcome ? "met" : "missed" }
         if ended != nil { return "missed" }
         let condition = status?.condition ?? ""
-        // A job that is not running can be known to be at risk, but not to be on time.
+        // For a job that is not running, report only that it is at risk: its end cannot be predicted.
         return !isUnderWay && condition != "atrisk" ? "" : condition
     }
 }

@@ -54,7 +54,7 @@ struct AuthorityHandler: Sendable {
         if let site = authority.site, !isLabel(site.rawValue) {
             throw RPCFailure(
                 .invalid,
-                "'\(site)' cannot name a site: use 1 to 63 of a-z, 0-9 and -, not - at either end"
+                "'\(site)' cannot name a site: use 1 to 63 of a-z, 0-9 and -, with no hyphen first or last"
             )
         }
         if authority.site != nil, trust?.tls.bundle.ownAuthority?.fingerprintDigits == authority.fingerprint {
@@ -103,8 +103,8 @@ struct AuthorityHandler: Sendable {
                 !found.isEmpty
                     ? "\(found.count) CAs begin with \(digits): write more digits"
                     : inFile
-                        ? "that CA is trusted because it is in the agents' identity files; replace them with files without it"
-                        : "no CA that was added begins with \(digits); `godwit ca trust list` shows them"
+                        ? "that CA is trusted because it is in the agents' identity files; reissue those files without it"
+                        : "no added CA has a fingerprint that starts with \(digits); `godwit ca trust list` shows them"
             )
         }
         let nodes = request.force ? [] : try await nodes(certifiedBy: authority.fingerprint)

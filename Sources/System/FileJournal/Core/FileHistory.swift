@@ -14,14 +14,14 @@ struct FileHistory: Sendable {
     /// A path of each file in ``originalEntries``.
     private(set) var originalPaths: [FileID: MountPath] = [:]
     /// Paths that the job has created.
-    private(set) var absent: Set<MountPath> = []
+    private(set) var absentAtCheckpoint: Set<MountPath> = []
     /// The folders whose entries were all recorded.
     private(set) var listed: Set<MountPath> = []
     /// The folders that were first listed after the job had resumed, with their modification times then.
     private(set) var lateListings: [MountPath: Int64] = [:]
     private(set) var workFolders: Set<MountPath> = []
     /// The files that the job wrote before the checkpoint.
-    private(set) var owned: [FileID: Ownership] = [:]
+    private(set) var writtenBeforeCheckpoint: [FileID: Ownership] = [:]
     /// The files that were open at the checkpoint, or were opened since.
     private(set) var used: Set<FileID> = []
     /// The files that were open at the checkpoint.
@@ -33,11 +33,11 @@ struct FileHistory: Sendable {
     private(set) var appended: Set<FileID> = []
     private(set) var copies: [FileVersion: Copy] = [:]
     /// A hash of each version's last bytes, to check later that the file was only appended to.
-    private(set) var samples: [FileVersion: UInt64] = [:]
+    private(set) var tailHashes: [FileVersion: UInt64] = [:]
     /// The files that a process outside the job has written.
-    private(set) var shared: Set<FileID> = []
+    private(set) var writtenByOthers: Set<FileID> = []
     /// The files that another process had open for writing.
-    private(set) var exposed: Set<FileID> = []
+    private(set) var openedByOtherWriters: Set<FileID> = []
     /// The files that another machine could have written unnoticed.
     private(set) var unwatched: Set<FileID> = []
     private(set) var closedSizes: [FileID: Int64] = [:]
@@ -46,7 +46,7 @@ struct FileHistory: Sendable {
     let began: Int64
     /// When the last journaled container exited, if that was recorded.
     let ended: Int64?
-    /// Whether the journal has every open of every container since the checkpoint.
+    /// Whether the journal recorded every file that was opened, by every container since the checkpoint.
     let isComplete: Bool
     /// False if the checkpoint stopped the job and no container has run since.
     let hasRun: Bool
@@ -83,7 +83,7 @@ struct FileHistory: Sendable {
                 // The segment in which the job created the file may have been pruned.
                 case .owned(let path, let id, let ownership) where startsFromScratch && ownership.contains(.created):
                     add(.created(path, id), of: segment)
-                    if ownership.contains(.shared) { shared.insert(id) }
+                    if ownership.contains(.shared) { writtenByOthers.insert(id) }
                 case .open(let id) where index == 0: open.insert(id)
                 case .resumed: hasResumed = true
                 case .modified(let path, let time):
@@ -101,40 +101,40 @@ struct FileHistory: Sendable {
     /// Whether the path is known not to have existed at the checkpoint.
     func wasAbsent(_ path: MountPath) -> Bool {
         guard originalEntries[path] == nil, let parent = path.parent else { return false }
-        if absent.contains(path) || listed.contains(parent) { return true }
+        if absentAtCheckpoint.contains(path) || listed.contains(parent) { return true }
         return originalEntries[parent].map { $0.kind != .folder } ?? wasAbsent(parent)
     }
 
     /// Whether the job has ever written the file, or has had it open since the checkpoint.
-    func isUsedByJob(_ id: FileID) -> Bool { used.contains(id) || owned[id] != nil }
+    func isUsedByJob(_ id: FileID) -> Bool { used.contains(id) || writtenBeforeCheckpoint[id] != nil }
 
     private mutating func add(_ record: JournalRecord, of segment: Segment) {
         switch record {
         case .seen(let path, let entry):
             guard originalEntries[path] == nil, !wasAbsent(path) else { return }
             if created.contains(entry.id) {
-                absent.insert(path)
+                absentAtCheckpoint.insert(path)
             } else {
                 originalEntries[path] = entry
                 originalPaths[entry.id] = originalPaths[entry.id] ?? path
             }
         case .listed(let path): listed.insert(path)
         case .worksIn(let path): workFolders.insert(path)
-        case .owned(_, let id, let ownership): owned[id] = owned[id] ?? ownership
+        case .owned(_, let id, let ownership): writtenBeforeCheckpoint[id] = writtenBeforeCheckpoint[id] ?? ownership
         case .read(let id): used.insert(id)
         case .input(let id): inputs.insert(id)
         case .created(let path, let id):
             guard originalPaths[id] == nil else { return }
             created.insert(id)
             used.insert(id)
-            if originalEntries[path] == nil { absent.insert(path) }
+            if originalEntries[path] == nil { absentAtCheckpoint.insert(path) }
         case .writes(_, let version, let access): addWrite(to: version, access, isRollback: segment.id.isRollback)
         case .copied(let version, let offset):
             guard copies[version] == nil, version.size == 0 || version.size <= segment.dataSize - offset else { return }
             copies[version] = Copy(segment: segment.id, offset: offset)
-        case .sampled(let version, let hash): samples[version] = samples[version] ?? hash
-        case .shared(let id, _): shared.insert(id)
-        case .exposed(let id): exposed.insert(id)
+        case .sampled(let version, let hash): tailHashes[version] = tailHashes[version] ?? hash
+        case .shared(let id, _): writtenByOthers.insert(id)
+        case .exposed(let id): openedByOtherWriters.insert(id)
         case .unwatched(let id): unwatched.insert(id)
         case .closed(let id, let size): closedSizes[id] = size
         case .begin, .origin, .resumed, .modified, .open, .gap, .end: break
@@ -144,11 +144,13 @@ struct FileHistory: Sendable {
     private mutating func addWrite(to version: FileVersion, _ access: WriteAccess, isRollback: Bool) {
         let id = version.id
         let closedSize = closedSizes.removeValue(forKey: id)
-        // An unexpected size or time reveals another writer. An empty file does not, because NFS can truncate a file
-        // before the job's own open is reported.
+        // An unexpected size or time reveals another writer. A size of 0 is no evidence, because NFS can truncate a
+        // file before the job's own open is reported.
         if !isRollback, version.size > 0 {
             let expected = writes[id] == nil ? originalPaths[id].flatMap { originalEntries[$0] }?.version : nil
-            if expected ?? version != version || closedSize ?? version.size != version.size { shared.insert(id) }
+            if expected ?? version != version || closedSize ?? version.size != version.size {
+                writtenByOthers.insert(id)
+            }
         }
         used.insert(id)
         writes[id] = max(access, writes[id] ?? access)

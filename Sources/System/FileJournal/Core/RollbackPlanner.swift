@@ -24,7 +24,7 @@ struct RollbackPlanner {
         for (path, entry) in history.originalEntries where history.isUsedByJob(entry.id) {
             if now.entries[path]?.version.hasSameSizeAndTime(entry.version) != true { plan.uncertainPaths.insert(path) }
         }
-        plan.uncertainPaths.formUnion(history.absent.filter { now.entries[$0] != nil })
+        plan.uncertainPaths.formUnion(history.absentAtCheckpoint.filter { now.entries[$0] != nil })
     }
 
     private mutating func planRollback() {
@@ -62,22 +62,24 @@ struct RollbackPlanner {
         let files = [history.originalEntries[path], now.entries[path]].compactMap { $0?.id }
         return !files.isEmpty
             && files.allSatisfy { id in
-                let isOwn = history.writes[id] != nil || history.owned[id] != nil || history.created.contains(id)
+                let isOwn =
+                    history.writes[id] != nil || history.writtenBeforeCheckpoint[id] != nil
+                    || history.created.contains(id)
                 return now.writtenByMembers.contains(id) && !isOwn
             }
     }
 
     private func isKnownShared(_ entry: FileEntry) -> Bool {
-        history.shared.contains(entry.id) || history.closedSizes[entry.id] ?? entry.size != entry.size
+        history.writtenByOthers.contains(entry.id) || history.closedSizes[entry.id] ?? entry.size != entry.size
             || history.ended.map { entry.version.modified > $0 &+ now.clockTolerance } ?? false
     }
 
     private func mayBeShared(_ entry: FileEntry) -> Bool {
         let id = entry.id
         if isKnownShared(entry) { return true }
-        if hasOtherWriters, history.exposed.contains(id) || now.busy.contains(id) { return true }
+        if hasOtherWriters, history.openedByOtherWriters.contains(id) || now.busy.contains(id) { return true }
         if history.isComplete, !history.unwatched.contains(id) { return false }
-        let ownership = history.owned[id] ?? []
+        let ownership = history.writtenBeforeCheckpoint[id] ?? []
         let isCreator = ownership.contains(.created) || history.created.contains(id)
         let isLikelyShared = !isCreator || history.appended.contains(id) || now.databases.contains(id)
         return ownership.contains(.shared) || hasOtherWriters && now.writtenByOtherJobs?.contains(id) ?? isLikelyShared
@@ -89,7 +91,7 @@ struct RollbackPlanner {
     /// files that it had created and was writing before the checkpoint.
     private func access(to id: FileID) -> WriteAccess? {
         if let access = history.writes[id] { return access }
-        let wasWriting = history.owned[id] == [.created, .active]
+        let wasWriting = history.writtenBeforeCheckpoint[id] == [.created, .active]
         return wasWriting && !history.isComplete && !hasOtherWriters ? .probablyExtends : nil
     }
 
@@ -100,7 +102,8 @@ struct RollbackPlanner {
             return restoreContent(old, of: current, at: path)
         }
         // Another task may have claimed this input by renaming or deleting it.
-        let mayBeClaimed = hasOtherWriters && history.owned[old.id] == nil && history.writes[old.id] == nil
+        let mayBeClaimed =
+            hasOtherWriters && history.writtenBeforeCheckpoint[old.id] == nil && history.writes[old.id] == nil
         if let source = newPaths.removeValue(forKey: old.id), let current = now.entries[source] {
             let isKnown = history.isUsedByJob(old.id) || history.inputs.contains(old.id)
             guard isKnown, !mayBeClaimed, !mayBeShared(current) else { return markUncertain(path) }
@@ -109,7 +112,7 @@ struct RollbackPlanner {
         }
         if let occupant = now.entries[path], !history.isUsedByJob(occupant.id) {
             if history.isUsedByJob(old.id) || !isForeign(occupant) { markUncertain(path) }
-        } else if history.shared.contains(old.id) || !history.isUsedByJob(old.id) {
+        } else if history.writtenByOthers.contains(old.id) || !history.isUsedByJob(old.id) {
             markUncertain(path)
         } else if let copy = history.copies[old.version] {
             plan.contents[path] = .recreated(copy)

@@ -25,22 +25,23 @@ extension MountTree {
                 scanResult.unreadable.insert(folder)
             }
         }
-        for path in history.absent.union(history.originalEntries.keys) where scanResult.entries[path] == nil {
+        for path in history.absentAtCheckpoint.union(history.originalEntries.keys) where scanResult.entries[path] == nil
+        {
             do { scanResult.entries[path] = try entry(path) } catch let error as SystemError where error.code == EACCES
             {
                 scanResult.entries[path] = history.originalEntries[path]
                 scanResult.unreadable.insert(path)
             }
         }
-        for (path, entry) in scanResult.entries where history.writes[entry.id] != nil || history.owned[entry.id] != nil
-        {
+        for (path, entry) in scanResult.entries
+        where history.writes[entry.id] != nil || history.writtenBeforeCheckpoint[entry.id] != nil {
             guard let file = try? open(path, id: entry.id) else { continue }
             if !isNetwork, file.hasWriter { scanResult.busy.insert(entry.id) }
             if try Self.isDatabase(file, at: path) { scanResult.databases.insert(entry.id) }
             guard let old = history.originalPaths[entry.id].flatMap({ history.originalEntries[$0] }),
                 old.size <= entry.size
             else { continue }
-            if try history.samples[old.version] == file.sample(before: old.size) {
+            if try history.tailHashes[old.version] == file.sample(before: old.size) {
                 scanResult.extended.insert(entry.id)
             }
         }
