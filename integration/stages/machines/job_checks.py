@@ -2,12 +2,16 @@
 
 import json
 import shlex
+import tempfile
+from pathlib import Path
 
 from check import Setting
 from expectations import each, expect, expect_equal
 from job import SLICE
+from machine import on_host
 from node import ROOTFS, USER
 from pace import retry
+from paths import WORKLOADS
 
 # The agent takes up to a minute for its checkpoints. A program that holds a shutdown up would add systemd's 90 s.
 SHUTDOWN_SECONDS = 100
@@ -191,6 +195,28 @@ def isolated(setting: Setting) -> None:
     expect_isolated()
     job.checkpoint_and_restore()
     expect_isolated()
+    job.expect_limits()
+
+
+def post_copy(setting: Setting) -> None:
+    """A user's restored job resumes before its memory has arrived, and keeps that memory, its user and its limits."""
+    node = setting.cluster()
+    with tempfile.TemporaryDirectory() as folder:
+        program = Path(folder, "resident")
+        on_host("cc", "-O2", "-static", "-o", program, WORKLOADS / "resident.c")
+        node.upload(program, "resident")
+    node.run("cp busybox.tar resident.tar; tar --append --file resident.tar --mode 755 ./resident")
+    job = setting.submit("lazy", "resident", image={"rootfsArchive": "/root/resident.tar"})
+    retry(lambda: expect("ready" in job.command("logs"), "the job has not filled its memory"), 120)
+
+    job.checkpoint_and_restore()
+    arrival = f"restore.memory.arrived.*{job.summary()['id']}"
+    retry(lambda: node.run(f"journalctl --unit godwitd | grep '{arrival}'"), 120)
+    process = job.process()
+    process.touch("check")
+    retry(lambda: expect("intact" in job.command("logs"), "the job has not found its memory intact"), 120)
+    expect_equal("the number of starts", job.command("logs").count("ready"), 1)
+    expect_equal("the job's user", int(node.run(f"ps -o uid= -p {process.number}")), 0x7000_0000)
     job.expect_limits()
 
 
