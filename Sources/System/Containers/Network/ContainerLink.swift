@@ -1,4 +1,5 @@
 internal import JobModel
+internal import Glibc
 internal import LinuxSystem
 internal import Tunnels
 internal import Waiting
@@ -172,7 +173,12 @@ struct ContainerLink: Sendable {
 
     /// Blocks the container's traffic in both directions.
     func cut() async throws {
-        try await atBridge { (kernel) throws(SystemError) in try kernel.setPort(host, isForwarding: false) }
+        try await atBridge { (kernel) throws(SystemError) in
+            do throws(SystemError) { try kernel.setPort(host, isForwarding: false) } catch {
+                // A container that is being removed may have lost its interface already.
+                if error.code != ENODEV { throw error }
+            }
+        }
     }
 
     /// Like ``cut()``, and also deletes the bridge's forwarding entry for the container.
