@@ -70,6 +70,15 @@ struct MeasuringTests {
     }
 
     @Test(arguments: [false, true])
+    func lackOfCPUIsNotIdleness(hasSpareCPU: Bool) {
+        var later = sample(at: 10)
+        later.cpuTime = .seconds(2)
+        var meter = IdleMeter()
+        meter.add(later, after: sample(at: 0), available: hasSpareCPU ? 2 : 0.2)
+        #expect(meter.idleness?.fraction == (hasSpareCPU ? 0.8 : 0))
+    }
+
+    @Test(arguments: [false, true])
     func parallelismIsKnownOnlyWithSpareCPU(hasSpareCPU: Bool) {
         var peak = PeakUsage()
         peak.addCPU(of: sample(at: 1), after: sample(at: 0), available: hasSpareCPU ? 2 : 1)

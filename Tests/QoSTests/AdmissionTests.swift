@@ -31,6 +31,21 @@ struct AdmissionTests {
         #expect(admission.predictedEnd == now + .seconds(50))
     }
 
+    @Test("The time for which a job has yet to wait counts", arguments: [0.0, 20.0])
+    func waiting(elapsed: Double) throws {
+        var run = RunSample(cpuTime: .seconds(1), runTime: .seconds(40))
+        run.idleFraction = 1
+        var estimator = WorkEstimator()
+        estimator.earlierRuns = [run]
+        var view = job("a", amount: 1, within: 30)
+        view.estimate = estimator.estimate
+        view.runTime = .seconds(elapsed)
+        let admission = controller.admit(view, among: [], capacity: 2, now: now)
+        #expect(admission.verdict == (elapsed == 0 ? .infeasible : .feasible))
+        let end = try #require(admission.predictedEnd)
+        #expect(end >= now + .seconds(40 - elapsed))
+    }
+
     @Test("A job that fits only as declared says so")
     func tight() {
         let admission = controller.admit(job("a", amount: 180, within: 102), among: [], capacity: 2, now: now)

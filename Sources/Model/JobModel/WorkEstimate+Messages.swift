@@ -14,8 +14,11 @@ extension WorkEstimate {
     package func sentence(about job: JobSpecification) -> String {
         let unit = job.array != nil ? " per task" : job.function != nil ? " per call" : ""
         if job.hasFixedCPUs, let runTime { return "Estimated run time\(unit): \(runTime.text), from \(sourceText)." }
-        return "Estimated CPU time\(unit): \(cpuTime.text), from \(sourceText)."
+        return "Estimated CPU time\(unit): \(cpuTime.text)\(idleText), from \(sourceText)."
     }
+
+    /// The clause about the idle time that follows the CPU time in a message; empty without idle time.
+    private var idleText: String { idleTime.map { ", plus \($0.text) of waiting" } ?? "" }
 
     /// Warnings about the values in a job's file that this estimate contradicts.
     package func warnings(about job: JobSpecification) -> [String] {

@@ -36,8 +36,10 @@ package struct WorkEstimate: Sendable, Codable, Equatable {
     package var cpuTime: Range
     /// The run time at the measured speed, including any time spent waiting for CPU; nil if it is unknown.
     package var runTime: Range?
-    /// The most vCPUs that a completed job could keep busy; nil if that was not measured.
+    /// The most vCPUs that the job could keep busy; nil if that was not measured.
     package var parallelism: VCPUCount?
+    /// The part of the run time that more CPU cannot shorten, such as waiting for I/O; nil if none was measured.
+    package var idleTime: Duration?
 
     package init(source: Source, runs: Int = 0, cpuTime: Range, runTime: Range? = nil, parallelism: VCPUCount? = nil) {
         self.source = source
@@ -45,6 +47,12 @@ package struct WorkEstimate: Sendable, Codable, Equatable {
         self.cpuTime = cpuTime
         self.runTime = runTime
         self.parallelism = parallelism
+    }
+
+    /// The seconds of idle time that are left after the job has run for `elapsed`.
+    package func idleSeconds(after elapsed: Duration = .zero) -> Double {
+        guard let idleTime, let total = runTime?.expected, total > elapsed else { return 0 }
+        return idleTime.inSeconds * (1 - elapsed / total)
     }
 
     /// The source for messages, such as `3 earlier runs`.

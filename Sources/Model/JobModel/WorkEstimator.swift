@@ -4,6 +4,8 @@ package struct RunSample: Sendable, Codable, Equatable {
     package var runTime: Duration
     /// The number of vCPUs that the job could keep busy, regardless of its allocation; nil if it was not measured.
     package var parallelism: VCPUCount?
+    /// The fraction of the run time in which the job wanted no CPU; nil if it was not measured.
+    package var idleFraction: Double?
 
     package init(cpuTime: Duration = .zero, runTime: Duration = .zero, parallelism: VCPUCount? = nil) {
         self.cpuTime = cpuTime
@@ -61,7 +63,7 @@ package struct WorkEstimator: Sendable {
         let measured = prefersSiblings ? fromRuns(siblings, .siblings) : fromRuns(earlierRuns, .history)
         // Early progress predicts little. Use it after 10 % of the work, or after 2 % if no run has completed.
         guard var result = fromProgress(after: measured == nil ? 0.02 : 0.1) else { return measured ?? fromFile }
-        result.parallelism = measured?.parallelism
+        result.parallelism = measured?.parallelism ?? used.parallelism
         return result
     }
 
@@ -80,18 +82,39 @@ package struct WorkEstimator: Sendable {
             let left = max(0, done - time(firstProgress.used).inSeconds) / observed * (1 - progress.fraction)
             return Self.range(done + left / factor, done + left, done + left * factor, used: time(used))
         }
-        return WorkEstimate(source: .progress, cpuTime: range(\.cpuTime), runTime: range(\.runTime))
+        let runTime = range(\.runTime)
+        var result = WorkEstimate(source: .progress, cpuTime: range(\.cpuTime), runTime: runTime)
+        // Waiting before the first report, as for the input, must not be extrapolated to a job that now computes.
+        let cpuTime = progress.used.cpuTime - firstProgress.used.cpuTime
+        let usage = cpuTime / (progress.used.runTime - firstProgress.used.runTime)
+        let fraction = min(used.idleFraction ?? 0, 1 - usage / (used.parallelism?.rawValue ?? 1))
+        result.idleTime = Self.idleTime(fraction, of: runTime.expected)
+        return result
+    }
+
+    /// A fraction of a run time; nil below a tenth, which may be noise.
+    private static func idleTime(_ fraction: Double, of runTime: Duration) -> Duration? {
+        fraction < 0.1 ? nil : .milliseconds(Int64((runTime.inSeconds * min(1, fraction) * 1000).rounded()))
     }
 
     private func fromRuns(_ runs: [RunSample], _ source: WorkEstimate.Source) -> WorkEstimate? {
         guard !runs.isEmpty else { return nil }
-        return WorkEstimate(
+        let runTime = Self.range(of: runs.map(\.runTime), used: used.runTime)
+        var result = WorkEstimate(
             source: source,
             runs: runs.count,
             cpuTime: Self.range(of: runs.map(\.cpuTime), used: used.cpuTime),
-            runTime: Self.range(of: runs.map(\.runTime), used: used.runTime),
+            runTime: runTime,
             parallelism: runs.compactMap(\.parallelism).max()
         )
+        var idleSeconds = 0.0
+        var runSeconds = 0.0
+        for run in runs {
+            idleSeconds += run.runTime.inSeconds * (run.idleFraction ?? 0)
+            runSeconds += run.runTime.inSeconds
+        }
+        result.idleTime = Self.idleTime(idleSeconds / max(0.001, runSeconds), of: runTime.expected)
+        return result
     }
 
     /// The mean of measured times, and a prediction interval of two standard deviations.

@@ -10,6 +10,7 @@ extension JobView {
         pinnedAllocation = record.fixedAllocation
         started = record.firstStarted
         consumed = record.progress(at: now)
+        if estimate?.idleTime != nil { runTime = record.runTime(at: now) }
         completedIterations = record.completedIterations
         iterations = record.measuredIterations.map {
             MeasuredIteration(duration: $0.duration, vcpus: $0.vcpus, consumed: $0.consumed)

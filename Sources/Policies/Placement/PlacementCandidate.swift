@@ -120,7 +120,11 @@ package struct PlacementCandidate: Sendable {
         deadline = view.deadline
         let unlimitedCapacity = VCPUCount(65_536)
         work = QoSController().demand(of: view, capacity: unlimitedCapacity, now: now)
-        demand = pinned == nil ? work : nil
+        var needed = view.pinnedAllocation == nil ? work : nil
+        if view.idleSecondsLeft > 0, let seconds = needed?.deadline {
+            needed?.deadline = max(0.001, seconds - view.idleSecondsLeft)
+        }
+        demand = needed
         self.checkpoint = checkpoint
         platform = checkpoint?.platform
         self.address = address

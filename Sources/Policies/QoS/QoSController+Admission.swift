@@ -38,12 +38,16 @@ extension QoSController {
                 available: .zero
             )
         }
-        let demand = work.demand(quantile: 0.5)
-        let end = headroom.earliestEnd(demand)
+        // The job computes only in the time that its own waiting leaves.
+        let idle = candidate.idleSecondsLeft
+        let whole = work.demand(quantile: 0.5)
+        let hasTime = idle == 0 || idle + whole.work / whole.limit < whole.deadline
+        let demand = hasTime ? whole.due(in: whole.deadline - idle) : whole
+        let end = headroom.earliestEnd(demand) + idle
         let available = headroom.meanRate(until: demand.deadline, limit: demand.limit)
         let required = demand.work / demand.deadline
-        let isFeasible = headroom.fits(demand)
-        let length = isFeasible ? headroom.predictedEnd(demand) : end + configuration.deadlineGuard.inSeconds
+        let isFeasible = hasTime && headroom.fits(demand)
+        let length = isFeasible ? headroom.predictedEnd(demand) + idle : end + configuration.deadlineGuard.inSeconds
         let reason = message(candidate, work, demand, end: end, available: available, headroom, isFeasible: isFeasible)
         return Admission(
             verdict: isFeasible ? .feasible : .infeasible,
@@ -82,7 +86,9 @@ extension QoSController {
             let more =
                 job.estimate.map { "the estimate's upper bound of \($0.cpuTime.high.text)" }
                 ?? "\((configuration.workUncertainty * 100).text(decimals: 0)) % more work than declared"
-            let reserve = headroom.fits(work.demand(quantile: 1)) ? "even with" : "but not with"
+            let most = work.demand(quantile: 1)
+            let fits = headroom.fits(job.idleSecondsLeft > 0 ? most.due(in: demand.deadline) : most)
+            let reserve = fits ? "even with" : "but not with"
             return "The deadline can be kept, \(reserve) \(more): \(needs), and \(VCPUCount(available)) are free."
         }
         guard end.isFinite else {
@@ -91,6 +97,11 @@ extension QoSController {
         }
         let length = Duration.seconds(saturating: end + configuration.deadlineGuard.inSeconds)
         let earliest = "It can be done in \(length.text) at the earliest."
+        if job.idleSecondsLeft > 0 {
+            let idle = Duration.seconds(saturating: job.idleSecondsLeft)
+            return "The deadline cannot be kept: besides its CPU time, the job is expected to wait for \(idle.text), "
+                + "for example for I/O. \(earliest)"
+        }
         if demand.work > demand.limit * demand.deadline {
             return "The deadline cannot be kept, not even on an empty node: \(needs) and can use at most"
                 + " \(VCPUCount(demand.limit)). \(earliest)"
@@ -179,6 +190,11 @@ private struct Headroom {
         let (all, position) = inserting(demand)
         return FluidSchedule.ends(all, last: all.map { _ in false }, capacity: capacity)[position]
     }
+}
+
+extension JobView {
+    /// For how long the job is still expected to want no CPU, which shortens the time for its CPU work.
+    package var idleSecondsLeft: Double { estimate?.idleSeconds(after: runTime ?? .zero) ?? 0 }
 }
 
 extension FluidDemand {

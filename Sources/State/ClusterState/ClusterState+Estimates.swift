@@ -19,12 +19,16 @@ extension ClusterState {
         var estimator = jobTable.runHistory.estimator(for: job.specification, of: job.submitter, parent: parent)
         var reported: ReportedProgress?
         if job.role.isRunnable {
-            estimator.used = RunSample(cpuTime: job.ledger.total, runTime: job.runTime(at: now))
+            estimator.used = job.runSample(at: now)
             reported = job.reportedProgress
         } else if job.role.queuesChildren, estimator.siblings.isEmpty, estimator.earlierRuns.isEmpty {
             // Until a child has completed, use the furthest progress among a sample of the children.
-            let reports = jobs(in: .children(of: job.id)).prefix(16).compactMap(\.reportedProgress)
-            reported = reports.max { $0.fraction < $1.fraction }
+            for child in jobs(in: .children(of: job.id)).prefix(16) {
+                guard let report = child.reportedProgress, report.fraction > reported?.fraction ?? 0 else { continue }
+                reported = report
+                estimator.used.parallelism = child.peakUsage?.threads
+                estimator.used.idleFraction = child.peakUsage?.idleness?.fraction
+            }
         }
         if let reported { estimator.use(reported) }
         return estimator

@@ -79,6 +79,7 @@ package struct EstimatePlan: Sendable {
         let before = Self.plannedTime(stored, for: job)
         let after = Self.plannedTime(new, for: job)
         return after.expected > before.expected || after.high > before.high
+            || new.idleSeconds() > stored.idleSeconds() || new.parallelism != stored.parallelism
     }
 
     private static func plannedTime(_ estimate: WorkEstimate, for job: JobRecord) -> WorkEstimate.Range {
@@ -89,6 +90,9 @@ package struct EstimatePlan: Sendable {
     private static func differs(_ new: WorkEstimate, from old: WorkEstimate, for job: JobRecord) -> Bool {
         let before = plannedTime(old, for: job)
         let after = plannedTime(new, for: job)
+        let idleChange = abs(new.idleSeconds() - old.idleSeconds())
+        if idleChange > 0.1 * (old.runTime ?? before).expected.inSeconds { return true }
+        if new.parallelism != old.parallelism { return true }
         return new.source != old.source || abs(after.expected / before.expected - 1) > 0.1
             || abs(after.high / before.high - 1) > 0.1
             || job.role.startsJobsRepeatedly && new.source == .history && new.runs != old.runs

@@ -271,7 +271,8 @@ package struct Scheduler: Sendable {
         entry.deadline = deadline.seconds
         guard !record.isPaused, let demand = PlacementCandidate(record, now: now).work else { return entry }
         let usableVCPUs = min(demand.limit, record.fixedAllocation?.rawValue ?? .infinity, nodeCache.largestVCPUs)
-        entry.expectedDuration = min(entry.duration, demand.work / usableVCPUs)
+        let idle = record.specification.estimate?.idleSeconds(after: record.runTime(at: now)) ?? 0
+        entry.expectedDuration = min(entry.duration, demand.work / usableVCPUs + idle)
         entry.hasAdmittedDeadline = record.hasAdmittedDeadline
         entry.isPreemptible = entry.isPreemptible && entry.expectedDuration < ReservationPlan.horizon.inSeconds / 2
         if entry.expectedDuration <= demand.deadline {

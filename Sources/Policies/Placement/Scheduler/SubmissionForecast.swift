@@ -168,6 +168,7 @@ package struct SubmissionForecast: Sendable {
             )
         else { return }
         admission = admissionWithMachine
+        admission.predictedEnd = admissionWithMachine.predictedEnd.map { $0 + (job.estimate?.idleTime ?? .zero) }
         isLate = false
         node = nil
         obstacle = nil

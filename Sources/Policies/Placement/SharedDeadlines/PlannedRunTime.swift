@@ -37,7 +37,7 @@ struct PlannedRunTime {
             // with the square root of the number of tasks that were measured or remain, whichever is smaller.
             let samples = max(1, min(estimate.runs, record.tasks?.counts.left ?? 1))
             work += (estimate.cpuTime.high.inSeconds - work) / Double(samples).squareRoot()
-            time = work / max(0.01, min(vcpus, estimate.parallelism?.rawValue ?? vcpus))
+            time = work / max(0.01, min(vcpus, estimate.parallelism?.rawValue ?? vcpus)) + estimate.idleSeconds()
             measured = estimate.runTime?.expected.inSeconds ?? 0
             // Assume that a single job or a GPU job is no faster than measured. An array needs no such caution, because
             // its first guaranteed tasks show whether more CPU makes them faster.
@@ -52,7 +52,10 @@ struct PlannedRunTime {
 
     /// The time that a job still needs, which is never zero before it has ended.
     func secondsLeft(of job: JobRecord, at now: Timestamp) -> Double {
-        seconds * max(0.05, 1 - job.progress(at: now).inSeconds / cpuSeconds)
+        // A job that mostly waits may use all of its CPU time at its start.
+        let elapsed = job.role.isRunnable ? job.runTime(at: now) : .zero
+        let idle = job.specification.estimate?.idleSeconds(after: elapsed) ?? 0
+        return max(idle, seconds * max(0.05, 1 - job.progress(at: now).inSeconds / cpuSeconds))
     }
 
     /// Whether a job has used more than twice its planned CPU time, plus 5 s.

@@ -126,8 +126,7 @@ package struct SharedAdmission: Sendable {
         let sentences: [String] = work.stages.compactMap { stage in
             let job = stage.record.specification
             guard job.hasBareDeadline, let estimate = job.estimate else { return nil }
-            let subject = job.array == nil ? "'\(job.name)'" : "A task of '\(job.name)'"
-            return " \(subject) needs \(estimate.cpuTime.text) of CPU time, estimated from \(estimate.sourceText)."
+            return " " + (stage.record.id == work.owner.id ? "" : "'\(job.name)': ") + estimate.sentence(about: job)
         }
         return sentences.prefix(3).joined()
     }

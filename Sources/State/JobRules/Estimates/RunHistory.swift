@@ -100,6 +100,15 @@ package struct RunHistory: Sendable, Codable, Equatable {
     }
 }
 
+extension JobRecord {
+    /// What the job has used until `time`.
+    package func runSample(at time: Timestamp) -> RunSample {
+        var sample = RunSample(cpuTime: ledger.total, runTime: runTime(at: time), parallelism: peakUsage?.threads)
+        sample.idleFraction = peakUsage?.idleness?.fraction
+        return sample
+    }
+}
+
 extension RunHistory {
     /// Adds a job's run if the job has completed and its CPU time was measured.
     ///
@@ -109,10 +118,7 @@ extension RunHistory {
         guard job.state == .completed, let ended = job.ended, role.isRunnable, role.countsAsJob, !role.runsUntilStopped,
             job.specification.kind == .batch, job.specification.hasContainer, job.ledger.total > .zero
         else { return }
-        // Threads that sometimes wait lower the measured peak, so it is rounded up to whole threads. An excess of up to
-        // 0.2 vCPUs does not count as another thread.
-        let threads = job.peakUsage?.parallelism.map { VCPUCount(max(1, ($0.rawValue - 0.2).rounded(.up))) }
-        let run = RunSample(cpuTime: job.ledger.total, runTime: job.runTime(at: ended), parallelism: threads)
+        let run = job.runSample(at: ended)
         add(run, of: job.specification, by: job.submitter, parent: job.sharesParentsEstimate ? job.parent : nil)
     }
 }

@@ -4,7 +4,18 @@ import JobModel
 
 extension JobRecord {
     /// The admission verdict that users see; for an array or workflow, it covers all of its jobs together.
-    var shownAdmission: AdmissionSummary? { hasAdmittedDeadline ? admission : sharedVerdict ?? admission }
+    var shownAdmission: AdmissionSummary? {
+        var shown = hasAdmittedDeadline ? admission : sharedVerdict ?? admission
+        if let deadline = uncheckedDeadline, shown?.deadline == nil { shown?.deadline = deadline }
+        return shown
+    }
+
+    /// The deadline that is checked later: that of a schedule's next run, or of a job that waits for other jobs.
+    var uncheckedDeadline: Timestamp? {
+        guard let frame = specification.objective?.frame else { return nil }
+        guard let schedule = flow?.schedule else { return isGated ? deadline : nil }
+        return schedule.due.map { specification.dailyDeadline?.next(after: $0, in: schedule.zone) ?? $0 + frame }
+    }
 
     /// Adds the deadline of an array or workflow, and whether the deadline is expected to be met.
     func addSharedDeadline(to summary: inout WireJobSummary, now: Timestamp) {

@@ -83,6 +83,7 @@ extension SubmitHandler {
         let remark = try await checks.dryRun(newJobs, mayBeSubmitted: maySubmit)
         var admission = newJobs[0].flow?.sharedVerdict?.asAccepted ?? newJobs[0].admission
         admission?.reason = newJobs[0].admission?.reason ?? ""
+        if admission?.deadline == nil { admission?.deadline = JobRecord(newJobs[0]).uncheckedDeadline }
         let dryRun = await forecaster.dryRun(ofArray: newJobs[0], isThorough: true)
         if newJobs[0].specification.objective == nil, let wait = dryRun?.reason {
             admission?.reason += " \(wait.message)"

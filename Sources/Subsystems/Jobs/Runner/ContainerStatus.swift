@@ -27,6 +27,7 @@ struct ContainerStatus {
     var isProgressRead = false
     var hasProgressWarning = false
     var peak = PeakUsage()
+    var idleMeter = IdleMeter()
     var isFrozen = false
     /// Whether a user has paused the container.
     var isPaused = false
@@ -75,12 +76,15 @@ struct ContainerStatus {
         recent.append(sample)
     }
 
-    /// Raises the peak parallelism; `spare` is the vCPUs that no program on the node has used.
+    /// Updates the peak parallelism and the idleness; `spare` is the vCPUs that no program on the node has used.
     mutating func measureParallelism(spare: Double) {
         guard let usage else { return }
         let available = max(allocation, VCPUCount(usage.rawValue + spare))
         let limit = min(available, cpuLimit ?? available)
         peak.addCPU(of: recent[recent.count - 1], after: recent[recent.count - 2], available: limit)
+        guard !isFrozen, !isPaused, leaseExpired == nil else { return }
+        idleMeter.add(recent[recent.count - 1], after: recent[recent.count - 2], available: limit)
+        peak.idleness = idleMeter.idleness
     }
 
     /// Adds the CPU time that was available between the last two samples; `idle` is the node's unused vCPUs.

@@ -80,4 +80,19 @@ def flag(cluster: Cluster) -> None:
     expect("1 earlier run" in " ".join(refusal.stderr.split()), refusal.stderr)
 
 
-CHECKS = (earlier_runs, progress, siblings, flag)
+def waiting(cluster: Cluster) -> None:
+    """A job or array that uses almost no CPU is not admitted for less than the time for which it waits."""
+    shutil.copy("/bin/busybox", cluster.root)
+    command = ["/busybox", "sleep", "8"]
+    cluster.submit("fetch", command=command)
+    await_end(cluster, "fetch")
+    job = {"name": "fetch", "image": cluster.image(), "command": command}
+    refusal = cluster.godwit("job", "submit", "-", text=json.dumps(job | {"objective": {"deadline": "6s"}}), status=4)
+    expect("expected to wait" in refusal, refusal)
+    for keys, verdict in (({}, "FEASIBLE"), ({"array": 2}, "FEASIBLE"), ({"array": 10}, "BEST_EFFORT")):
+        admission = plan(cluster, json.dumps(job | keys | {"objective": {"deadline": "60s"}}))["admission"]
+        expect_equal(f"the verdict with {keys}", admission["verdict"], f"VERDICT_{verdict}")
+        expect(admission["reason"].count("1 earlier run") == 1, admission["reason"])
+
+
+CHECKS = (earlier_runs, progress, siblings, flag, waiting)
