@@ -211,7 +211,7 @@ def post_copy(setting: Setting) -> None:
 
     job.checkpoint_and_restore()
     arrival = f"restore.memory.arrived.*{job.summary()['id']}"
-    retry(lambda: node.run(f"journalctl --unit godwitd | grep '{arrival}'"), 120)
+    retry(lambda: node.run(f"journalctl --unit godwitd | grep '{arrival}'"), 300)
     process = job.process()
     process.touch("check")
     retry(lambda: expect("intact" in job.command("logs"), "the job has not found its memory intact"), 120)

@@ -28,6 +28,17 @@ def pause(cluster: Cluster) -> None:
     expect_in_time("an isolated job's pause", isolated, 2 * plain)
 
 
+def page_waits(cluster: Cluster) -> None:
+    """The reported downtime of a job that reads all of its memory as soon as it resumes."""
+    mebibytes = 128
+    for user in (ADMINISTRATOR, USER):
+        job = Resident(cluster, user, mebibytes, "eager")
+        times = [cluster.ask("job", "migrate", job.id, user=user)["downtimeSeconds"] for _ in range(ROUNDS)]
+        note(f"{mebibytes} MiB: {user} {statistics.median(times):.2f} s")
+        job.expect_intact()
+        job.command("cancel", "--grace", "1ms")
+
+
 def pre_copy(cluster: Cluster) -> None:
     """The pause of a user's job on nodes that cannot give it post-copy."""
     disable_post_copy(cluster)
@@ -36,4 +47,4 @@ def pre_copy(cluster: Cluster) -> None:
     job.expect_intact()
 
 
-CHECKS = [pause, pre_copy]
+CHECKS = [pause, page_waits, pre_copy]
