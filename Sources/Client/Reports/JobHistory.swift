@@ -169,6 +169,7 @@ extension Presentation {
     fileprivate func usageSummary(_ reply: WireJobExplainReply) -> String {
         let job = reply.job
         if !job.usesClusterResources { return "Its CPU time is not measured; `godwit usage` has its core hours." }
+        if job.hasCounts, job.consumedCpuSeconds == 0 { return "CPU time is counted for each of its jobs." }
         var sentences = ["It has consumed \(length(job.consumedCpuSeconds)) of CPU time"]
         if let lead = job.lead, !job.hasEnded {
             sentences[0] +=

@@ -66,7 +66,10 @@ struct SharedWork {
     ) throws(Obstacle) -> Stage {
         let name = record.specification.name
         guard let time = PlannedRunTime(of: record) else {
-            throw Obstacle(text: "'\(name)' has no estimate yet, or other accounts are ahead in fair share")
+            guard state.estimator(for: record, at: now).estimate != nil else {
+                throw Obstacle(text: "'\(name)' has no estimate yet")
+            }
+            throw Obstacle(text: "'\(name)' is checked as soon as no waiting account is ahead in fair share")
         }
         guard !time.isExceeded(by: record, at: now) else {
             throw Obstacle(text: "'\(name)' needs much longer than planned")

@@ -103,6 +103,9 @@ extension JobTable {
                 try? change.exited(run.incarnation, exit: end.exit, consumed: end.consumed, vcpus: nil, peak: end.peak)
                 account(for: &change, after: running, into: &acceptance)
                 records[run.job] = change.record
+                // A few tasks of each report are enough for an estimate, and keep the cost per task low.
+                let isSampled = task.parent.flatMap { ended[$0]?.count } ?? 0 < 4
+                if isSampled, !task.state.isFinal, change.has(.workEstimates) { runHistory.add(change.record) }
                 acceptance.changed.append(run.job)
                 if let array = task.parent { ended[array, default: []].append(change.record) }
             } else {
