@@ -44,7 +44,11 @@ actor RestoreShell {
         self.images = images
         self.logger = logger
         self.onDamage = onDamage
-        let jobObstacle = plan.specification.lazyRestoreObstacle(hasUnixUser: plan.securityContext != nil, on: host)
+        let jobObstacle = plan.specification.lazyRestoreObstacle(
+            hasUnixUser: plan.securityContext != nil,
+            memoryLimit: plan.memoryLimit,
+            on: host
+        )
         job = request.job
         self.lazyObstacle = lazyObstacle ?? jobObstacle
     }

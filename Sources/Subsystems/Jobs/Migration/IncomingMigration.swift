@@ -64,7 +64,11 @@ import Telemetry
     /// Asks the source about the container, and tells it whether this node supports post-copy for the job.
     private func factsOfSource(_ migration: Migration, _ host: any MigrationHost) async throws -> MigrationFacts {
         let record = await newestState.job(job)
-        let obstacle = record?.specification.lazyRestoreObstacle(hasUnixUser: record?.account != nil, on: host)
+        let obstacle = record?.specification.lazyRestoreObstacle(
+            hasUnixUser: record?.account != nil,
+            memoryLimit: record?.memoryLimit,
+            on: host
+        )
         // Avoid post-copy if CRIU locks connections on the host network, since an aborted lazy dump would leave its
         // packet filter rules behind.
         let locksHostNetwork =

@@ -10,9 +10,9 @@ LEADER, WORKER = "north1", "north2"
 THERE = {"node": WORKER}
 
 
-def fill(cluster: Cluster, node: str) -> Grower:
-    """Reserves all but 64 MiB of a node, until the job is released."""
-    job = Grower(cluster, "filler", 1, 0, "signal", memory=3072 - 64, maximum=None, constraints={"node": node})
+def fill(cluster: Cluster, node: str, free: int = 64) -> Grower:
+    """Reserves all but `free` MiB of a node, until the job is released."""
+    job = Grower(cluster, f"fill-{node}", 1, 0, "signal", memory=3072 - free, maximum=None, constraints={"node": node})
     job.await_start()
     return job
 
@@ -50,6 +50,21 @@ def waits(cluster: Cluster) -> None:
     eventually("the end of its process", lambda: job.process() is None)
     filler.release()
     job.expect_undisturbed()
+
+
+def competing(cluster: Cluster) -> None:
+    """Jobs that outgrow their nodes at the same time all complete, and repeat no work."""
+    for node in cluster.nodes:
+        # Growth leaves 307 MiB of these to the system.
+        fill(cluster, node, free=640)
+    jobs = [Grower(cluster, f"rival-{size}", size, 500, "signal") for size in range(150, 310, 20)]
+    for job in jobs:
+        job.await_start()
+    for job in jobs:
+        job.release()
+    for job in jobs:
+        job.expect_undisturbed()
+    expect(any("to wait for more memory" in job.history() for job in jobs), "no job had to wait")
 
 
 def restarts(cluster: Cluster) -> None:
@@ -117,4 +132,4 @@ def agent_away(cluster: Cluster) -> None:
     completes_without_leader(cluster, LEADER)
 
 
-CHECKS = [in_place, page_cache, migrates, waits, restarts, paused, bounds, leader_away, agent_away]
+CHECKS = [in_place, page_cache, migrates, waits, competing, restarts, paused, bounds, leader_away, agent_away]
