@@ -138,6 +138,8 @@ struct JobRowsHandler: Sendable {
         await summaries.addEstimates(to: &rows)
         return zip(jobs, rows).map { job, jobRow in
             var row = job.wireRow(summary: jobRow.summary)
+            // A summary has the run time only if the job has a time limit.
+            if row.job.runSeconds == 0 { row.job.runSeconds = job.runTime(at: moment).inSeconds }
             // A restarted array has a new number, and keeps the tasks that had completed.
             if let number = array?.number { row.arrayNumber = UInt64(number) }
             return row
