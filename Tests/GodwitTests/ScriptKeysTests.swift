@@ -44,7 +44,7 @@ struct ScriptKeysTests {
 
     @Test(arguments: [
         ("checkpoint.recovry=restore", "recovery"), ("checkpoint.recovery=resume", "restore"),
-        ("checkpoint.recovery: restore", "KEY=VALUE"), ("objective.deadline=2h", "cpuTime"),
+        ("checkpoint.recovery: restore", "KEY=VALUE"),
         ("resources.cpus=8", "line 2 sets this too"), ("command=[id]", "cannot set this"),
         ("weight='1", "not closed"), ("secrets=[a, b]", "in quotes"),
     ])
@@ -52,6 +52,11 @@ struct ScriptKeysTests {
         let error = #expect(throws: DocumentProblems.self) { try convert("#SBATCH -c 2\n#GODWIT \(words)") }
         let problem = try #require(error?.problems.first)
         #expect(problem.place.line == 3 && problem.message.contains(message), "\(problem)")
+    }
+
+    @Test func aDeadlineAloneIsEnough() throws {
+        let (job, _) = try convert("#GODWIT objective.deadline=2h")
+        #expect(job.objective == .deadline(frame: .seconds(7200)))
     }
 
     @Test func aLineAfterTheFirstCommandIsReported() throws {

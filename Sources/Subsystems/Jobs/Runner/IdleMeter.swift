@@ -18,7 +18,10 @@ struct IdleMeter {
         let period = (sample.time - previous.time).inSeconds
         let busyFraction: Double
         if let before = previous.cpuPressure, let after = sample.cpuPressure {
-            busyFraction = usage + max(0, (after.some.total - before.some.total).inSeconds) / period
+            let stalled = max(0, (after.some.total - before.some.total).inSeconds)
+            busyFraction = usage + stalled / period
+            // The pressure of a starved container is not read for every sample, so earlier periods have looked idle.
+            idleSeconds = max(0, idleSeconds - max(0, stalled - period))
         } else {
             // Without PSI, assume that the container ran no faster than the available vCPUs allow.
             busyFraction = usage / min(1, max(0.001, available.rawValue))
