@@ -119,6 +119,7 @@ extension QoSControllerTests {
         let end = try #require(run[30].predictedEnd)
         #expect(abs((end - start).inSeconds - 60) < 1)
         #expect(run[..<60].allSatisfy { $0.condition == .overprogress })
+        if isDeclared { #expect(run[65].condition == .underprogress) }
         #expect(run.last?.condition == .atRisk)
     }
 

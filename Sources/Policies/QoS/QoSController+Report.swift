@@ -147,6 +147,10 @@ extension QoSController {
     ///
     /// The ratio uses durations from now, because the ratio of two absolute timestamps would always be about 1.
     private func pace(_ job: JobView, _ work: RemainingWork, _ state: JobState, _ now: Timestamp) -> JobCondition {
+        // After its declared run time, the end of a job that reports no progress is only a guess.
+        if let declared = job.declaredRunTime, job.progress == nil, job.runTime ?? .zero > declared {
+            return .underprogress
+        }
         guard let end = state.predictedEnd else { return .ontime }
         let ratio = work.secondsLeft / max((end - now).inSeconds, 1e-3)
         if ratio > 1 + job.maxOverprogress { return .overprogress }

@@ -34,9 +34,7 @@ struct GangAdmission {
         guard let projection = simulation.projection(ofJob: submission.id),
             projection.start < now.seconds + QueueEntry.unknownDuration / 4
         else {
-            summary.reason =
-                job.gang == nil && job.resources.gpus > 0
-                ? Self.unknownGPUWait : "It is not known when enough nodes will be free for it."
+            summary.reason = Self.unknownWait(of: job)
             return summary
         }
         let end = Timestamp(seconds: projection.end)
@@ -58,6 +56,13 @@ struct GangAdmission {
             summary.reason = plan + (machines.isEmpty ? "." : " with \(simulation.inventory.costSummary(machines)).")
         }
         return summary
+    }
+
+    private static func unknownWait(of job: JobSpecification) -> String {
+        if job.gang != nil { return "It is not known when enough nodes will be free for it." }
+        if job.resources.gpus > 0 { return unknownGPUWait }
+        return "Its start cannot be guaranteed: with `objective.runTime` it waits for vCPUs of its own, and jobs "
+            + "without a time limit may never free theirs. With a deadline alone, it shares vCPUs instead."
     }
 
     static let unknownGPUWait = "It is not known when a node and its GPUs will be free for it."
