@@ -84,7 +84,7 @@ extension JobKey {
         JobKey("objective.startOverhead", "duration, at most `1d`", default: "`0s`")
             .help("the maximum overhead of starting each iteration"),
         JobKey("objective.runTime", "duration, `1s` to `365d`").since(10)
-            .help("how long the job runs on its `resources.cpus`, which it then holds; in place of `cpuTime`"),
+            .help("how long the job runs on its `resources.cpus`, which it then holds; in place of a CPU time"),
         JobKey("objective.deadline", "duration from the submission, or a point in time: `07:00`, `2027-12-19 18:00`")
             .help(
                 "when the job must be done (alone: its work is estimated), at most 10 years ahead; a time without a "

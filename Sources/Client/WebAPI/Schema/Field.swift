@@ -29,7 +29,7 @@ struct Field: Sendable {
     /// The highest field number that is probed.
     ///
     /// A test checks that `proto/` uses no higher one.
-    static let numberLimit = 200
+    static let numberLimit = 250
     private static let cache = Mutex([ObjectIdentifier: [Field]]())
 
     let name: String
