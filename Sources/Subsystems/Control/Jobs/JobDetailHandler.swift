@@ -76,6 +76,9 @@ struct JobDetailHandler: Sendable {
         reply.cpuPressure = status?.cpuPressure ?? -1
         if let admission = await replica.state.deadlineOwner(of: record).shownAdmission {
             reply.admission = admission.wire
+            if record.state.isFinal, admission.verdict == .bestEffort, admission.deadline != nil {
+                reply.admission.reason = "It ended without a guarantee for its deadline."
+            }
         }
         if let migration = record.migration { reply.migration = migration.wire }
         reply.memoryLimitBytes = UInt64(max(0, record.memoryLimit?.rawValue ?? 0))
