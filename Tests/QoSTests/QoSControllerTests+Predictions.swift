@@ -123,6 +123,15 @@ extension QoSControllerTests {
         #expect(run.last?.condition == .atRisk)
     }
 
+    @Test("A job without an estimate is told once that it waits")
+    func waitingWithoutEstimate() {
+        var view = job("bare", nil)
+        view.unestimatedFrame = .seconds(60)
+        let warnings = sentences(.warned, in: follow(view, seconds: 30, usage: { _ in 0 }))
+        #expect(warnings.count == 1)
+        #expect(warnings.first?.contains("it waits") == true)
+    }
+
     @Test("Admission counts only the threads that earlier runs kept busy")
     func admissionKnowsThreads() {
         var view = estimated(cpuSeconds: 150, runTime: 150, within: 100)

@@ -66,9 +66,17 @@ struct Forecast {
             bottleneck = .stalled(seconds: stall)
             // The longer a stall has lasted, the longer it is expected to go on.
             if isConfident { seconds += 2 * stall }
-        } else if isConfident, job.declaredRunTime == nil, speed.mean < 0.6 * limit {
-            bottleneck = speed.mean < 0.8 ? .waiting(usage: speed.mean) : .threads(usage: speed.mean)
+        } else {
+            bottleneck = Self.lowUsage(of: job, speed: speed, capacity: capacity)
         }
+    }
+
+    /// Why a job leaves much of its vCPUs unused; nil if it does not, or it is too early to tell.
+    static func lowUsage(of job: JobView, speed: MeasuredSpeed, capacity: Double) -> Bottleneck? {
+        guard speed.confidence(frame: job.frame ?? 0) >= 1, job.declaredRunTime == nil,
+            speed.mean < 0.6 * job.limit(capacity: capacity)
+        else { return nil }
+        return speed.mean < 0.8 ? .waiting(usage: speed.mean) : .threads(usage: speed.mean)
     }
 
     /// The remaining run time, if it is known independently of CPU use.

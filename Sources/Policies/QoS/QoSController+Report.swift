@@ -15,6 +15,7 @@ extension QoSController {
             } else {
                 // The user may have moved the deadline.
                 state.isMissReported = false
+                reportLowUsage(job, context, &state, &outcomes[index])
                 updateCondition(job, context, &state, &outcomes[index])
             }
             reportAllocation(job, context, &state, &outcomes[index])
@@ -87,16 +88,22 @@ extension QoSController {
         outcome.decisions.append(event.decision(for: job.id, at: context.now))
     }
 
+    /// Reports once that a job with a deadline waits or has too few threads, even if its work is not estimated yet.
+    private func reportLowUsage(_ job: JobView, _ context: Context, _ state: inout JobState, _ outcome: inout Outcome) {
+        guard state.isBottleneckReported == nil, let speed = state.speed, outcome.forecast?.isStalled != true,
+            let bottleneck = Forecast.lowUsage(of: job, speed: speed, capacity: context.capacity)
+        else { return }
+        state.isBottleneckReported = true
+        let event = JobEvent.limited(job, by: bottleneck, in: context)
+        outcome.decisions.append(event.decision(for: job.id, at: context.now))
+    }
+
     /// Sets the condition before the deadline, and reports when the deadline becomes at risk or is safe again.
     private func updateCondition(_ job: JobView, _ context: Context, _ state: inout JobState, _ outcome: inout Outcome)
     {
         guard let work = outcome.work, let forecast = outcome.forecast else { return }
         let now = context.now
         func note(_ event: JobEvent) { outcome.decisions.append(event.decision(for: job.id, at: now)) }
-        if let bottleneck = forecast.bottleneck, !forecast.isStalled, state.isBottleneckReported == nil {
-            state.isBottleneckReported = true
-            note(.limited(job, by: bottleneck, in: context))
-        }
         if work.overrun > 0, !state.isOverrunReported, job.policy == .deadline {
             state.isOverrunReported = true
             note(.needsMoreThanDeclared(job, work))
