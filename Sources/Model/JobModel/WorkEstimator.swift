@@ -18,6 +18,7 @@ package struct RunSample: Sendable, Codable, Equatable {
 package struct WorkEstimator: Sendable {
     /// A reported fraction of the work, with the job's usage at the time of the report.
     package struct Mark: Sendable, Equatable {
+        /// The completed part of the work, from 0 to 1.
         package var fraction: Double
         package var used: RunSample
 

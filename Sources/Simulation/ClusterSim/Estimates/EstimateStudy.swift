@@ -21,7 +21,9 @@ package struct EstimateStudy: Sendable, Encodable, Equatable {
 
     /// How often something happened.
     package struct Tally: Sendable, Encodable, Equatable {
+        /// The cases in which it happened.
         package private(set) var count = 0
+        /// All cases.
         package private(set) var total = 0
 
         /// The fraction of all cases; 0 without any.

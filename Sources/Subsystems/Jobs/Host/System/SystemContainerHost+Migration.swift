@@ -76,6 +76,7 @@ extension SystemContainerHost: MigrationHost {
         return memory
     }
 
+    /// Why this node cannot use post-copy for a container with a user namespace, or nil if it can.
     package var isolatedLazyRestoreObstacle: String? { runtime.isolatedLazyRestoreObstacle }
 
     package func lacksMemory(_ folders: CheckpointFolders) -> Bool {
