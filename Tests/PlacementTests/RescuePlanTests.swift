@@ -57,6 +57,18 @@ extension Bench {
 }
 
 struct RescuePlanTests {
+    @Test func `The largest memory request takes nothing from an overcommitted node`() {
+        var bench = Bench()
+        bench.node(1)
+        bench.holder(1, on: 1, .gibibytes(6))
+        bench.node(1) { $0.memory = .gibibytes(1) }
+        bench.job(2, at: 100) {
+            $0.resources.memory = ByteCount(rawValue: .max)
+            $0.objective = .cpuTime(amount: .seconds(60), frame: .seconds(600))
+        }
+        #expect(bench.rescue().isEmpty)
+    }
+
     @Test("an overloaded node migrates a job after the grace period")
     func overload() {
         var bench = Bench.with(nodes: 2)

@@ -337,7 +337,7 @@ package struct RescuePlan: Sendable {
         let host = context.hosts[index]
         let now = context.now
         let node = host.view.record
-        var missingMemory = job.memory.rawValue - (node.memory.rawValue - host.view.memory.rawValue)
+        var missingMemory = job.memory - (node.memory - host.view.memory)
         // Preempt only jobs that rank lower in the queue. A higher-ranked victim would just take its capacity back.
         func ranksLower(_ other: JobRecord) -> Bool {
             let shares = context.state.shares
@@ -366,12 +366,12 @@ package struct RescuePlan: Sendable {
         // Evict the victims that must release GPUs first, since they free memory too.
         let first = candidates.filter { holders.contains($0.record.id) }
         let rest = candidates.filter { !holders.contains($0.record.id) && $0.candidate.memory > .zero }
-        for victim in first + rest where missingMemory > 0 || holders.contains(victim.record.id) {
+        for victim in first + rest where missingMemory > .zero || holders.contains(victim.record.id) {
             let move =
                 mayMigrate(victim.record, now) ? move(of: victim.record, victim.candidate, from: index, context) : nil
             let target = move?.to
             guard target != nil || mayPreempt(victim.record, now) else { continue }
-            missingMemory -= victim.candidate.memory.rawValue
+            missingMemory = missingMemory - victim.candidate.memory
             holders.remove(victim.record.id)
             left.removeAll { $0.id == victim.record.id }
             let pause = move?.pause ?? pause(of: victim.record)
@@ -390,7 +390,7 @@ package struct RescuePlan: Sendable {
             if target == nil { option.preemptions += 1 }
             option.pause = max(option.pause, pause.duration)
         }
-        guard missingMemory <= 0, holders.isEmpty, !option.steps.isEmpty else { return nil }
+        guard missingMemory <= .zero, holders.isEmpty, !option.steps.isEmpty else { return nil }
         if job.specification.hasFixedCPUs {
             let held: Double = left.reduce(0) { $0 + ($1.holdsCPU ? $1.parallelism : $1.rate) }
             guard held + min(job.parallelism, node.vcpus.rawValue) <= node.vcpus.rawValue + 1e-9 else { return nil }
