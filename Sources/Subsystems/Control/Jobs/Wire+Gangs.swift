@@ -27,6 +27,8 @@ extension JobRecord {
         }
         // The job may run for longer than declared, so show at most 99 % until it ends.
         if state != .completed { summary.progress = min(0.99, 1 - remainingTime / totalTime) }
+        // Only reported progress can show that such a job is ahead.
+        if reportedProgress == nil, summary.condition == "overprogress" { summary.condition = "ontime" }
         // For a single-node job, keep the end time that its node has already predicted.
         guard state.mayHaveContainer, summary.predictedEndUnixSeconds == 0 || summary.condition.isEmpty else { return }
         var estimator = WorkEstimator()
