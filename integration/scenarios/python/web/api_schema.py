@@ -52,7 +52,8 @@ def document(cluster: Cluster) -> None:
         schemathesis(cluster, stranger.url, token, names, "--include-method", "GET", *fuzzing)
         schemathesis(cluster, stranger.url, create_token(cluster)["secret"], {}, *fuzzing, "--mode", "all")
 
-        for path, operations in api.ask("GET", "openapi.json")["paths"].items():
+        # The generated requests may have revoked the tokens of their own user.
+        for path, operations in stranger.with_token(token).ask("GET", "openapi.json")["paths"].items():
             for verb in (verb for verb, operation in operations.items() if operation.get("security") != []):
                 stranger.ask(verb.upper(), path[1:].replace("{", "").replace("}", ""), status=401)
 
