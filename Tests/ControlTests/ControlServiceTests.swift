@@ -157,6 +157,9 @@ struct ControlServiceTests {
         try await ControlBench.with { control in
             // Each asks for 60 % of the node's two vCPUs.
             let more = "objective: {cpuTime: 120s, frame: 100s}\nresources: {cpus: 2}\n"
+            // A single node's first submission, even a refused one, raises the state format with a write of its own.
+            let oversized = ControlBench.job("wide", "resources: {memory: 8GiB}\n")
+            _ = await control.failure { _ = try await $0.call(.jobSubmit, .document(oversized)) }
             // Reading the history writes it; otherwise its timer could reach the gate before the first submission.
             _ = try await control.bench.replica.decisions(of: nil, limit: 1)
             let gate = control.bench.disk.hold()
