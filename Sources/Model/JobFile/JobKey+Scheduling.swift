@@ -44,6 +44,9 @@ extension JobKey {
             .help("takes only `memory` of one device, and leaves the rest to other jobs"),
         JobKey("resources.gpus.checkpoint", "`true` or `false`", default: "`false`").since(10)
             .help("allows checkpoints, preemption and migration; experimental: it has never run on a real GPU"),
+        JobKey("resources.licences", "names, each with a count: `{solver: 2}`", default: "none").since(11)
+            .help("the job waits until these software licences are free; `godwit licence list` shows them")
+            .optionalField(\.resources.licences, .licences),
         JobKey("resources.processes", "1 to 4194304", default: "4096").help(
             "the maximum number of processes and threads"
         )

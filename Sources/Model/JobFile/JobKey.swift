@@ -146,8 +146,8 @@ package struct JobKey: Sendable {
 
     static let declarations = Topic.allCases.flatMap(\.declarations)
 
-    /// Keys of earlier releases that are still accepted, by their paths, with their current names.
-    static let aliases = ["longestRun": "timeLimit", "objective.frame": "deadline"]
+    /// Other spellings and keys of earlier releases, by their paths, with their current names.
+    static let aliases = ["longestRun": "timeLimit", "objective.frame": "deadline", "resources.licenses": "licences"]
 
     /// The name of a top-level key that agents of earlier releases understand too.
     package static func compatibleName(of name: String) -> String { name == "timeLimit" ? "longestRun" : name }

@@ -45,6 +45,7 @@ extension JobSpecification {
     private var versionOfFields: Int {
         if volumes.contains(where: { $0.isShared != nil || $0.isExclusive != nil }) { return 11 }
         if resources.maxMemory != nil { return 11 }
+        if resources.licences != nil { return 11 }
         if checkpoint.onConflict != nil { return 11 }
         if hasBareDeadline { return 11 }
         if service?.readiness?.headers != nil || service?.liveness?.headers != nil { return 11 }

@@ -186,6 +186,10 @@ extension JobSpecification {
         /// The required model and memory of each GPU; nil means any.
         package var gpuKind: GPUKind?
         var givenGPUOptions: GPUOptions?
+        /// The licences that the job holds while it runs, sorted by name; nil rather than empty.
+        ///
+        /// A gang needs them once, and not for each member. Stored since state format 11.
+        package var licences: [LicenceCount]?
         /// The maximum number of processes and threads.
         package var processLimit: Int = 4096
         package init() {}
