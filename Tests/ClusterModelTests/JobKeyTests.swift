@@ -77,6 +77,7 @@ struct JobKeyTests {
             "launch": "mpi", "exclusive": true, "objective": ["runTime": "1h", "deadline": "2h"],
         ],
         ["name": "a", "image": "/i", "nodes": 2, "hostNetwork": true, "devices": ["example.com/rdma=all"]],
+        ["name": "a", "image": "/i", "nestedContainers": true],
     ]
 
     @Test func everyDocumentSurvivesWritingAndReading() throws {

@@ -29,6 +29,20 @@ struct FeatureTests {
         #expect(bench.place(of: job) == Bench.node(2))
     }
 
+    @Test func `A job with nested containers waits for a node that allows them`() {
+        var bench = Bench()
+        bench.node(1)
+        bench.job(0) { $0.container.nestsContainers = true }
+        bench.job(1, at: 0.1) { _ in }
+        bench.plan()
+        #expect(bench.place(of: 0) == nil)
+        #expect(bench.place(of: 1) == Bench.node(1))
+
+        bench.node(2) { $0.labels = HostAccess(allowsNesting: true).labels }
+        bench.plan(at: 2)
+        #expect(bench.place(of: 0) == Bench.node(2))
+    }
+
     @Test func `A node without containers takes no job`() {
         var bench = Bench()
         bench.node(1) { $0.labels = NodeFeature.labels(missing: [.containers]) }

@@ -285,6 +285,8 @@ package struct LimitConfiguration: Sendable, Equatable {
     package var devices: [String] = []
     /// Whether isolated jobs may ask for this node's network.
     package var hostNetwork = false
+    /// Whether jobs may start containers of their own.
+    package var nestedContainers = false
     /// Whether jobs with `checkpoint.portable` run here.
     package var portableJobs = true
     /// The maximum number of archived jobs on this agent's disk.

@@ -8,6 +8,8 @@ package struct GPUConfiguration: Sendable, Equatable {
     ///
     /// Later folders take precedence.
     package var cdiFolders = ["/etc/cdi", "/var/run/cdi"]
+    /// The programs of CDI hooks that may run, for jobs that are neither isolated nor bound to a Unix user.
+    package var trustedHooks: [String] = []
     /// The folder with a subfolder for each GPU's NVIDIA Multi-Process Service (MPS) daemon; nil disables MPS.
     package var mpsFolder: String?
     /// The time after which an unused GPU is reported; zero means never.
@@ -32,6 +34,13 @@ extension ConfigurationField {
             \.gpus.cdiFolders,
             like: "/etc/cdi",
             "Folders with CDI specifications, also of other devices; a later one wins."
+        ) { $0.hasPrefix("/") ? $0 : nil },
+        .texts(
+            .gpus,
+            "trustedHooks",
+            \.gpus.trustedHooks,
+            like: "/usr/bin/vendor-hook",
+            "Programs of CDI hooks that may run as root, for jobs that are neither isolated nor bound to a Unix user."
         ) { $0.hasPrefix("/") ? $0 : nil },
         .optional(
             .gpus,

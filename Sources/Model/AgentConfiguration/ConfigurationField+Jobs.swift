@@ -353,6 +353,12 @@ extension ConfigurationField {
         ),
         .flag(
             .limits,
+            "nestedContainers",
+            \.limits.nestedContainers,
+            "Whether jobs may run Apptainer. They then get user namespaces and FUSE, as on a login node."
+        ),
+        .flag(
+            .limits,
             "portableJobs",
             \.limits.portableJobs,
             "Whether jobs with `checkpoint.portable`, which have no seccomp filter, may run on this node."

@@ -108,7 +108,7 @@ extension JobKey {
         """
         name function service kind image command arguments env workingDirectory user mounts volumes hostname attended \
         capabilities stop logFile ulimits files envFile expandCommand secrets output pull registryLogin resources network objective \
-        nodes launch exclusive hostNetwork devices port instances health liveness route update sleep array \
+        nodes launch exclusive hostNetwork devices nestedContainers port instances health liveness route update sleep array \
         schedule after ifNever account queue reservation priority timeLimit notify policy maxOverprogress weight \
         retries checkpoint labels constraints spread onPartition
         """

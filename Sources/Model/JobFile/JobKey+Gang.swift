@@ -27,6 +27,9 @@ extension JobKey {
         JobKey("devices", "a list of at most 64 CDI names", default: "none").since(10)
             .help("devices of the node that administrators allow; the job then cannot be checkpointed")
             .field(\.container.devices, read: { $0.devices($1) }, write: { $0.map(DocumentNode.texts) }),
+        JobKey("nestedContainers", "`true` or `false`", default: "`false`").since(11)
+            .help("lets the job run Apptainer, where administrators allow it; rules out checkpoints and `job exec`")
+            .optionalField(\.container.nestsContainers, .trueOrNil),
         JobKey.check("checkGang") { $0.checkGang($1) },
     ]
 }

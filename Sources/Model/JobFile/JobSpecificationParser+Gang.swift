@@ -74,7 +74,7 @@ extension JobSpecificationParser {
         guard !job.isMirrored else {
             return refuse(
                 root,
-                keys: ["nodes", "exclusive", "hostNetwork", "devices"],
+                keys: ["nodes", "exclusive", "hostNetwork", "devices", "nestedContainers"],
                 "must be set with #SBATCH lines"
             )
         }
@@ -85,7 +85,17 @@ extension JobSpecificationParser {
             if job.checkpoint.recovery == .restore { job.checkpoint.recovery = .restart }
         }
         guard !job.type.isApplied else {
-            return refuse(root, keys: ["nodes", "exclusive", "hostNetwork"], "is for jobs, not services or functions")
+            return refuse(
+                root,
+                keys: ["nodes", "exclusive", "hostNetwork", "nestedContainers"],
+                "is for jobs, not services or functions"
+            )
+        }
+        if job.nestsContainers, job.container.isAttended == true {
+            refuse(root, keys: ["nestedContainers"], "is for batch jobs; run Apptainer's image as the job's image")
+        }
+        if job.nestsContainers, job.resources.checkpointsGPUs {
+            refuse(root, keys: ["nestedContainers"], "rules out `resources.gpus.checkpoint`")
         }
         let usesHostNetwork = job.container.usesHostNetwork == true
         if usesHostNetwork { refuse(root, keys: ["network"], "contradicts `hostNetwork: true`") }

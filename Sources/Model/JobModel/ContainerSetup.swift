@@ -61,6 +61,10 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
     package var usesHostNetwork: Bool?
     /// The Container Device Interface (CDI) names of the requested devices, sorted.
     package var devices: [String]?
+    /// Whether the job may create user and mount namespaces, as Apptainer does.
+    ///
+    /// False is stored as nil. Stored since state format 11.
+    package var nestsContainers: Bool?
     var volumes: [VolumeMount]?
 
     package init() {}

@@ -1,8 +1,9 @@
-/// The host devices and host network access that a node's administrators allow jobs to use.
+/// The devices, host network access and nested containers that a node's administrators allow jobs to use.
 package struct HostAccess: Sendable, Equatable {
     /// The key of the node label that publishes these settings.
     package static let labelKey = "godwit-host-access"
     private static let networkEntry = "network"
+    private static let nestingEntry = "nested-containers"
 
     /// The allowed devices, by CDI (Container Device Interface) name.
     ///
@@ -12,24 +13,28 @@ package struct HostAccess: Sendable, Equatable {
     ///
     /// Jobs that are not isolated always may.
     package var allowsNetwork: Bool
+    /// Whether jobs may start containers of their own.
+    package var allowsNesting: Bool
 
-    package init(devices: [String] = [], allowsNetwork: Bool = false) {
+    package init(devices: [String] = [], allowsNetwork: Bool = false, allowsNesting: Bool = false) {
         self.devices = devices
         self.allowsNetwork = allowsNetwork
+        self.allowsNesting = allowsNesting
     }
 
     /// Reads the settings from a node's labels.
     package init(_ labels: [Label]) {
         let entries = labels.first { $0.key == Self.labelKey }?.value.split(separator: ",").map(String.init) ?? []
         self.init(
-            devices: entries.filter { $0 != Self.networkEntry },
-            allowsNetwork: entries.contains(Self.networkEntry)
+            devices: entries.filter { $0 != Self.networkEntry && $0 != Self.nestingEntry },
+            allowsNetwork: entries.contains(Self.networkEntry),
+            allowsNesting: entries.contains(Self.nestingEntry)
         )
     }
 
     /// The labels that publish the settings; empty if the node allows nothing.
     package var labels: [Label] {
-        let entries = devices + (allowsNetwork ? [Self.networkEntry] : [])
+        let entries = devices + (allowsNetwork ? [Self.networkEntry] : []) + (allowsNesting ? [Self.nestingEntry] : [])
         return entries.isEmpty ? [] : [Label(key: Self.labelKey, value: entries.joined(separator: ","))]
     }
 
@@ -38,6 +43,9 @@ package struct HostAccess: Sendable, Equatable {
         for name in job.container.devices ?? []
         where !devices.contains(where: { $0 == name || name.hasPrefix($0 + "=") }) {
             return "the device \(name) (`limits.devices`)"
+        }
+        if job.nestsContainers, !allowsNesting {
+            return "nested containers, which Apptainer needs (`limits.nestedContainers`)"
         }
         guard job.usesHostNetwork, job.needs(.isolation), !allowsNetwork else { return nil }
         return "isolated jobs on its own network (`limits.hostNetwork`)"
@@ -48,13 +56,17 @@ extension JobSpecification {
     /// Whether the job asks for the host network even if it is a gang (multi-node job) or is isolated.
     package var usesHostNetwork: Bool { givenContainer?.usesHostNetwork == true }
 
-    /// Whether the job asks for devices or the host network, which ``HostAccess`` controls.
-    package var needsHostAccess: Bool { usesHostNetwork || givenContainer?.devices != nil }
+    /// Whether the job starts containers of its own.
+    package var nestsContainers: Bool { givenContainer?.nestsContainers == true }
+
+    /// Whether the job asks for anything that ``HostAccess`` controls.
+    package var needsHostAccess: Bool { usesHostNetwork || nestsContainers || givenContainer?.devices != nil }
 
     /// The reason why the job's settings rule out checkpoints and migration, or nil if they do not.
     package var checkpointObstacle: String? {
         if reusesContainer { return "it shares its container with other tasks (`array.reuse`)" }
         if givenContainer?.devices != nil { return "the state of its `devices` cannot be saved" }
+        if nestsContainers { return "it starts containers of its own (`nestedContainers`)" }
         return usesHostNetwork ? "its connections belong to the nodes (`hostNetwork`)" : nil
     }
 }

@@ -88,6 +88,7 @@ extension AgentProgram {
         settings.allowedCapabilities = configuration.limits.capabilities
         settings.hostAccess.devices = configuration.limits.devices
         settings.hostAccess.allowsNetwork = configuration.limits.hostNetwork
+        settings.hostAccess.allowsNesting = configuration.limits.nestedContainers && Privileges.current.isRoot
         let disk = StateDisk(folder: configuration.folders.state)
         settings.disk = configuration.limits.disk > .zero ? configuration.limits.disk : disk.freeSpace
         settings.diskProblem = { disk.problem() }

@@ -25,6 +25,7 @@ struct NodeCache: Sendable {
         var capabilities: [String]?
         var devices: [String]?
         var usesHostNetwork: Bool
+        var nestsContainers: Bool
         var features: [NodeFeature]
         var disk: ByteCount?
         var requiredCPUs: VCPUCount?
@@ -201,6 +202,7 @@ struct NodeCache: Sendable {
             capabilities: record.specification.container.addedCapabilities,
             devices: record.specification.container.devices,
             usesHostNetwork: record.specification.usesHostNetwork,
+            nestsContainers: record.specification.nestsContainers,
             features: NodeFeature.allCases.filter(record.specification.needs),
             disk: record.specification.container.disk,
             requiredCPUs: record.specification.requiredCPUs,

@@ -17,7 +17,7 @@ extension JobSpecification {
     var tracksFiles: Bool {
         comparesFiles && checkpoint.recovery == .restore && !resources.hasUnsavableGPUs && !reusesContainer
             && container.devices == nil && container.isAttended != true && !execution.isExternallyManaged
-            && (!type.isCoscheduled || container.usesHostNetwork != true)
+            && (!type.isCoscheduled || container.usesHostNetwork != true) && !nestsContainers
     }
 }
 
