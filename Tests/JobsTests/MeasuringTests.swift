@@ -1,5 +1,6 @@
 import ClusterState
 import Containers
+import Glibc
 import JobModel
 import LinuxSystem
 import ResourceSamples
@@ -84,5 +85,33 @@ struct MeasuringTests {
         peak.addCPU(of: sample(at: 1), after: sample(at: 0), available: hasSpareCPU ? 2 : 1)
         #expect(peak.vcpus == 1)
         #expect((peak.parallelism != nil) == hasSpareCPU)
+    }
+
+    @Test(arguments: [false, true])
+    func `Without PSI, runnable threads tell a starved job from one that waits for a disk`(isStarved: Bool) throws {
+        var meter = RunQueueMeter()
+        for second in 0..<20 {
+            meter.add(usage: 0.2, allocation: 1, spare: 0) { isStarved || second.isMultiple(of: 5) ? 1 : 0 }
+        }
+        let pressure = try #require(meter.pressure)
+        #expect(abs(pressure - (isStarved ? 0.8 : 0)) < 0.1)
+        var later = sample(at: 10)
+        later.cpuTime = .seconds(2)
+        var idleMeter = IdleMeter()
+        idleMeter.add(later, after: sample(at: 0), available: 1, pressure: pressure)
+        #expect(idleMeter.idleness?.fraction == (isStarved ? 0 : 0.8))
+        meter.add(usage: 0.2, allocation: 1, spare: 1) { 1 }
+        #expect(meter.pressure == nil)
+    }
+
+    @Test(arguments: [false, true])
+    func onlyABusyProcessIsRunnable(isBusy: Bool) async throws {
+        let command = ProgramCommand("/bin/sh", ["-c", isBusy ? "while :; do :; done" : "exec sleep 300"])
+        let process = try ProcessRunner.spawn(command)
+        defer {
+            kill(process, SIGKILL)
+            waitpid(process, nil, 0)
+        }
+        try await Bench.wait { RunQueueMeter.runnableThreads(of: [process]) == (isBusy ? 1 : 0) }
     }
 }

@@ -25,6 +25,7 @@ extension NodeController {
         recheckMounts(among: records, state)
         shareMemory(among: records)
         for record in records where record.specification.resources.maxMemory != nil {
+            runners[record.id]?.updateMemoryHoldExpiry(record, in: state)
             runners[record.id]?.reportMemoryShortage(record)
         }
         var changes: [AllocationChange] = []
@@ -62,9 +63,13 @@ extension NodeController {
         let used = use.vcpus.rawValue
         measureExternalLoad(used)
         let idle = max(0, settings.capacity.rawValue - used)
-        for runner in runners.values where runner.container?.exit == nil {
+        let spare = max(0, idle - externalLoad.rawValue)
+        for (job, runner) in runners where runner.container?.exit == nil {
+            runner.container?.estimatePressure(spare: spare) {
+                RunQueueMeter.runnableThreads(of: (host as? any ProcessHost)?.processes(of: job) ?? [])
+            }
             runner.container?.countAvailable(idle: idle)
-            runner.container?.measureParallelism(spare: max(0, idle - externalLoad.rawValue))
+            runner.container?.measureParallelism(spare: spare)
         }
     }
 
@@ -145,7 +150,7 @@ extension NodeController {
             && (record.state == .running || record.state == .checkpointing)
         // The usage of a job that is frozen until it gets more memory says nothing about its speed.
         view.recentUsage = record.memoryShortage == nil ? status.usage : nil
-        view.cpuPressure = status.recent.last?.cpuPressure.map { $0.some.tenSeconds / 100 }
+        view.cpuPressure = status.cpuPressure
         view.allocation = status.allocation > .zero ? status.allocation : nil
         return view
     }

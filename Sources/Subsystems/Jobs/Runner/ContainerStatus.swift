@@ -18,6 +18,8 @@ struct ContainerStatus {
     var isWritingMemoryShare = false
     /// Whether a memory shortage is being reported.
     var isReportingMemory = false
+    /// What the host was last told about the expiry of a memory hold; nil before that.
+    var memoryHoldExpires: Bool?
     /// The vCPU seconds that were available to the container since its start, for the speed-up model.
     var availableSeconds = 0.0
     var watchedSeconds = 0.0
@@ -28,6 +30,7 @@ struct ContainerStatus {
     var hasProgressWarning = false
     var peak = PeakUsage()
     var idleMeter = IdleMeter()
+    var runQueueMeter = RunQueueMeter()
     var isFrozen = false
     /// Whether a user has paused the container.
     var isPaused = false
@@ -76,6 +79,15 @@ struct ContainerStatus {
         recent.append(sample)
     }
 
+    /// The recent fraction of time in which a thread waited for CPU; nil if that is not known.
+    var cpuPressure: Double? { recent.last?.cpuPressure.map { $0.some.tenSeconds / 100 } ?? runQueueMeter.pressure }
+
+    /// Estimates the CPU pressure if the kernel does not report it.
+    mutating func estimatePressure(spare: Double, runnableThreads: () -> Int?) {
+        guard let usage, recent.last?.cpuPressure == nil else { return }
+        runQueueMeter.add(usage: usage, allocation: allocation, spare: spare, runnableThreads: runnableThreads)
+    }
+
     /// Updates the peak parallelism and the idleness; `spare` is the vCPUs that no program on the node has used.
     mutating func measureParallelism(spare: Double) {
         guard let usage else { return }
@@ -83,7 +95,12 @@ struct ContainerStatus {
         let limit = min(available, cpuLimit ?? available)
         peak.addCPU(of: recent[recent.count - 1], after: recent[recent.count - 2], available: limit)
         guard !isFrozen, !isPaused, leaseExpired == nil else { return }
-        idleMeter.add(recent[recent.count - 1], after: recent[recent.count - 2], available: limit)
+        idleMeter.add(
+            recent[recent.count - 1],
+            after: recent[recent.count - 2],
+            available: limit,
+            pressure: cpuPressure
+        )
         peak.idleness = idleMeter.idleness
     }
 

@@ -13,7 +13,14 @@ struct IdleMeter {
     }
 
     /// Adds the time between two samples; `available` is the vCPUs that the container could get.
-    mutating func add(_ sample: CgroupSample, after previous: CgroupSample, available: VCPUCount) {
+    ///
+    /// `pressure` is an estimate for samples without PSI.
+    mutating func add(
+        _ sample: CgroupSample,
+        after previous: CgroupSample,
+        available: VCPUCount,
+        pressure: Double? = nil
+    ) {
         guard let usage = sample.usage(since: previous)?.rawValue else { return }
         let period = (sample.time - previous.time).inSeconds
         let busyFraction: Double
@@ -24,7 +31,7 @@ struct IdleMeter {
             idleSeconds = max(0, idleSeconds - max(0, stalled - period))
         } else {
             // Without PSI, assume that the container ran no faster than the available vCPUs allow.
-            busyFraction = usage / min(1, max(0.001, available.rawValue))
+            busyFraction = max(usage / min(1, max(0.001, available.rawValue)), usage + (pressure ?? 0))
         }
         seconds += period
         idleSeconds += period * max(0, 1 - busyFraction)
