@@ -170,4 +170,24 @@ struct MemoryPlanTests {
         #expect(job?.memoryShortage == nil)
         #expect(job?.memoryLimit == .gibibytes(5))
     }
+
+    @Test(arguments: [false, true])
+    mutating func aLostJobThatCanNeverGetEnoughFailsWithTheReason(hasQuota: Bool) {
+        if hasQuota { setQuota(gibibytes: 2) }
+        start()
+        bench.apply(shortage(mebibytes: hasQuota ? 2100 : 9000))
+        end(1, .fenced)
+        #expect(job?.state == .failed)
+        #expect(job?.message.contains(hasQuota ? "quota of account 'ada'" : "largest node") == true)
+    }
+
+    @Test(arguments: [(2, 2048), (3, 2100)] as [(Int64, Int64)])
+    mutating func aLostJobIsQueuedWithNoMoreThanItsQuota(quota: Int64, limit: Int64) {
+        setQuota(gibibytes: quota)
+        start { $0.retries.limit = 1 }
+        bench.apply(shortage())
+        end(1, .fenced)
+        #expect(job?.state == .queued)
+        #expect(job?.memoryLimit == .mebibytes(limit))
+    }
 }

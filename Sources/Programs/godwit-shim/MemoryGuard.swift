@@ -7,7 +7,7 @@ internal import CPOSIX
 /// `memory.high` of v2 only slows a program down. The shim and the agent communicate through the file `memory`, which
 /// `MemoryReservation` in the module Containers describes.
 final class MemoryGuard: Sendable {
-    /// The nanoseconds after which the container is thawed again, unless the agent extends the freeze.
+    /// The nanoseconds after which a freeze that may expire ends, unless the agent extends it.
     private static let holdLimit: Int64 = 30_000_000_000
     /// The assumed maximum allocation rate in bytes per microsecond, from which the sampling interval is computed.
     private static let assumedRate: Int64 = 16_000
@@ -41,7 +41,7 @@ final class MemoryGuard: Sendable {
         let reported = self[GODWIT_MEMORY]
         if reported <= reservation { self[GODWIT_FREEZE] = now }
         if used > reported { self[GODWIT_MEMORY] = used }
-        return now - self[GODWIT_FREEZE] < Self.holdLimit
+        return now - self[GODWIT_FREEZE] < Self.holdLimit || !Self.exists("memory-hold-expires")
     }
 
     /// Whether CRIU is dumping or restoring the container, according to the agent's marker files.

@@ -6,6 +6,7 @@ extension ClusterState {
         JobContext(
             nodes: nodeTable,
             machines: machines,
+            shares: shares,
             version: version,
             isPrivate: access.isEnforced(.privacy),
             recovered: recovery?.time

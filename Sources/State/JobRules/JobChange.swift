@@ -1,6 +1,7 @@
 import JobModel
 import MachineRules
 import NodeRules
+import ShareRules
 import StateCore
 
 /// One transition of one job's state machine.
@@ -13,6 +14,7 @@ struct JobChange {
     /// The nodes at the time of the transition.
     let nodes: NodeTable
     let machines: MachineTable
+    let shares: ShareTable
     /// Whether a job waits and retries when an external problem blocks its restore; false in old state formats.
     let keepsWaitingRestores: Bool
     let countsUsage: Bool
@@ -31,6 +33,7 @@ struct JobChange {
         self.time = time
         nodes = cluster.nodes
         machines = cluster.machines
+        shares = cluster.shares
         countsUsage = cluster.countsUsage
         stateVersion = cluster.stateVersion
         isPrivate = cluster.isPrivate
@@ -371,6 +374,9 @@ extension JobChange {
     private mutating func recover(_ exit: ContainerExit, ran: Duration?, cause: String?) {
         trigger = trigger ?? exit.reason(on: record.node)
         let diagnosis = cause ?? ExitDiagnosis(exit, of: record).sentence
+        if let shortage = record.memoryShortage, shortage.nextLimit == nil, let why = whyUnobtainable(shortage.used) {
+            return retry(exit, ran: ran, because: "\(diagnosis) \(why)")
+        }
         let began = ran.map { time - $0 }
         record.quickLosses =
             (ran ?? .zero) < JobRecord.quickLossWindow && exit != .shutdown ? record.quickLosses + 1 : 0

@@ -9,6 +9,8 @@ package struct JobContext: Sendable {
     let nodes: NodeTable
     /// The machine classes, for the prices in usage records.
     let machines: MachineTable
+    /// The accounts, for their quotas.
+    let shares: ShareTable
     /// Whether every node counts run times and the usage of accounts.
     let countsUsage: Bool
     /// Whether every node lets a job wait and retry when an external problem blocks its restore.
@@ -25,10 +27,18 @@ package struct JobContext: Sendable {
     let recovered: Timestamp?
 
     /// The context of a cluster whose nodes all support this state version.
-    package init(nodes: NodeTable, machines: MachineTable, version: Int, isPrivate: Bool, recovered: Timestamp? = nil) {
+    package init(
+        nodes: NodeTable,
+        machines: MachineTable,
+        shares: ShareTable,
+        version: Int,
+        isPrivate: Bool,
+        recovered: Timestamp? = nil
+    ) {
         self.recovered = StateFeature.checkpointAdoption.exists(in: version) ? recovered : nil
         self.nodes = nodes
         self.machines = machines
+        self.shares = shares
         countsUsage = StateFeature.usageAccounting.exists(in: version)
         keepsWaitingRestores = nodes.all.isEmpty || StateFeature.waitingRestores.exists(in: version)
         archivesJobs = StateFeature.jobArchive.exists(in: version)

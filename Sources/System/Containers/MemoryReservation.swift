@@ -17,8 +17,12 @@ package import LinuxSystem
 /// | `GODWIT_FROZEN` | 1 while the shim has frozen the cgroup and may thaw it |
 package struct MemoryReservation: Sendable {
     private let path: String
+    private let expiryMarker: String
 
-    init(in folder: ContainerFolder) { path = "\(folder.path)/memory" }
+    init(in folder: ContainerFolder) {
+        path = "\(folder.path)/memory"
+        expiryMarker = "\(folder.path)/memory-hold-expires"
+    }
 
     var exists: Bool { FileSystem.exists(path) }
 
@@ -41,6 +45,12 @@ package struct MemoryReservation: Sendable {
         let reserved = godwit_control_read(file.rawValue, GODWIT_MEMORY_LIMIT)
         _ = consume file
         return used > reserved ? .bytes(used) : nil
+    }
+
+    /// Sets whether the container continues above its reservation when its hold is not renewed; initially it does not.
+    package func setHoldExpires(_ expires: Bool) throws(SystemError) {
+        if expires { return try FileSystem.writePlain([], to: expiryMarker) }
+        guard unsafe unlink(expiryMarker) == 0 || errno == ENOENT else { throw .last("remove", expiryMarker) }
     }
 
     /// Keeps a container that exceeds the reservation frozen for another 30 s.

@@ -1,4 +1,7 @@
 import JobModel
+import MachineRules
+import NodeRules
+import ShareRules
 import StateCore
 
 // The transitions of a job that outgrows its memory limit.
@@ -81,6 +84,19 @@ extension JobChange {
         return true
     }
 
+    /// Why the job would wait forever for this much memory; nil if it can get that much.
+    func whyUnobtainable(_ memory: ByteCount) -> String? {
+        let need = "It needs \(memory) of memory"
+        if let quota = shares.effectiveSettings(of: record.shareAccount).quota.memory, memory > quota {
+            return "\(need), but the quota of account '\(record.shareAccount)' is \(quota). "
+                + "Have an administrator raise it."
+        }
+        guard machines.classes.isEmpty, let largest = nodes.all.map(\.memory).max(), memory > largest else {
+            return nil
+        }
+        return "\(need), but the largest node has \(largest). Make the program use less."
+    }
+
     /// Sets the job's memory limit to that of its current or next container, and clears a shortage that is over.
     ///
     /// This runs after every transition, since a migration or a checkpoint can end in many ways.
@@ -90,7 +106,8 @@ extension JobChange {
         if record.state.isFinal {
             record.limits.memory = shortage.limit
         } else if !record.state.mayHaveContainer {
-            let limit = max(shortage.limit, shortage.nextLimit ?? shortage.used)
+            let wanted = max(shortage.limit, shortage.nextLimit ?? shortage.used)
+            let limit = whyUnobtainable(wanted) == nil ? wanted : shortage.limit
             record.limits.memory = limit
             if limit > shortage.limit { emit(.memoryRaised(after: shortage, to: limit)) }
         } else if record.node != shortage.node {

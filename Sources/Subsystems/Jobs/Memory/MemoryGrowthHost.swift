@@ -7,13 +7,19 @@ import Containers
 protocol MemoryGrowthHost: Sendable {
     /// The container's peak memory usage since it exceeded its limit; nil if it has stayed within the limit.
     func excessiveMemoryUse(of key: ContainerKey) -> ByteCount?
-    /// Prolongs the hold, which otherwise ends after 30 s.
+    /// Sets whether a hold ends when it has not been renewed for 30 s.
+    func setMemoryHoldExpires(_ expires: Bool, of key: ContainerKey) throws
+    /// Prolongs the hold.
     func renewMemoryHold(of key: ContainerKey) throws
 }
 
 extension SystemContainerHost: MemoryGrowthHost {
     func excessiveMemoryUse(of key: ContainerKey) -> ByteCount? {
         try? runtime.memoryReservation(of: id(key))?.excessiveUse()
+    }
+
+    func setMemoryHoldExpires(_ expires: Bool, of key: ContainerKey) throws {
+        try runtime.memoryReservation(of: id(key))?.setHoldExpires(expires)
     }
 
     func renewMemoryHold(of key: ContainerKey) throws { try runtime.memoryReservation(of: id(key))?.renewHold() }

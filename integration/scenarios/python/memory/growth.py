@@ -114,6 +114,8 @@ def bounds(cluster: Cluster) -> None:
 def completes_without_leader(cluster: Cluster, node: str) -> None:
     job = Grower(cluster, f"on-{node}", 200, 500, "signal", constraints={"node": node}, onPartition="continue")
     job.await_start()
+    # The agent's next sample lets the hold expire.
+    time.sleep(3)
     cluster.nodes[LEADER].kill()
     job.release()
     eventually("the end of its program", lambda: job.process() is None, seconds=60)
@@ -132,4 +134,34 @@ def agent_away(cluster: Cluster) -> None:
     completes_without_leader(cluster, LEADER)
 
 
-CHECKS = [in_place, page_cache, migrates, waits, competing, restarts, paused, bounds, leader_away, agent_away]
+def quota_without_agent(cluster: Cluster) -> None:
+    """A job with a memory quota stays frozen while its node has no agent, and grows afterwards."""
+    cluster.admin("account", "set", "small", "--memory", "1GiB", "--add-member", "ada")
+    job = Grower(
+        cluster, "held", 400, 2000, "signal", owner="ada", constraints={"node": LEADER}, onPartition="continue"
+    )
+    job.await_start()
+    time.sleep(3)
+    cluster.nodes[LEADER].kill()
+    job.release()
+    time.sleep(40)
+    process = job.process()
+    used = resident_megabytes([process]) if process else None
+    cluster.nodes[LEADER].start()
+    expect(used is not None and used < 150, f"it ran on above its limit, and uses {used} MB")
+    job.expect_undisturbed()
+
+
+CHECKS = [
+    in_place,
+    page_cache,
+    migrates,
+    waits,
+    competing,
+    restarts,
+    paused,
+    bounds,
+    leader_away,
+    agent_away,
+    quota_without_agent,
+]
