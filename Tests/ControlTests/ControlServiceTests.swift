@@ -132,6 +132,18 @@ struct ControlServiceTests {
         }
     }
 
+    @Test func `A run time beside jobs without a time limit is refused with a remedy that works`() async throws {
+        try await ControlBench.with { control in
+            try await control.running(ControlBench.job("endless", "resources: {cpus: 2}\npriority: -1\n"))
+            let text = ControlBench.job("timed", "objective: {runTime: 60s, deadline: 1d}\n")
+            let failure = await control.failure { _ = try await $0.call(.jobSubmit, .document(text)) }
+            let message = try #require(failure?.message)
+            #expect(!message.contains("Allow more time"))
+            #expect(message.contains("`objective.cpuTime`"))
+            try await control.running(ControlBench.job("timed", "objective: {cpuTime: 60s, deadline: 1d}\n"))
+        }
+    }
+
     @Test func aDeadlineThatCannotBeKeptIsRefusedUnlessItIsWanted() async throws {
         try await ControlBench.with { control in
             _ = try await control.bench.running(

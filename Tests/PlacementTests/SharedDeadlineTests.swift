@@ -12,10 +12,16 @@ struct SharedDeadlineTests {
         node.submit([scans])
     }
 
-    private func update(_ name: String, frame: Double? = nil, cpuTime: Double? = nil) throws -> ObjectiveChange {
+    private func update(
+        _ name: String,
+        frame: Double? = nil,
+        cpuTime: Double? = nil,
+        runTime: Double? = nil
+    ) throws -> ObjectiveChange {
         var change = ObjectiveChange(job: JobID(rawValue: name), by: Bench.user, time: node.time)
         change.frame = frame.map { .seconds($0) }
         change.cpuTime = cpuTime.map { .seconds($0) }
+        change.runTime = runTime.map { .seconds($0) }
         change.verdict = try change.admission(in: node.state)
         return change
     }
@@ -141,5 +147,41 @@ struct SharedDeadlineTests {
         node.submit([job])
         node.run(5)
         #expect(try update("one", cpuTime: 20).verdict?.reason == "Its deadline has passed.")
+    }
+
+    @Test mutating func aRunningJobChangesFromCPUTimeToRunTimeAndBack() throws {
+        node.work = 1000
+        let job = node.submission("one", within: 500)
+        node.submit([job])
+        node.run(50)
+        #expect(throws: Refusal.self) { try update("one", runTime: 20) }
+        #expect(throws: Refusal.self) { try update("one", cpuTime: 100, runTime: 100) }
+        #expect(try update("one", runTime: 600).verdict?.verdict == .infeasible)
+        let change = try update("one", runTime: 400)
+        #expect(change.verdict?.verdict == .feasible)
+        node.bench.apply(.steer(.changeObjective(change)))
+        #expect(try node.job("one").fixedAllocation == 1)
+        let reversal = try update("one", cpuTime: 100)
+        node.bench.apply(.steer(.changeObjective(reversal)))
+        #expect(try node.job("one").fixedAllocation == nil)
+    }
+
+    @Test mutating func aRunTimeTakesNoVCPUsThatOtherJobsHold() throws {
+        node.saturate()
+        let job = node.submission("one", within: 500)
+        node.submit([job])
+        node.run(2)
+        let refusal = #expect(throws: Refusal.self) { try update("one", runTime: 100) }
+        #expect(refusal?.message.contains("vCPUs of its own") == true)
+    }
+
+    @Test mutating func aScheduleDoesNotSayThatNoRunsAreLeft() throws {
+        var schedule = node.submission("often", within: nil)
+        schedule.specification.schedule = .init(when: "* * * * *")
+        schedule.flow?.schedule = ScheduleStatus(due: node.time, zone: ZoneRules(offset: 0))
+        node.submit([schedule])
+        #expect(try node.job("often").message.hasPrefix("No run has started yet. The next is at"))
+        node.run(1)
+        #expect(try node.job("often").message.hasPrefix("Runs: 0 done, 0 failed, 1 active. The next is at"))
     }
 }

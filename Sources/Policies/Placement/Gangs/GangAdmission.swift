@@ -62,7 +62,8 @@ struct GangAdmission {
         if job.gang != nil { return "It is not known when enough nodes will be free for it." }
         if job.resources.gpus > 0 { return unknownGPUWait }
         return "Its start cannot be guaranteed: with `objective.runTime` it waits for vCPUs of its own, and jobs "
-            + "without a time limit may never free theirs. With a deadline alone, it shares vCPUs instead."
+            + "without a time limit may never free theirs. To share vCPUs with them instead, declare "
+            + "`objective.cpuTime`, or give only the deadline."
     }
 
     static let unknownGPUWait = "It is not known when a node and its GPUs will be free for it."

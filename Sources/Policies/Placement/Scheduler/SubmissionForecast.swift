@@ -71,9 +71,12 @@ package struct SubmissionForecast: Sendable {
         {
             let reason = "No GPU is known to be free in time. `objective.runTime` plans by the time on the GPU."
             replaceVerdict(AdmissionSummary(verdict: .infeasible, reason: reason, deadline: admission.deadline))
+            isLate = false
         }
         if job.hasFixedCPUs {
             replaceVerdict(gangs.verdict(on: submission))
+            // A later deadline does not help a job whose start cannot be predicted.
+            if admission.predictedEnd == nil { isLate = false }
             if admission.verdict == .infeasible, !job.type.isCoscheduled { _ = preemptForGPUs(submission, gangs) }
         } else if admission.verdict == .infeasible {
             addMachine(for: job, of: user, in: state, suspects: suspects, now: now)

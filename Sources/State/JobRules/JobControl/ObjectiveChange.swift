@@ -36,9 +36,10 @@ package struct ObjectiveChange: Sendable, Codable, Equatable {
         guard cpuTime != nil || runTime != nil else { return nil }
         if record.hasSteps { return "is a workflow. Change the work of one of its jobs." }
         if specification.kind == .iterative { return "is iterative, and its work is measured. Change only --deadline." }
-        if specification.hasFixedCPUs { return cpuTime == nil ? nil : "is planned by its run time. Use --run-time." }
-        if runTime != nil {
-            return "is planned by its CPU time. Use --cpu-time, or submit it again with `objective.runTime`."
+        if specification.type.requiresAllCPUs, cpuTime != nil { return "is planned by its run time. Use --run-time." }
+        if cpuTime != nil, runTime != nil { return "is planned by one amount of work. Give --cpu-time or --run-time." }
+        if let runTime, runTime <= record.runTime(at: time) {
+            return "has run for \(record.runTime(at: time).text) already. Give the total, which is more than that."
         }
         guard let cpuTime, cpuTime <= record.ledger.total else { return nil }
         return "has used \(record.ledger.total.text) of CPU time already. Give the total, which is more than that."

@@ -33,10 +33,16 @@ struct DeadlineGuard: Sendable {
             updateWithVerdict.verdict = try await controller.estimator.verdict(after: update)
             let outcome = "'\(name)' was not updated"
             if let verdict = updateWithVerdict.verdict, verdict.verdict == .infeasible, !allowsInfeasible {
+                // A later deadline does not help a job whose start cannot be predicted.
+                let hadFixedCPUs = await replica.state.job(update.job)?.specification.hasFixedCPUs == true
+                let hasFixedCPUs = update.runTime != nil || hadFixedCPUs && update.cpuTime == nil
+                let hasPassed = verdict.deadline.map { $0 <= update.time } ?? false
+                let isLate = !hasFixedCPUs || verdict.predictedEnd != nil || hasPassed
+                let remedy = isLate ? "Allow more time, or add" : "Add"
                 throw Refusal(
                     .conflict,
-                    "\(outcome). \(verdict.reason) Allow more time, or add --allow-infeasible to go without a guarantee.",
-                    reason: .infeasible(Reason(.deadlineTooEarly))
+                    "\(outcome). \(verdict.reason) \(remedy) --allow-infeasible to go without a guarantee.",
+                    reason: .infeasible(isLate ? Reason(.deadlineTooEarly) : nil)
                 )
             }
             let command = Command.steer(.changeObjective(updateWithVerdict))
