@@ -47,7 +47,12 @@ struct BackupTests {
         var configuration = AgentConfiguration(role: .worker)
         configuration.folders.state = folder
         let identity = PeersInMemoryNetwork.identity(NodeID(rawValue: name))
-        try await AgentProgram.restore(backup, as: identity, configuration) { _, addresses in
+        var output = ""
+        func write(_ text: String) { output += text }
+        try await AgentProgram.restore(backup, as: identity, configuration, write: write) { _, addresses in
+            // The warnings must come before the confirmation.
+            #expect(output.contains("since the backup will run again"))
+            #expect(output.contains("lose their restriction to sites"))
             #expect(addresses.map(\.node.rawValue).sorted() == nodes)
         }
     }

@@ -82,6 +82,21 @@ struct SharesTests {
         }
     }
 
+    @Test func `A label or the default quota warns of the admitted deadlines that it affects`() async throws {
+        try await ControlBench.with { control in
+            let warning = "waits with an admitted deadline"
+            try await control.say("root", .nodeLabel, "node: 'knot' labels {key: 'disk' value: 'ssd'}")
+            try await control.running(ControlBench.job("first", "resources: {cpus: 2}\ntimeLimit: 60s"))
+            let objective = "objective: {runTime: 60s, deadline: 1h}"
+            try await control.submit("ada", "name: due, \(objective), constraints: {labels: {disk: ssd}}")
+            let unrelated = try WireNodeLabelRequest(textFormatString: "node: 'knot' labels {key: 'rack' value: 'a'}")
+            let reply = try await control.ask("root", .admin) { try await $0.call(.nodeLabel, unrelated) }
+            #expect(reply.warnings.isEmpty)
+            try await control.say("root", .accountSet, "account {name: 'default' quota {jobs: 1}}", warning)
+            try await control.say("root", .nodeLabel, "node: 'knot' remove_labels: 'disk'", warning)
+        }
+    }
+
     @Test func `A reservation breaks no admitted deadline`() async throws {
         try await ControlBench.with { control in
             try await control.running(ControlBench.job("due", "objective: {cpuTime: 90s, frame: 100s}"))

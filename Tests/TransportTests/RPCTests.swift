@@ -213,6 +213,24 @@ struct RPCTests {
         }
     }
 
+    @Test func `A call without a timeout fails at once if its task is already cancelled`() async throws {
+        let cluster = try TestCluster()
+        try await withServer(cluster) { _ in
+            await untilCancelled()
+        } body: { _, port in
+            let client = try await connect(cluster.user(), port)
+            let call = Task {
+                await untilCancelled()
+                return await failure {
+                    let _: WireStatusReply = try await client.call(.status, WireStatusRequest(), timeout: nil)
+                }
+            }
+            call.cancel()
+            #expect(await call.value?.code == .cancelled)
+            await client.close()
+        }
+    }
+
     @Test func `A call that takes too long ends on both sides`() async throws {
         let cluster = try TestCluster()
         let cancelled = Signal<Bool>()

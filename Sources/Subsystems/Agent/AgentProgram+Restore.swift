@@ -49,6 +49,7 @@ extension AgentProgram {
         _ backup: WireClusterBackup,
         as identity: PeerIdentity,
         _ configuration: AgentConfiguration,
+        write: (String) -> Void = AgentProgram.write,
         approve: (ClusterRecovery, [(node: NodeID, address: String)]) async throws -> Void
     ) async throws {
         let content = backup.content
