@@ -185,6 +185,16 @@ struct ClusterTests {
         #expect(await execute("cluster", "events", "--since", "2d").status == .success)
     }
 
+    @Test func aWatchWithALimitOfZeroPrintsOnlyNewEvents() async throws {
+        let agent = ScriptedAgent()
+        agent.state.withLock {
+            $0.events = [[.with { $0.events = [Scene.events[2]] }], [.with { $0.events = Scene.events }]]
+        }
+        _ = agent.fail(nil, nil, failure(.forbidden, "enough"))
+        let run = await execute("cluster", "events", "--watch", "--limit", "0", agent: agent)
+        #expect(run.output.split(separator: "\n").count == Scene.events.count - 3)
+    }
+
     @Test func watchedEventsOutliveTheirAgentAndAreToldOnce() async throws {
         let agent = ScriptedAgent()
         agent.state.withLock {

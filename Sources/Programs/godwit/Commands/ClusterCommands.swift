@@ -175,6 +175,8 @@ struct ClusterEvents: GodwitCommand {
                 try await options.withConnection(in: context) { connection in
                     try await connection.stream(.clusterEvents, finalRequest) { reply in
                         attempts = 0
+                        // To an agent, a limit of 0 means the default. So one event was requested, and is skipped.
+                        if limit == 0, !wasAnswered { last = reply.events.last?.index ?? 0 }
                         wasAnswered = true
                         for event in reply.events where finalRequest.matches(event) && event.index > last {
                             last = event.index
