@@ -131,6 +131,8 @@ package enum StateFeature: Sendable {
     case sharedDeadlines
     /// Completed runs are remembered, to estimate the work of jobs that declare a deadline but no amount of work.
     case workEstimates
+    /// A schedule's message counts its active runs, instead of calling them the runs that are left.
+    case activeRunCounts
     /// Nodes report the progress and the peak usage of jobs.
     case jobMeasurements
 
@@ -156,7 +158,7 @@ package enum StateFeature: Sendable {
             .fileRollback, .lockMigration, .wakeToStop, .detailedServiceEvents, .publicAddresses, .earlyUploadReplicas,
             .sharedDeadlines:
             11
-        case .workEstimates: 11
+        case .activeRunCounts, .workEstimates: 11
         }
     }
 

@@ -164,9 +164,14 @@ package struct FlowCounts: Sendable, Codable, Equatable, CustomStringConvertible
     /// Children that run or wait.
     package var left = 0
 
-    package var description: String {
-        "\(done) done, \(failed) failed, \(skipped > 0 ? "\(skipped) skipped, " : "")\(left) left"
+    package var description: String { "\(endedText), \(left) left" }
+
+    /// The sentence for a schedule with future runs, which ``left`` does not count.
+    var scheduleSummary: String {
+        self == FlowCounts() ? "No run has started yet." : "Runs: \(endedText)\(left > 0 ? ", \(left) active" : "")."
     }
+
+    private var endedText: String { "\(done) done, \(failed) failed\(skipped > 0 ? ", \(skipped) skipped" : "")" }
 
     mutating func add(_ count: Int, endedAs end: JobState?) {
         switch end {

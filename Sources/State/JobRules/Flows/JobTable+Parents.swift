@@ -253,7 +253,8 @@ extension JobChange {
         let due = record.flow?.schedule?.due
         guard counts.left == 0, due == nil else {
             if record.mayQueueChildren {
-                enter(.queued, summary + (due.map { " The next is at \($0.secondsText)." } ?? ""))
+                let progress = due != nil && has(.activeRunCounts) ? counts.scheduleSummary : summary
+                enter(.queued, progress + (due.map { " The next is at \($0.secondsText)." } ?? ""))
             }
             return
         }
