@@ -49,6 +49,31 @@ extension NodeControllerCheckpointTests {
         await bench.stop()
     }
 
+    @Test func `Restores over the concurrency limit wait, and can be cancelled meanwhile`() async throws {
+        let bench = try await Bench.started { $0.concurrentRestoreLimit = 1 }
+        let gate = bench.host.hold(.restore)
+        var jobs: [JobID] = []
+        for name in ["first", "cancelled", "last"] {
+            let id = try await bench.running(Bench.specification(name))
+            try await bench.checkpoint(id, stops: true)
+            await bench.gone(id)
+            jobs.append(id)
+        }
+        for id in jobs {
+            try await bench.propose(
+                .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
+            )
+            try await Bench.wait { await bench.controller.runners[id]?.operation?.abort != nil }
+        }
+        await gate.reached()
+        try await bench.propose(.job(.requestCancel(job: jobs[1], grace: nil, by: Bench.user, time: bench.time.now)))
+        try await bench.until(jobs[1], "it is cancelled") { $0.state == .cancelled }
+        #expect(gate.arrivals == 1)
+        gate.open()
+        for id in [jobs[0], jobs[2]] { try await bench.until(id, "it runs") { $0.state == .running } }
+        await bench.stop()
+    }
+
     @Test func anEmptyLayerIsNeitherStoredNorRestored() async throws {
         let bench = try await Bench.started()
         bench.host.leaveLayersEmpty()

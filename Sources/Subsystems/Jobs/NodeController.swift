@@ -50,6 +50,7 @@ package import Waiting
     let steady: @Sendable () -> ContinuousClock.Instant
     /// Serialises submissions that need admission, from the capacity check until the result is durable.
     package nonisolated let submissions = AsyncMutex()
+    let restores = RestoreQueue()
 
     /// Estimates when queued jobs will start.
     package nonisolated let estimator: StartEstimator

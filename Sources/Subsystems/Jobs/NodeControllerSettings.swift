@@ -50,6 +50,8 @@ package struct NodeControllerSettings: Sendable {
     package var containerLimit = 1000
     /// The maximum number of concurrent checkpoints.
     package var checkpointLimit = 2
+    /// The maximum number of concurrent restores from checkpoints.
+    var concurrentRestoreLimit = 4
     /// Whether jobs without a checkpoint interval get one that is based on the cost of a checkpoint.
     package var intervalByCost = false
     /// The features that this node does not support.

@@ -135,21 +135,27 @@ import Telemetry
         if plan.specification.type.isCoscheduled, await !runner.waitToRestoreWithGang(candidate.generation, plan.key) {
             return (.failed(reason: "its attempt has ended", skippedCheckpoints: []), nil, nil, .restoreBlocked)
         }
-        // There is only one candidate, because the replicated state chooses the fallback generation.
-        let shell = RestoreShell(
-            RestoreRequest(job: plan.key.job, candidates: [candidate], startsOver: false),
-            plan: plan,
-            limits: settings.restoreLimits,
-            host: host,
-            images: images,
-            logger: logger,
-            lazyObstacle: plan.specification.type.servesRequests && candidate.rawBytes < Self.instancePostCopyMinimum
-                ? "page faults would delay its first request" : nil,
-            onDamage: { generation, reason in await self.noteDamage(generation, reason) }
-        )
-        await runner.onAbort { shell.abort($0) }
-        let outcome = await shell.run()
-        return (outcome, await shell.awaitedMemory, await shell.lazyObstacle, .restoreBlocked)
+        // A gang member does not wait, because the other members are resuming now.
+        let (outcome, shell) = await controller.restores.run(
+            for: runner,
+            limit: settings.concurrentRestoreLimit,
+            mayWait: !plan.specification.type.isCoscheduled
+        ) {
+            // There is only one candidate, because the replicated state chooses the fallback generation.
+            RestoreShell(
+                RestoreRequest(job: plan.key.job, candidates: [candidate], startsOver: false),
+                plan: plan,
+                limits: settings.restoreLimits,
+                host: host,
+                images: images,
+                logger: logger,
+                lazyObstacle: plan.specification.type.servesRequests
+                    && candidate.rawBytes < Self.instancePostCopyMinimum
+                    ? "page faults would delay its first request" : nil,
+                onDamage: { generation, reason in await self.noteDamage(generation, reason) }
+            )
+        }
+        return (outcome, await shell?.awaitedMemory, await shell?.lazyObstacle, .restoreBlocked)
     }
 
     /// Rolls back the job's mounted files; returns the outcome of the restore if it may not proceed.
@@ -359,19 +365,20 @@ import Telemetry
         do {
             try await runner.checkMounts(of: record)
             try await copies.obtain(source, entry.generation)
-            let shell = RestoreShell(
-                RestoreRequest(job: source, candidates: [CheckpointRecord(entry, of: source)], startsOver: false),
-                plan: plan,
-                limits: settings.restoreLimits,
-                host: host,
-                images: images,
-                logger: logger,
-                // With post-copy, the running clone would depend on another job's checkpoint, which may be deleted.
-                lazyObstacle: "it is a clone",
-                onDamage: { [copies] in _ = await copies.reportDamagedCopy(source, $0, reason: $1) }
-            )
-            await runner.onAbort { shell.abort($0) }
-            switch await shell.run() {
+            let (outcome, _) = await controller.restores.run(for: runner, limit: settings.concurrentRestoreLimit) {
+                RestoreShell(
+                    RestoreRequest(job: source, candidates: [CheckpointRecord(entry, of: source)], startsOver: false),
+                    plan: plan,
+                    limits: settings.restoreLimits,
+                    host: host,
+                    images: images,
+                    logger: logger,
+                    // With post-copy, the running clone would depend on another job's checkpoint, which may be deleted.
+                    lazyObstacle: "it is a clone",
+                    onDamage: { [copies] in _ = await copies.reportDamagedCopy(source, $0, reason: $1) }
+                )
+            }
+            switch outcome {
             case .running:
                 await note(.cloned(from: source, generation: entry.generation))
                 return true
