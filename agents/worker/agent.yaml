@@ -100,8 +100,8 @@ network:
 
 # Programs that the agent runs. A name without / is looked up in PATH.
 programs:
-  # What runs containers for an agent without root: `auto` tries runc, then Apptainer. Root uses
-  # runc. (one of auto, runc, apptainer, none; default auto)
+  # What runs containers for an agent without root: `auto` tries runc, Apptainer, then PRoot. Root
+  # uses runc. (one of auto, runc, apptainer, proot, none; default auto)
   runtime: auto
   # The site's Apptainer. (absolute path, or a name in PATH; default apptainer)
   apptainer: apptainer

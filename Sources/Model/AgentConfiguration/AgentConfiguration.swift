@@ -122,9 +122,9 @@ package struct CgroupConfiguration: Sendable, Equatable {
 /// Programs that the agent runs; a name without `/` is looked for in PATH.
 package struct ProgramConfiguration: Sendable, Equatable {
     /// The container runtime.
-    package enum Runtime: String, Sendable, CaseIterable { case auto, runc, apptainer, none }
+    package enum Runtime: String, Sendable, CaseIterable { case auto, runc, apptainer, proot, none }
 
-    /// `auto` selects runc, or Apptainer if the agent is unprivileged and cannot create user namespaces.
+    /// `auto` selects runc, or Apptainer and then PRoot if an unprivileged agent cannot create user namespaces.
     package var runtime = Runtime.auto
     /// The site's Apptainer.
     package var apptainer = "apptainer"

@@ -242,7 +242,7 @@ extension ConfigurationField {
             .programs,
             "runtime",
             \.programs.runtime,
-            "What runs containers for an agent without root: `auto` tries runc, then Apptainer. Root uses runc."
+            "What runs containers for an agent without root: `auto` tries runc, Apptainer, then PRoot. Root uses runc."
         ),
         .path(.programs, "apptainer", \.programs.apptainer, "The site's Apptainer.", isAbsolute: false),
         .path(.programs, "runc", \.programs.runc, "The OCI runtime, 1.1 or newer.", isAbsolute: false),
