@@ -22,6 +22,11 @@ package struct MountKey: Sendable, Hashable {
     /// The key for the host folders that are mounted automatically for a user's scripts.
     package static func openFolders(of user: UserID) -> Self { Self(hashing: "folders \(user)") }
 
+    /// The key for the file systems below a mount source that a user's jobs need.
+    package static func submounts(of source: String, for user: UserID) -> Self {
+        Self(hashing: "submounts \(user) \(source)")
+    }
+
     fileprivate init(names: ArraySlice<Substring>) { self.init(hashing: "/" + names.joined(separator: "/")) }
 
     /// The node labels that report these keys as unavailable.
@@ -53,6 +58,7 @@ extension JobSpecification {
         }
         if let user {
             needed += volumes.map { (.volume($0.name, of: user), "volume '\($0.name)'") }
+            needed += mounts.map { (.submounts(of: $0.source, for: user), "a file system below \($0.source)") }
             if runsOnNodeFiles { needed.append((.openFolders(of: user), "a folder that is open to \(user)")) }
         }
         return needed.filter { keys.contains($0.key) }

@@ -10,6 +10,7 @@
    With --ssh or --srun first, as the interpreter of a script, it is that command. --signal-steps N signals the tasks of srun.
    They also get the signal whose number is in GODWIT_STEP_SIGNAL, instead of the program.
    With --tasks first, it waits for the tasks of an array, and does the rest for each of them (reuse.h).
+   With --chdir=FOLDER before all of these, it first enters that folder. runc would do so as root, which NFS with root_squash refuses.
    With --from=FILE alone, it reads FILE and deletes it: the whole environment, an empty word, and its own command line, each word ended by a zero byte.
 
    The kernel keeps every signal without a handler from the first process of a PID namespace, and gives it all orphans. A program that does not expect
@@ -224,6 +225,12 @@ __attribute__((used, noreturn)) void begin(long *stack) {
     if (is("--signal-steps", arguments[1])) signal_steps(whole_number(arguments[2])), quit(0);
     unsigned long all = ~0ul, before = 0;
     call(rt_sigprocmask, SIG_SETMASK, &all, &before, sizeof all);
+    const char *folder = count > 3 ? after("--chdir=", arguments[1]) : 0;
+    if (folder) {
+        long error = call(chdir, folder);
+        if (error < 0) fail(OWN_FAILURE, "godwit-init: cannot enter the working directory ", folder, ": ", error_text(error));
+        arguments++, count--;
+    }
     if (is("--attended", arguments[1])) attend(&all);
     if (is("--adopt", arguments[1])) supervise(&all);
     if (is("--tasks", arguments[1])) count = serve_array(&arguments, environment, &all);

@@ -126,6 +126,9 @@ package final class ContainerRuntime: Sendable {
         let inspected = bundle.portable == nil ? paths.unixUser : nil
         let waitsForAgent = inspected != nil || request.tracking != nil
         let specification = try bundle.specification(for: unlimited)
+        let launched =
+            bundle.isDirectoryDeniedToRoot(specification, image: request.image)
+            ? InitProcess.enteringDirectory(specification) : specification
         let hasNetworkHook = specification.makesNetwork && request.network != nil
         try specification.process.requireAllowedPrivileges(allowing: configuration.allowedCapabilities)
         return try await removingOnFailure(request.id) {
@@ -156,7 +159,7 @@ package final class ContainerRuntime: Sendable {
                 try await tryOnThread { try supplied.giveToUser(of: specification) }
             }
             try startTracker(request.tracking, in: folder)
-            if let initProgram, specification.process.args.first == InitProcess.path {
+            if let initProgram, launched.process.args.first == InitProcess.path {
                 try InitProcess.install(initProgram, in: folder.upper)
             }
             if let portable = bundle.portable { try await preparePortable(request, folder, as: portable.hostUser) }
@@ -178,7 +181,7 @@ package final class ContainerRuntime: Sendable {
             defer { withExtendedLifetime(databases) {} }
             try folder.write(record, specification, criuOptions: criuOptions(locksNetwork: true))
             defer { clearSources(of: request.id) }
-            try stage(specification, paths, of: request.id, hasNetworkHook: hasNetworkHook)
+            try stage(launched, paths, of: request.id, hasNetworkHook: hasNetworkHook)
             func run() async throws -> RunningContainer {
                 try await launch(
                     request.id,

@@ -26,10 +26,8 @@ struct HeldPaths {
         for own in supplied { sources[Array(own.mount.source.utf8)] = own.folder }
         // Check writable mounts last: for a source that is named twice, the last descriptor is kept.
         for mount in mounts.filter(\.isReadOnly) + mounts.filter({ !$0.isReadOnly }) {
-            sources[Array(mount.source.utf8)] = try pathGuard.require(
-                mount.source,
-                for: .mount(isWritten: !mount.isReadOnly)
-            )
+            if mount.source == MountPlaceholder.source { continue }
+            sources[Array(mount.source.utf8)] = try pathGuard.require(mount, onNodeFiles: image.key.isNodeRoot)
         }
     }
 
@@ -54,10 +52,23 @@ struct HeldPaths {
         isRestore: Bool = false
     ) throws -> RuntimeSpecification {
         var staged = specification
+        lazy var targets: [(target: String, isFolder: Bool)] = specification.mounts.map {
+            let status = FileSystem.status(sources[Array($0.source.utf8)]?.path ?? $0.source, followingLinks: true)
+            return ($0.destination, status?.kind ?? .folder == .folder)
+        }
         for (index, mount) in staged.mounts.enumerated() where mount.type == "bind" {
+            if mount.source == MountPlaceholder.source {
+                let source = try stage.addFolder("\(index)")
+                try MountPlaceholder.create(on: source, for: mount.destination, among: targets)
+                try Mounts.makePrivate(source)
+                try Mounts.restrict(source, by: ["ro"])
+                staged.mounts[index].source = source
+                continue
+            }
             let held = sources[Array(mount.source.utf8)]
             guard let file = try held ?? (isRestore ? HeldFile(mount.source) : nil) else { continue }
-            let source = try stage.add(file, as: "\(index)", isRecursive: isRecursive || held == nil)
+            let includesSubmounts = isRecursive || held == nil && mount.options.contains("rbind")
+            let source = try stage.add(file, as: "\(index)", isRecursive: includesSubmounts)
             if isRestore { try Mounts.restrict(source, by: mount.options) }
             staged.mounts[index].source = source
         }
@@ -80,6 +91,12 @@ struct MountStage {
         try FileSystem.createFolder(path, mode: 0o700)
         guard unsafe chown(path, 0, group) == 0 else { throw .last("change the owner of", path) }
         try FileSystem.setMode(path, 0o710)
+    }
+
+    func addFolder(_ name: String) throws -> String {
+        try create()
+        try FileSystem.createFolder("\(path)/\(name)")
+        return "\(path)/\(name)"
     }
 
     func add(_ file: HeldFile, as name: String, isRecursive: Bool) throws -> String {

@@ -37,7 +37,7 @@ struct PathGuard: Sendable {
 
     /// Whether bind mounts include submounts.
     ///
-    /// A root agent omits them for a restricted job, because they would stay writable below a read-only mount.
+    /// A root agent omits them for a restricted job, which gets them as ``Submounts`` instead.
     var isRecursive: Bool { securityContext == nil || !Privileges.current.isRoot }
 
     /// Opens a file or folder; returns nil if it does not exist, and throws if the job may not use it.
@@ -86,9 +86,24 @@ struct PathGuard: Sendable {
         throw ContainerError(.imageMissing, "There is no \(path) on this node.", remedy: "Put the image there.")
     }
 
+    /// Opens the source of a mount; a job on the node's root file system may also read the node's software.
+    func require(_ mount: JobSpecification.Mount, onNodeFiles: Bool) throws -> HeldFile {
+        if onNodeFiles, mount.isReadOnly, let context = securityContext,
+            let folder = NodeRootImage.softwareFolders.first(where: { NodePath($0).contains(NodePath(mount.source)) }),
+            let resolved = try HeldFile(folder).realPath
+        {
+            let reader = SecurityContext(user: context.user, unixUser: context.unixUser, paths: [AllowedPath(resolved)])
+            let softwareGuard = PathGuard(configuration: configuration, securityContext: reader)
+            if let file = try? softwareGuard.open(mount.source, for: .mount(isWritten: false)) { return file }
+        }
+        return try require(mount.source, for: .mount(isWritten: !mount.isReadOnly))
+    }
+
     private func openAsUser(_ path: String, for use: Use) throws -> HeldFile? {
         do {
-            guard let unixUser = securityContext?.unixUser else { return try HeldFile(path) }
+            // An unrestricted job may run as any user, so it acts as the path's owner where NFS refuses root.
+            let unixUser = securityContext?.unixUser ?? (FileSystem.deniesAgent(path) ? UserFiles.owner(of: path) : nil)
+            guard let unixUser else { return try HeldFile(path) }
             return try unixUser.withCredentials {
                 let file = try HeldFile(path)
                 if use == .image { try file.require(file.status?.kind == .folder ? R_OK | X_OK : R_OK) }
@@ -143,6 +158,11 @@ struct PathGuard: Sendable {
 }
 
 extension UnixUser {
+    /// Whether this user finds a folder at the path, which root may be unable to reach on NFS.
+    func sees(folder path: String) throws -> Bool {
+        try withCredentials { FileSystem.status(path, followingLinks: true)?.kind == .folder }
+    }
+
     /// Runs `body` with this user's file system credentials.
     func withCredentials<Result>(_ body: () throws -> Result) throws -> Result {
         try FileSystem.withCredentials(user: uid, group: gid, groups: groups, body)

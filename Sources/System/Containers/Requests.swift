@@ -56,6 +56,8 @@ package struct StartRequest: Sendable {
     /// The user to run as; nil means the image's, or root.
     package var user: String?
     package var mounts: [JobSpecification.Mount]
+    /// Which of `mounts` are file systems below the job's own.
+    package var submounts: Submounts?
     package var suppliedMounts: [SuppliedMount] = []
     /// The writable mounts to journal for rollback, if any.
     package var tracking: FileTracking?

@@ -76,6 +76,14 @@ enum RuntimeLog {
         if message.contains("error mounting"),
             let mount = request.mounts.first(where: { message.contains("\"\($0.source)\"") })
         {
+            if message.contains("permission denied") {
+                return error(
+                    .settingInvalid,
+                    "\(mount.source) could not be mounted at \(mount.target): the file server does not let root reach "
+                        + "that mount point.",
+                    "Choose a target outside the job's other mounts."
+                )
+            }
             if message.contains("read-only file system") {
                 return error(
                     .settingInvalid,

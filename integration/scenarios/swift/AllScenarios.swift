@@ -16,7 +16,7 @@ let scenarios: [any Scenario.Type] = [
     DayCommands.self, Permissions.self, AllPermissions.self,
     RegistryRequests.self, TrustedImages.self, PrivateWork.self, MachineShutdown.self,
     GrowingMemory.self, MemoryBenchmark.self,
-    LeaseLoss.self, NodeFaults.self, MembershipIncidents.self,
+    LeaseLoss.self, NodeFaults.self, SharedFolders.self, MembershipIncidents.self,
     AuditAndUsage.self, Leavers.self, RecordBenchmark.self, TriggerFolders.self, TriggerServers.self,
     BackupAndRestore.self, LogsAcrossRestart.self, GatewayInterfaces.self,
     GangLaunches.self, GangFeatures.self, GangExamples.self, GangLaunchBenchmark.self,

@@ -69,6 +69,7 @@ extension NodeController {
             ImageHook(host: host),
             ProvenanceHook(),
             FilesHook(host: host),
+            SubmountHook(host: host as? any SubmountHost, monitor: settings.mounts),
             GPULimitHook(host: host as? any GPUHost),
             TimeLimitHook(host: host),
             OutputHook(host: host),

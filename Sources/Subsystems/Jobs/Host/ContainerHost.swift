@@ -7,6 +7,7 @@ package import struct Containers.ContainerFile
 package import struct Containers.ContainerIsolation
 package import struct Containers.ContainerMember
 package import struct Containers.PreparedImage
+package import struct Containers.Submounts
 
 /// Identifies a container by its job and its incarnation, which counts the job's containers.
 package struct ContainerKey: Hashable, Comparable, Sendable, CustomStringConvertible {
@@ -66,6 +67,8 @@ package struct ContainerPlan: Sendable {
     var completedIterations = 0
     /// The attempt to which the container's file journal belongs; nil if it has no journal.
     var trackedAttempt: String?
+    /// The file systems below the job's mounts; if nil, the host finds them.
+    var submounts: Submounts?
     /// The gang settings; nil unless the job is a member of a multi-node job.
     var member: ContainerMember?
     /// The folders of the job's volumes, or the reason that it may not mount them.

@@ -41,8 +41,12 @@ package final class MountMonitor: Sendable {
     /// Forgets resolved faults, and checks the mounts of running jobs for hangs.
     func review(running jobs: [JobRecord], on node: NodeID, _ state: ClusterState) async throws {
         for fault in faults.withLock({ $0 }) {
-            let isUnchanged = try await probe(fault.need.path) == fault.state
-            if !isUnchanged || !state.isNodeFault(node, for: fault) { faults.withLock { $0.removeAll { $0 == fault } } }
+            var current = fault
+            current.state = try await probe(fault.need.path)
+            let isUnchanged = current.key == fault.key && (current.state == .missing) == (fault.state == .missing)
+            if !isUnchanged || !state.isNodeFault(node, for: current) {
+                faults.withLock { $0.removeAll { $0 == fault } }
+            }
         }
         var seen: Set<String> = []
         for job in jobs {
@@ -57,7 +61,8 @@ package final class MountMonitor: Sendable {
         }
     }
 
-    private func remember(_ fault: MountFault) {
+    /// Reports a fault until a later check finds it resolved.
+    func remember(_ fault: MountFault) {
         faults.withLock { faults in
             faults.removeAll { $0.key == fault.key }
             // Evict a user's missing path first, so that such paths cannot displace a hung or unmounted file system.

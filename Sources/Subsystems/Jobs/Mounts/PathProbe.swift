@@ -107,14 +107,21 @@ package final class PathProbe: Sendable {
             }
         }
         // Lookups may come from a cache, but statfs(2) asks the server.
-        do throws(SystemError) { _ = try FileSystem.space(at: path) } catch {
-            if error.code == ENOENT || error.code == ENOTDIR { return .missing }
-            if Self.serverErrors.contains(error.code) { return .unresponsive(place: resolved) }
+        let ancestors = sequence(first: resolved) { $0 == "/" ? nil : FileSystem.parent(of: $0) }.dropFirst()
+        for place in [path] + ancestors {
+            do throws(SystemError) { _ = try FileSystem.space(at: place) } catch {
+                // With root_squash, ask through the nearest folder that root can reach.
+                if error.code == EACCES { continue }
+                if error.code == ENOENT || error.code == ENOTDIR { return .missing }
+                if Self.serverErrors.contains(error.code) { return .unresponsive(place: resolved) }
+            }
+            break
         }
         return .present
     }
 
-    private func expectedMountPoints() -> [String] {
+    /// The mount points in fstab.
+    func expectedMountPoints() -> [String] {
         ((try? FileSystem.readText(fstab)) ?? "").split(separator: "\n").compactMap { line in
             let fields = line.split(whereSeparator: \.isWhitespace)
             guard fields.count >= 4, !fields[0].hasPrefix("#"), fields[1].hasPrefix("/") else { return nil }

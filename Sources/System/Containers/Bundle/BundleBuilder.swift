@@ -151,6 +151,7 @@ struct BundleBuilder {
                 readonlyPaths: Self.readonlyPaths
             )
         )
+        specification.submounts = request.submounts
         // Under systemd, device and driver mounts would get slave propagation from the node's mounts. CRIU could not
         // restore such mounts from the private copies in a `MountStage`.
         if !devices.nodes.isEmpty || !devices.mounts.isEmpty { specification.linux.rootfsPropagation = "rprivate" }
@@ -220,7 +221,8 @@ struct BundleBuilder {
     /// Refuses a restore whose mounted folders are not on this node.
     static func requireMountSources(_ specification: RuntimeSpecification, in folder: ContainerFolder) throws {
         for mount in specification.mounts
-        where mount.type == "bind" && !mount.source.hasPrefix(folder.path) && !FileSystem.exists(mount.source) {
+        where mount.type == "bind" && !mount.source.hasPrefix(folder.path) && FileSystem.lacksMountSource(mount.source)
+        {
             throw ContainerError(
                 .settingInvalid,
                 "The mount source \(mount.source) does not exist on this node.",
@@ -338,7 +340,7 @@ struct BundleBuilder {
     }
 
     private func bind(_ mount: JobSpecification.Mount) throws -> RuntimeSpecification.Mount {
-        guard FileSystem.exists(mount.source) else {
+        guard !FileSystem.lacksMountSource(mount.source) else {
             throw ContainerError(
                 .settingInvalid,
                 "The mount source \(mount.source) does not exist on this node.",

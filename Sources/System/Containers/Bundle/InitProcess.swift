@@ -60,6 +60,18 @@ enum InitProcess {
         return arguments[..<position] + [option] + arguments[position...]
     }
 
+    /// Makes godwit-init enter the working directory instead of runc, which cannot if root may not reach it.
+    ///
+    /// Only runc gets the result. The stored specification stays as it is, since other code reads its options.
+    static func enteringDirectory(_ specification: RuntimeSpecification) -> RuntimeSpecification {
+        let arguments = specification.process.args
+        let rest = arguments.first == path ? Array(arguments.dropFirst()) : ["--exec"] + arguments
+        var changed = specification
+        changed.process.args = [path, "--chdir=" + specification.process.cwd] + rest
+        changed.process.cwd = "/"
+        return changed
+    }
+
     /// Adds the option for a gang member; an idle member does not run the program.
     static func member(_ arguments: [String], isIdle: Bool) -> [String] {
         [path, isIdle ? "--idle-member" : "--member"] + arguments.dropFirst()

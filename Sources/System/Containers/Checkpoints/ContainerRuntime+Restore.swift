@@ -159,7 +159,10 @@ extension ContainerRuntime {
         let isChanged = files.prepareForRestore { name in
             guard let mount = mount(of: name) else { return nil }
             let place = mount.source + name.dropFirst(mount.destination.count)
-            return FileSystem.status(place).map { UInt64(max(0, $0.size.rawValue)) }
+            let status =
+                FileSystem.status(place)
+                ?? (try? specification.process.user.withCredentials { FileSystem.status(place) })
+            return status.map { UInt64(max(0, $0.size.rawValue)) }
         } isCompared: { name in
             isTracked && mount(of: name)?.options.contains("rw") == true
         }

@@ -33,10 +33,11 @@ extension UserFiles {
     /// The job must have write access to the deepest existing folder of `path`. A shared file system that is not
     /// mounted therefore causes an error, instead of a write to the local disk.
     package func stageOut(_ source: String?, to path: String, under securityContext: SecurityContext?) async throws {
-        let (folder, names) = await onThread {
+        let (folder, names) = try await tryOnThread {
+            let unixUser = securityContext?.unixUser ?? Self.owner(of: path)
             var folder = path
             var names = [String]()
-            while folder != "/", FileSystem.status(folder, followingLinks: true)?.kind != .folder {
+            while folder != "/", try !unixUser.sees(folder: folder) {
                 names.insert(FileSystem.name(of: folder), at: 0)
                 folder = FileSystem.parent(of: folder)
             }

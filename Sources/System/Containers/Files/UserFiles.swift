@@ -14,9 +14,12 @@ package struct UserFiles: Sendable {
 
     /// Throws if the job may not use one of the mounts on this node.
     package func requireMounts(_ mounts: [JobSpecification.Mount], under securityContext: SecurityContext?) throws {
-        for mount in mounts {
-            _ = try pathGuard(securityContext).open(mount.source, for: .mount(isWritten: !mount.isReadOnly))
-        }
+        for mount in mounts { _ = try hasSource(of: mount, under: securityContext) }
+    }
+
+    /// Whether a mount's source exists on this node; throws if the job may not use it.
+    package func hasSource(of mount: JobSpecification.Mount, under securityContext: SecurityContext?) throws -> Bool {
+        try pathGuard(securityContext).open(mount.source, for: .mount(isWritten: !mount.isReadOnly)) != nil
     }
 
     /// Opens the source of a mount that a job may write.
@@ -58,14 +61,15 @@ package struct UserFiles: Sendable {
         let pathGuard = pathGuard(securityContext)
         let permit = WritePermit.current
         return try await tryOnThread {
-            guard FileSystem.exists(FileSystem.parent(of: path)) else {
+            let parent = FileSystem.parent(of: path)
+            let unixUser = securityContext?.unixUser ?? Self.owner(of: path)
+            guard try FileSystem.exists(parent) || unixUser.sees(folder: parent) else {
                 throw ContainerError(
                     .settingInvalid,
-                    "There is no folder \(FileSystem.parent(of: path)) on this node.",
+                    "There is no folder \(parent) on this node.",
                     remedy: "Create it there, or name nodes that have it in `constraints`."
                 )
             }
-            let unixUser = securityContext?.unixUser ?? Self.owner(of: path)
             var delivery = FolderDelivery(unixUser: unixUser, modified: modified, permit: permit)
             var held = path
             do {
@@ -171,7 +175,7 @@ package struct UserFiles: Sendable {
     ///
     /// This is the owner of the deepest path component that root does not own. The search stops early at a symbolic
     /// link that root does not own, and uses that link's owner.
-    private static func owner(of path: String) -> UnixUser {
+    static func owner(of path: String) -> UnixUser {
         var owner = UnixUser(uid: 0, gid: 0)
         var place = ""
         for name in path.split(separator: "/") {

@@ -6,6 +6,9 @@ internal import LinuxSystem
 enum NodeRootImage {
     private static let systemFolders = ["/bin", "/etc", "/lib", "/lib32", "/lib64", "/libx32", "/opt", "/sbin", "/usr"]
 
+    /// The system folders whose ``Submounts`` a job gets, such as a site's software in `/opt/apps`.
+    static let softwareFolders = ["/opt", "/usr"]
+
     /// The system folders that are links into `/usr`.
     private static var links: [(path: String, target: String)] {
         systemFolders.compactMap { path in

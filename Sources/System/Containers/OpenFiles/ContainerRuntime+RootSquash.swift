@@ -20,12 +20,24 @@ extension ContainerRuntime {
         guard let program = criu?.tool.path, !jobUserVariables(of: id).isEmpty,
             !FileSystem.exists(FileSystem.parent(of: program) + "/../root-squash.so")
         else { return }
-        guard let file = await onThread({ files.first { $0.deniesRootAccess() } }) else { return }
+        let directories = try ownProcesses(of: id).map { "/proc/\($0)/cwd" }
+        let denied = await onThread {
+            files.first { $0.deniesRootAccess() }?.path
+                ?? directories.first { FileSystem.deniesAgent($0 + "/.") }.flatMap(FileSystem.linkTarget)
+        }
+        guard let denied else { return }
         throw ContainerError(
             .checkpointObstructed,
-            "The file server does not let root open \(file.path), so this node's CRIU could not restore the job.",
+            "The file server does not let root open \(denied), so this node's CRIU could not restore the job.",
             remedy: "Keep the file on a volume, or ask an administrator to use the CRIU of Godwit's Debian package."
         )
+    }
+}
+
+extension RuntimeSpecification.Process.User {
+    /// Runs `body` with this user's file system credentials.
+    func withCredentials<Result>(_ body: () throws -> Result) throws -> Result {
+        try FileSystem.withCredentials(user: uid, group: gid, groups: additionalGids ?? [], body)
     }
 }
 

@@ -39,13 +39,7 @@ extension ContainerRuntime {
         guard !mounts.isEmpty else { return }
         try await tryOnThread { [self] in
             let user = try existingFolder(of: id).readSpecification().process.user
-            let listings = try FileSystem.withCredentials(
-                user: user.uid,
-                group: user.gid,
-                groups: user.additionalGids ?? []
-            ) {
-                MountListings(mounts)
-            }
+            let listings = try user.withCredentials { MountListings(mounts) }
             try FileSystem.writePlain(Array(JSONEncoder().encode(listings)), to: "\(images)/\(MountListings.name)")
         }
     }

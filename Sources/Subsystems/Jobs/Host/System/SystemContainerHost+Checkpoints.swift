@@ -13,8 +13,7 @@ extension SystemContainerHost: CheckpointHost {
         _ key: ContainerKey,
         specification: JobSpecification
     ) async throws -> CheckpointFolders {
-        // CRIU would wait for the file server while the job is frozen.
-        try await nodeFiles.requireResponsive(specification.mounts.map(\.source))
+        try await requireResponsiveMounts(of: key, specification)
         try await supplier.requireSpace(for: key.job, keeping: nil)
         let folders = try makeFolders(key, "checkpoint")
         do {
@@ -114,7 +113,8 @@ extension SystemContainerHost: CheckpointHost {
     func completeImages(of key: ContainerKey, _ job: JobSpecification, in folders: CheckpointFolders) async throws {
         if folders.root.hasSuffix(Self.migrationSuffix) {
             await exportJournals(of: key, to: folders.images)
-            try await runtime.listMounts(job.mounts, of: id(key), images: folders.images)
+            let mounts = try runtime.submounts(of: id(key)).added(to: job.mounts)
+            try await runtime.listMounts(mounts, of: id(key), images: folders.images)
         }
         try FileSystem.move("\(folders.root)/container.json", to: "\(folders.images)/\(Self.specificationName)")
         try saveGPUSuspension(of: key, in: folders.images)

@@ -51,9 +51,10 @@ extension SystemContainerHost: FileRollbackHost {
     }
 
     package func writableMounts(of plan: ContainerPlan, images: String?) async throws -> [TrackedMount] {
-        try await tryOnThread { [self] in
+        let submounts = try await submounts(of: plan, images: images)
+        return try await tryOnThread { [self] in
             let job = plan.specification
-            let jobMounts = mounts(of: plan)
+            let jobMounts = submounts.added(to: mounts(of: plan))
             let targets = jobMounts.map(\.target) + job.volumes.map(\.target) + (job.datasets ?? []).map(\.target)
             let jobJournals = journals[plan.key.job.rawValue]
             let user = plan.securityContext.map {

@@ -18,11 +18,10 @@ extension SystemContainerHost {
         // Skip an allowed folder that this node lacks or the user cannot reach, since the job did not ask for it.
         return jobMounts
             + securityContext.openFolders(beside: jobMounts).filter { folder in
-                do { try runtime.userFiles.requireMounts([folder], under: securityContext) } catch {
+                do { return try runtime.userFiles.hasSource(of: folder, under: securityContext) } catch {
                     logger.notice("job.folder.skipped", metadata: ["job": "\(plan.key.job)", "reason": "\(error)"])
                     return false
                 }
-                return FileSystem.exists(folder.source)
             }
     }
 

@@ -35,7 +35,7 @@ extension SystemContainerHost: MigrationHost {
         specification: JobSpecification,
         isLazy: Bool
     ) async throws -> CheckpointFolders {
-        try await nodeFiles.requireResponsive(specification.mounts.map(\.source))
+        try await requireResponsiveMounts(of: key, specification)
         let folders = try makeFolders(key, "migration")
         do {
             try await precopyStreams(of: key, into: folders)

@@ -223,7 +223,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.isolation = plan.isolation
         request.isFenced = plan.isFenced
         request.securityContext = plan.securityContext
-        request.mounts = mounts(of: plan)
+        let submounts = try await submounts(of: plan, images: nil)
+        request.mounts = submounts.added(to: mounts(of: plan))
+        request.submounts = submounts
         request.member = plan.member
         request.files = plan.files
         request.keepsMoreLogs = plan.specification.files.output != nil
@@ -251,10 +253,15 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         do { try plan.securityContext?.check(plan.specification) } catch {
             throw RestoreProblem.unavailable(reason: "\(error)")
         }
+        var plan = plan
+        let submounts: Submounts
         let volumes: [SuppliedMount]
         let tracking: FileTracking?
         do {
-            try runtime.requireSameMounts(plan.specification.mounts, as: plan.securityContext?.unixUser, images: folder)
+            submounts = try await self.submounts(of: plan, images: folder)
+            plan.submounts = submounts
+            let compared = submounts.added(to: plan.specification.mounts)
+            try runtime.requireSameMounts(compared, as: plan.securityContext?.unixUser, images: folder)
             volumes = try await plan.volumeMounts()
             tracking = try await self.tracking(of: plan, images: folder)
         } catch { throw RestoreProblem.unavailable(reason: "\(error)") }
@@ -304,7 +311,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.pages = pages
         request.member = plan.member
         request.securityContext = plan.securityContext
-        request.mounts = mounts(of: plan)
+        request.mounts = submounts.added(to: mounts(of: plan))
         request.files = files
         request.keepsMoreLogs = plan.specification.files.output != nil
         request.earlierOutput = earlierOutput(of: plan, images: folder)
