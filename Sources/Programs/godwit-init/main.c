@@ -11,6 +11,7 @@
    They also get the signal whose number is in GODWIT_STEP_SIGNAL, instead of the program.
    With --tasks first, it waits for the tasks of an array, and does the rest for each of them (reuse.h).
    With --chdir=FOLDER before all of these, it first enters that folder. runc would do so as root, which NFS with root_squash refuses.
+   With --traced before all of these, it runs under PRoot (traced.h).
    With --from=FILE alone, it reads FILE and deletes it: the whole environment, an empty word, and its own command line, each word ended by a zero byte.
 
    The kernel keeps every signal without a handler from the first process of a PID namespace, and gives it all orphans. A program that does not expect
@@ -24,13 +25,14 @@
 #include "reuse.h"
 #include "step.h"
 #include "system.h"
+#include "traced.h"
 
 /* Ends as the program did. An exit status cannot tell a signal from a number, so the name that this process leaves says it: `signal 6`. */
 static void end(int status) {
     int signal = status & 0x7f;
     if (signal == 0) quit(status >> 8 & 0xff);
     /* Only the first process of a PID namespace cannot die of the signal itself. */
-    if (call(getpid, 0, 0, 0, 0) != 1) {
+    if (!is_first()) {
         unsigned long only = 1ul << (signal - 1);
         call(prctl, PR_SET_DUMPABLE, 0, 0, 0);
         call(kill, call(getpid, 0, 0, 0, 0), signal, 0, 0);
@@ -59,7 +61,7 @@ static void attend(unsigned long *all) {
         /* si_value, at byte 24 of a siginfo_t. */
         if (signal == ENDED) quit(information[6] & 0xff);
         if (signal == ATTACHED) isAttached = 1;
-        else if (signal > 0 && signal != SIGCHLD) isAttached ? (void)call(kill, -1, signal, 0, 0) : end((int)signal);
+        else if (signal > 0 && signal != SIGCHLD) isAttached ? signal_all((int)signal) : end((int)signal);
         while (call(wait4, -1, 0, WNOHANG, 0) > 0) {}
     }
 }
@@ -218,6 +220,7 @@ __attribute__((used, noreturn)) void begin(long *stack) {
         say("Usage: godwit-init PATH PROGRAM ARGUMENT...\nGodwit's agent starts it, as the first process of a container.\n");
         quit(2);
     }
+    if (is("--traced", arguments[1])) arguments = begin_traced(arguments + 2), count = count_of(arguments);
     if (is("--criu", arguments[1])) run_criu(arguments + 2, environment);
     if (is("--ssh", arguments[1])) run_ssh(arguments + 2, environment);
     if (is("--srun", arguments[1])) run_step(arguments + 2, environment);
@@ -274,8 +277,8 @@ __attribute__((used, noreturn)) void begin(long *stack) {
         if (stopSignal && signal == STOP_ALL) {
             isStopping = 1;
             /* A stopped process would not act on the signal. */
-            call(kill, -1, SIGCONT, 0, 0);
-            call(kill, -1, stopSignal, 0, 0);
+            signal_all(SIGCONT);
+            signal_all((int)stopSignal);
         } else if (signal > 0 && signal == stepSignal) {
             signal_steps(stepSignal);
         } else if (signal > 0 && signal != SIGCHLD && result < 0) {

@@ -3,6 +3,7 @@
 #include <linux/prctl.h>
 
 #include "system.h"
+#include "traced.h"
 
 enum { REQUEST_LIMIT = 1 << 16 };
 
@@ -24,14 +25,14 @@ static int await_task(long task, unsigned long *all) {
     }
     /* Asked first, because kill(-1) visits every process of the machine. */
     if (call(wait4, -1, 0, WNOHANG) < 0) return status;
-    do call(kill, -1, SIGKILL);
+    do signal_all(SIGKILL);
     while (call(wait4, -1) > 0);
     return status;
 }
 
 long serve_array(char ***arguments, char **environment, unsigned long *all) {
     char *request = allocate(REQUEST_LIMIT), **words = allocate(REQUEST_LIMIT * sizeof *words);
-    if (call(getpid, 0) != 1) fail(2, "godwit-init: --tasks is only for the first process of a container");
+    if (!is_first()) fail(2, "godwit-init: --tasks is only for the first process of a container");
     long size;
     for (;;) {
         size = call(read, 0, request, REQUEST_LIMIT);

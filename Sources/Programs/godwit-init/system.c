@@ -1,5 +1,7 @@
 #include "system.h"
 
+#include "traced.h"
+
 #if defined(__x86_64__)
 
 long system_call(long number, long a, long b, long c, long d, long e) {
@@ -147,6 +149,7 @@ char **with_variable(char **environment, const char *name, const char *value) {
 void say(const char *text) { write_all(2, text, length_of(text)); }
 
 void quit(int code) {
+    end_traced();
     for (;;) call(exit_group, code);
 }
 

@@ -33,7 +33,7 @@ final class CgroupEmulator: Sendable {
 
     /// Starts the thread once the container runs, so that the runtime's CPU time is not charged to the job.
     ///
-    /// `runtime` is the PID of a container runtime that stays in the foreground, as Apptainer does.
+    /// `runtime` is the PID of a container runtime that stays in the foreground, as Apptainer and PRoot do.
     func start(runtime: pid_t?) {
         thread.store(startThread { [self] in run(runtime: runtime) }, ordering: .relaxed)
     }
@@ -60,6 +60,8 @@ final class CgroupEmulator: Sendable {
     private static let limitedInterval: Int64 = 20_000
     /// The sampling interval without a CPU limit, in microseconds.
     private static let unlimitedInterval: Int64 = 250_000
+    /// The interval of SIGSTOP until all threads have stopped, in microseconds; under PRoot a signal stops only one.
+    private static let stoppingInterval: Int64 = 2000
 
     private func run(runtime: pid_t?) {
         let firstCount = perfCPUTime
@@ -98,16 +100,19 @@ final class CgroupEmulator: Sendable {
                 // Do not send SIGSTOP again once the freeze has completed. CRIU may be dumping the processes, and the
                 // signal would interrupt the code that it injects into them.
                 if self[GODWIT_FROZEN] != freeze {
-                    if table.stop() { self[GODWIT_FROZEN] = freeze } else { pause = 2000 }
+                    if table.stop() { self[GODWIT_FROZEN] = freeze } else { pause = Self.stoppingInterval }
                 }
                 isStopped = true
             } else if memoryGuard?.mustHold(using: self[GODWIT_MEMORY]) == true {
-                _ = table.stop()
+                if !table.stop(), runtime != nil { pause = Self.stoppingInterval }
                 isStopped = true
             } else if budget < 0 {
-                _ = table.stop()
-                isStopped = true
                 pause = min(Self.unlimitedInterval, -budget * 1000 / limit)
+                if !table.stop(), runtime != nil { pause = Self.stoppingInterval }
+                isStopped = true
+            } else if isStopped, runtime != nil, !table.stop() {
+                // SIGCONT discards a pending SIGSTOP, also the one by which PRoot takes control of a new process.
+                pause = Self.stoppingInterval
             } else if isStopped {
                 table.signal(SIGCONT)
                 isStopped = false

@@ -68,10 +68,13 @@ struct Shim {
         MemoryGuard()?.start(specification)
         fence?.markRunning()
         announce(initPID)
-        let end = wait(for: initPID)
+        var end = wait(for: initPID)
         let moment = wallClockNanoseconds()
         emulator?.finish()
-        // The exit of the init process has ended its whole PID namespace.
+        // The exit of the init process has ended its whole PID namespace. Under PRoot, which has none, the init ends
+        // the other processes and removes this file, unless it is killed.
+        if runtime != nil, unsafe access("proot/shm/.godwit-running", F_OK) == 0 { end.status = SIGKILL }
+        if runtime != nil { killDescendants() }
         fetcher?.end()
         drain()
         recordExit(end, at: moment)
@@ -155,24 +158,28 @@ struct Shim {
     }
 
     /// Kills everything that runc has started, and records that the lease had expired.
-    ///
-    /// As a subreaper, the shim inherits all orphans of runc, CRIU and the container.
     private mutating func finishFencedStart() {
-        var status: Int32 = 0
         while fetcher != nil, !killContainer() { usleep(5000) }
-        while true {
-            let ended = unsafe waitpid(-1, &status, WNOHANG)
-            // This is the page daemon, held at its exit; the container's processes were killed above.
-            if ended > 0, isStopStatus(status) { godwit_trace_continue(ended, 0) }
-            if ended > 0 || (ended < 0 && errno == EINTR) { continue }
-            if ended < 0 { break }
-            for child in children(of: getpid(), threads: [getpid()]) { kill(child, SIGKILL) }
-            _ = copyOutput(orUntil: -1, timeout: 10)
-        }
+        killDescendants()
         let moment = wallClockNanoseconds()
         drain()
         recordExit(ChildExit(status: nil, isFenced: true, hasLostPages: false), at: moment)
         report("fenced")
+    }
+
+    /// Kills and reaps all descendants; as a subreaper, the shim inherits the orphans of runc, CRIU and the container.
+    private mutating func killDescendants() {
+        var status: Int32 = 0
+        while true {
+            let ended = unsafe waitpid(-1, &status, WNOHANG)
+            // This is the page daemon, held at its exit; the container's processes are dead already.
+            if ended > 0, isStopStatus(status) { godwit_trace_continue(ended, 0) }
+            if ended > 0 || (ended < 0 && errno == EINTR) { continue }
+            if ended < 0 { break }
+            for child in children(of: getpid(), threads: [getpid()]) { kill(child, SIGKILL) }
+            if specification.processFile == nil { ProcessTable(runtime: nil).signal(SIGKILL) }
+            _ = copyOutput(orUntil: -1, timeout: 10)
+        }
     }
 
     private func report(_ line: String) { writeAll(Array((line + "\n").utf8), to: Self.reportDescriptor) }
@@ -208,7 +215,11 @@ struct Shim {
                 _ = killContainer()
             }
             // The child is not reaped yet, so its PID cannot have been reused.
-            if let signal = alarm.takeDueSignal() { kill(child, signal) }
+            if let signal = alarm.takeDueSignal() {
+                // PRoot forwards no signals, so the init below a foreground runtime gets them directly.
+                let below = specification.processFile == nil ? children(of: child, threads: [child]).first : nil
+                kill(below ?? child, signal)
+            }
             // Without a pidfd (out of descriptors), poll for the exit.
             let hasEnded = copyOutput(
                 orUntil: pidfd,

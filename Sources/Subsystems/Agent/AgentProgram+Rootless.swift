@@ -75,6 +75,7 @@ extension AgentProgram {
         let programs = configuration.programs
         var features = Features()
         var problem: String?
+        var prootWarning: PrerequisiteReport?
         if privileges.namespace == nil {
             problem = privileges.namespaceProblem ?? "programs.runtime is \(programs.runtime.rawValue)"
         } else {
@@ -93,14 +94,28 @@ extension AgentProgram {
                 }
             }
         }
+        if let earlier = problem, privileges.namespace == nil, [.auto, .proot].contains(programs.runtime) {
+            problem = earlier + "; proot was not found"
+            if let program = ProcessRunner.find("proot") {
+                let containers = SystemContainerHost.containersConfiguration(configuration)
+                problem = await PRoot.problem(of: program, containers).map { "\(earlier); PRoot fails: \($0)" }
+                if problem == nil {
+                    features.engine = .proot(program)
+                    prootWarning = PRoot.warning(chosenBecause: earlier)
+                }
+            }
+        }
         let isRunc = features.engine == .runc
         features.add(
             .containers,
             problem,
-            has: isRunc ? "runc in a user namespace of user \(privileges.user)" : "Apptainer",
-            remedy: "They need runc, user namespaces and Linux 5.11, or else the site's Apptainer (programs.apptainer)."
+            has: isRunc
+                ? "runc in a user namespace of user \(privileges.user)" : prootWarning == nil ? "Apptainer" : "PRoot",
+            remedy: "They need runc, user namespaces and Linux 5.11; or the site's Apptainer (programs.apptainer); "
+                + "or PRoot, which Godwit's archive has."
         )
         features.reports[0].isRequired = programs.runtime != .none
+        if let prootWarning { features.reports.append(prootWarning) }
         let slice = isRunc ? CgroupSlice.ofUser(named: configuration.cgroup.parent) : nil
         features.add(
             .cgroups,

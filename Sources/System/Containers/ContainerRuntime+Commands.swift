@@ -26,8 +26,8 @@ package struct ContainerCommand: Sendable {
     package func killLeftoverProcesses() async throws {
         guard let first = interactiveContainer?.readProcess()?.identity.pid else { return }
         try await waitUntil(every: .milliseconds(100)) { Self.session(folder).map { Glibc.kill($0, 0) != 0 } ?? false }
-        if interactiveContainer?.usesApptainer == true {
-            // Under Apptainer the program ran outside the container, so its orphans are found by process group.
+        if interactiveContainer?.hasForegroundEngine == true {
+            // The program ran outside the container, so its orphans are found by process group.
             if let session = Self.session(folder) { _ = Glibc.kill(-session, SIGKILL) }
             return
         }
@@ -63,10 +63,12 @@ extension RuntimeSpecification {
 }
 
 extension ContainerFolder {
-    fileprivate func signalInit(_ signal: Int32, _ value: Int32 = 0) {
+    func signalInit(_ signal: Int32, _ value: Int32 = 0) {
         guard let process = readProcess()?.identity, process.isAlive else { return }
-        // Signal godwit-init directly, because Apptainer would forward the signal without its value.
-        guard let first = usesApptainer ? ProcessTree.children(of: process.pid).first : process.pid else { return }
+        // Signal godwit-init directly, because Apptainer would drop the value, and PRoot the signal.
+        guard let first = hasForegroundEngine ? ProcessTree.children(of: process.pid).first : process.pid else {
+            return
+        }
         _ = unsafe sigqueue(first, signal, sigval(sival_int: value))
     }
 
@@ -96,6 +98,13 @@ extension ContainerRuntime {
     package func run(_ arguments: [String], in id: ContainerID, terminal: TerminalSize?) throws -> ContainerCommand {
         let container = try existingFolder(of: id)
         let specification = try container.readSpecification()
+        if container.usesPRoot, arguments.starts(with: [InitProcess.path, "--signal-steps"]) {
+            throw ContainerError(
+                .settingInvalid,
+                "The steps of a job cannot be signalled on this node, which runs containers with PRoot.",
+                remedy: "Run `kill` with `godwit job exec`."
+            )
+        }
         var process = specification.process
         process.args = SIFLauncher.prefix(in: process.env) + arguments
         process.terminal = terminal != nil
@@ -126,8 +135,8 @@ extension ContainerRuntime {
         let program = try withErrorContext("starting a program in the container") { () throws(SystemError) in
             try FileSystem.createFolder(folder, mode: 0o700)
             try FileSystem.writePlain(Array(document), to: folder + "/process.json")
-            if let apptainer, let layout = ApptainerRoot.layout(of: container) {
-                command = try apptainer.command(
+            if let engine = foregroundEngine, let layout = ApptainerRoot.layout(of: container) {
+                command = try engine.command(
                     process,
                     of: specification,
                     on: layout,
@@ -135,7 +144,7 @@ extension ContainerRuntime {
                     pidFile: folder + "/pid"
                 )
             }
-            return try AttachedProgram(command, terminal: terminal, isRaw: !container.usesApptainer)
+            return try AttachedProgram(command, terminal: terminal, isRaw: !container.hasForegroundEngine)
         }
         let interactiveContainer = arguments.isEmpty ? container : nil
         interactiveContainer?.signalInit(InitProcess.attachedSignal)

@@ -9,7 +9,11 @@ extension ContainerRuntime {
         let container = try folder(of: id)
         guard let process = container.readProcess()?.identity else { return nil }
         var pid = process.pid
-        if container.usesApptainer {
+        var path = path
+        if container.usesPRoot {
+            guard let nodePath = PRoot.nodePath(of: path, in: container) else { return nil }
+            path = nodePath
+        } else if container.hasForegroundEngine {
             // The Apptainer process stays outside the container. Its child also sees the node's files until it has
             // executed godwit-init.
             guard let child = ProcessTree.children(of: pid).first,

@@ -10,7 +10,7 @@ extension ContainerRuntime {
         case restore
     }
 
-    /// Starts the shim and waits for its report; `verb` is runc's subcommand, or all of Apptainer's arguments.
+    /// Starts the shim and waits for its report; `verb` is runc's subcommand, or a foreground engine's whole command.
     func launch(
         _ id: ContainerID,
         _ folder: ContainerFolder,
@@ -31,9 +31,9 @@ extension ContainerRuntime {
             command = ["/usr/bin/env"] + variables + command
         }
         if let fetch { command = fetch.commandPrefix + command }
-        var lines = (apptainer.map { [$0.program] + verb } ?? command).map { "command \($0)" }
+        var lines = (foregroundEngine == nil ? command : verb).map { "command \($0)" }
         lines.append("search-path \(searchPath)")
-        if apptainer == nil { lines.append("process-file init.pid") }
+        if foregroundEngine == nil { lines.append("process-file init.pid") }
         lines.append("log-file-bytes \(configuration.logFileLimit.rawValue)")
         let recordsStreams = folder.streams.exists
         if recordsStreams { lines.append("stream-bytes \(streamLimit.rawValue)") }

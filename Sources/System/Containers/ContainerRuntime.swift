@@ -152,8 +152,8 @@ package final class ContainerRuntime: Sendable {
                 network: request.network,
                 isolation: request.isolation
             )
-            if let apptainer {
-                return try await start(request, specification, with: apptainer, record: record, in: folder)
+            if let engine = foregroundEngine {
+                return try await start(request, specification, with: engine, record: record, in: folder)
             }
             for supplied in request.suppliedMounts {
                 try await tryOnThread { try supplied.giveToUser(of: specification) }
@@ -262,7 +262,9 @@ package final class ContainerRuntime: Sendable {
         if isNetworkLocked(of: id) {
             await bestEffort("unlock the network", of: id) { try await unlockNetwork(of: id) }
         }
-        if let process = folder.readProcess(), let pidfd = try? Pidfd(of: process.identity) {
+        if folder.usesPRoot {
+            folder.signalInit(folder.readRecord()?.stopSignal ?? SIGTERM)
+        } else if let process = folder.readProcess(), let pidfd = try? Pidfd(of: process.identity) {
             // ESRCH means that the process has just exited.
             try? pidfd.signal(folder.readRecord()?.stopSignal ?? SIGTERM)
         }

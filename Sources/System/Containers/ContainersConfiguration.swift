@@ -8,6 +8,8 @@ package struct ContainersConfiguration: Sendable, Equatable {
         case runc
         /// Apptainer, with the path of its executable.
         case apptainer(String)
+        /// PRoot, with the path of its executable.
+        case proot(String)
         /// The node runs no containers.
         case none
     }

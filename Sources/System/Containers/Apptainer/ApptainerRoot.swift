@@ -11,7 +11,7 @@ struct ApptainerRoot {
     /// A file of the image above this size is mounted instead of copied.
     private static let copyLimit = ByteCount.mebibytes(1)
     private static let mountLimit = 1000
-    /// Apptainer mounts these itself.
+    /// Apptainer and PRoot mount these themselves.
     private static let apptainerMounts = ["/proc", "/sys", "/dev"]
 
     /// The mounts and entries that make up the root file system; stored in the container's folder.
@@ -50,7 +50,7 @@ struct ApptainerRoot {
         guard root.layout.mounts.count <= mountLimit else {
             throw ContainerError(
                 .settingInvalid,
-                "Under Apptainer the job would need more than \(mountLimit) mounts, one for each folder of the image "
+                "On this node the job would need more than \(mountLimit) mounts, one for each folder of the image "
                     + "that lies beside its files.",
                 remedy: "Use a new folder, such as /work, for its files, its output and its working directory."
             )
@@ -180,7 +180,7 @@ struct ApptainerRoot {
         layout.borrowed.append(Entry(path: path, modified: FileSystem.status(folder.upper + path)?.modified.rawValue))
     }
 
-    /// The layout of a container that runs under Apptainer; nil for any other.
+    /// The layout of a container that runs under Apptainer or PRoot; nil for any other.
     static func layout(of folder: ContainerFolder) -> Layout? {
         guard let bytes = try? FileSystem.read(folder.apptainerLayout, limit: 64 << 20) else { return nil }
         return try? JSONDecoder().decode(Layout.self, from: Data(bytes))
