@@ -6,6 +6,7 @@ import Control
 import GPU
 import Glibc
 import LinuxSystem
+import Network
 import Tunnels
 import YAML
 
@@ -69,7 +70,18 @@ package enum AgentProgram {
     static func capabilities(_ configuration: AgentConfiguration) async -> [PrerequisiteReport] {
         let commonReports = await probe(configuration).result.capabilities + gpuCheckpointCapability()
         return await Privileges.current.isRoot
-            ? commonReports + NetworkPrograms.capabilities() + [ProxyProcess.capability] : commonReports
+            ? commonReports + NetworkPrograms.capabilities(ports: publicPorts(configuration)) + [
+                ProxyProcess.capability
+            ] : commonReports
+    }
+
+    /// The ports that other machines connect to, such as `7420/tcp`.
+    private static func publicPorts(_ configuration: AgentConfiguration) -> [String] {
+        let listen = configuration.listen
+        let ingress = configuration.ingress
+        let tcp = [listen.port, listen.secondPort, configuration.https.port, ingress.httpPort, ingress.httpsPort]
+        let udp = [Int(NetworkNames.port), listen.port, listen.tunnelPort]
+        return tcp.filter { $0 != 0 }.map { "\($0)/tcp" } + udp.filter { $0 != 0 }.map { "\($0)/udp" }
     }
 
     /// Probes this machine's capabilities, using the programs in the configuration.
@@ -94,6 +106,7 @@ package enum AgentProgram {
         let features = await features(configuration, &result)
         result.capabilities += features.reports + [stateFileSystem(configuration.folders.state)]
         result.capabilities.append(await GPUInventory().capability())
+        result.capabilities += SecurityModules.reports()
         return (result, features.engine)
     }
 

@@ -75,6 +75,12 @@ package actor SystemHostFirewall: HostFirewall {
         if !rules.isEmpty, let chain = await blockingChain() {
             throw FilterProgram.Failure(description: "\(chain.problem) \(chain.remedy)")
         }
+        if !rules.isEmpty, await Firewalld.running()?.forwardsContainers == false {
+            throw FilterProgram.Failure(
+                description:
+                    "firewalld rejects the packets of containers. `godwitd doctor` on that node prints the commands to run."
+            )
+        }
     }
 
     /// A forward chain of nftables that drops the containers' packets.

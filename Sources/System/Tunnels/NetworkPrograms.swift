@@ -4,7 +4,9 @@ import LinuxSystem
 /// The programs that the cluster's network needs on this machine.
 package enum NetworkPrograms {
     /// Checks the programs for `godwitd doctor`, without creating an interface or loading a module.
-    package static func capabilities() async -> [PrerequisiteReport] {
+    ///
+    /// `ports` are those that firewalld must open, such as `7420/tcp`.
+    package static func capabilities(ports: [String]) async -> [PrerequisiteReport] {
         var hasModule = FileSystem.exists("/sys/module/wireguard")
         if !hasModule { hasModule = await succeeds("modprobe", "--dry-run", "wireguard") }
         let wireGuard = hasModule ? "the kernel's" : FileSystem.exists("/dev/net/tun") ? WireGuardProgram.path : nil
@@ -15,7 +17,8 @@ package enum NetworkPrograms {
             filterRemedy = "\(error)"
         }
         let blocking = await SystemHostFirewall.blockingChain()
-        return [
+        let firewalld = await Firewalld.running()?.reports(ports: ports) ?? []
+        return firewalld + [
             report("nftables", filter, "This node takes no part in the cluster's network.", filterRemedy),
             blocking.map {
                 .absent(
@@ -24,7 +27,7 @@ package enum NetworkPrograms {
                     cost: "Containers with an address reach no other node.",
                     remedy: $0.remedy
                 )
-            } ?? .present("firewall", "no nftables chain drops the packets of containers"),
+            } ?? .present("firewall", "no forward chain of nftables has the policy drop for containers"),
             report(
                 "wireguard",
                 wireGuard,
