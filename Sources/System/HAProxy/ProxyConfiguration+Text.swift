@@ -25,6 +25,9 @@ extension ProxyConfiguration {
               ssl-load-extra-files none
               stats socket \(folder)/admin mode 600 level admin
               log fd@3 format raw local0 info
+              .if version_atleast(3.1.2)
+                tune.lua.bool-sample-conversion normal
+              .endif
               lua-load \(folder)/hold.lua
             defaults
               mode http
@@ -201,7 +204,7 @@ extension ProxyConfiguration {
           local now = began
           waiters[backend], own[id] = own, now
           txn:Info("wait " .. backend)
-          while txn.f:nbsrv(backend) == 0 and txn.f:stopping() == 0 and now - began < 60 do
+          while txn.f:nbsrv(backend) == 0 and txn.sf:stopping() == "0" and now - began < 60 do
             core.msleep(now - began < 3 and 5 or 50)
             now = core.now().sec
             own[id] = now
