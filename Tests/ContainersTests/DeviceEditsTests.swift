@@ -93,13 +93,27 @@ import Testing
             #expect(edits.nodes.map(\.path) == ["/dev/nvidia0"] && edits.groups == [44])
             #expect(edits.environment == ["NVIDIA_VISIBLE_DEVICES=void"])
             #expect(edits.mounts.map(\.source) == ["/usr/lib/libcuda.so.1"])
-            #expect(edits.hooks.createContainer?.map(\.path) == ["/usr/bin/nvidia-cdi-hook"])
+            #expect(edits.hooks == .init())
             // It says nothing of AMD's devices, which are found without one.
             #expect(try self.edits(amd, folder).nodes.count == 3)
             let absent = #expect(throws: ContainerError.self) {
                 try self.edits(ContainerDevice(number: 0, name: "7", files: ["/dev/nvidia7"]), folder)
             }
             #expect(absent?.reason.contains("nvidia.com/gpu=7") == true)
+        }
+    }
+
+    @Test func `A GPU is found by its files where the specification numbers it differently`() throws {
+        let text = """
+            kind: amd.com/gpu
+            devices:
+            - {name: "0", containerEdits: {deviceNodes: [{path: /dev/dri/renderD128}]}}
+            - {name: "8", containerEdits: {deviceNodes: [{path: /dev/dri/renderD129}]}}
+            """
+        try withNode { folder in
+            try FileSystem.writeAtomically(text, to: "\(folder)/cdi/amd.yaml")
+            let paths = try edits(amd, folder).nodes.map(\.path)
+            #expect(paths == ["/dev/dri/renderD129"])
         }
     }
 

@@ -105,6 +105,7 @@ extension ContainerRuntime {
                 remedy: "Run `kill` with `godwit job exec`."
             )
         }
+        try specification.requireEnterable(else: .settingInvalid)
         var process = specification.process
         process.args = SIFLauncher.prefix(in: process.env) + arguments
         process.terminal = terminal != nil

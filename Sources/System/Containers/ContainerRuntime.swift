@@ -109,6 +109,7 @@ package final class ContainerRuntime: Sendable {
         )
         bundle.unixUser = paths.unixUser
         bundle.cdiFolders = configuration.cdiFolders
+        if configuration.engine == .runc { bundle.trustedHooks = configuration.trustedHooks }
         bundle.privatePaths = [configuration.stateFolder, configuration.runtimeFolder] + configuration.privatePaths
         // A job that runs as its owner's Unix user needs that real UID and is not root. So only other isolated jobs get
         // a user namespace with shifted IDs.
@@ -125,7 +126,9 @@ package final class ContainerRuntime: Sendable {
         // Unix user's permissions.
         let inspected = bundle.portable == nil ? paths.unixUser : nil
         let waitsForAgent = inspected != nil || request.tracking != nil
-        let specification = try bundle.specification(for: unlimited)
+        let devices = try bundle.deviceEdits(for: request)
+        let specification = try bundle.specification(for: unlimited, edits: devices)
+        let driverLinks = try bundle.driverLinks(of: devices, in: request.image)
         let launched =
             bundle.isDirectoryDeniedToRoot(specification, image: request.image)
             ? InitProcess.enteringDirectory(specification) : specification
@@ -142,6 +145,8 @@ package final class ContainerRuntime: Sendable {
             )
             try await prepareStreams(request.earlierOutput, in: folder)
             if let amount = request.memoryReservation { try MemoryReservation(in: folder).create(amount) }
+            let layer = LayerWriter(folder: folder, image: request.image.rootFolder, specification: specification)
+            try await layer.put(driverLinks)
             let record = ContainerFolder.Record(
                 image: request.image,
                 cgroupPath: group.path,
@@ -171,9 +176,7 @@ package final class ContainerRuntime: Sendable {
                     memory: unlimited.memoryLimit
                 )
             }
-            try await LayerWriter(folder: folder, image: request.image.rootFolder, specification: specification).put(
-                request.files
-            )
+            try await layer.put(request.files)
             if !hasNetworkHook { try await makeNetwork(request.network, of: request.id, isHeld: false) }
             let databases = try await KeptInodes.restore(from: request.checkpoint.map { $0 + "/images" }, in: folder) {
                 try paths.mountRoot(of: request.image, in: folder, mappedBy: map)

@@ -25,6 +25,8 @@ package struct ContainersConfiguration: Sendable, Equatable {
     package var allowedCapabilities: [String] = []
     /// The folders with CDI specifications, in increasing order of precedence.
     package var cdiFolders = DeviceEdits.standardFolders
+    /// The programs of CDI hooks that may run for containers without isolation or a security context.
+    package var trustedHooks: [String] = []
     /// Whether a ``PortableContainer`` may run.
     package var allowsPortable = true
     /// The runc executable: an absolute path, or a name in `PATH`.

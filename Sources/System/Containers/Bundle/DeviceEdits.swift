@@ -9,7 +9,11 @@ struct DeviceEdits {
     var nodes: [RuntimeSpecification.Device] = []
     var mounts: [RuntimeSpecification.Mount] = []
     var environment: [String] = []
+    /// The hooks whose programs are trusted.
     var hooks = RuntimeSpecification.Hooks()
+    /// The programs of the hooks that neither run nor are replaced by ``links``.
+    private var refusedHooks: [String] = []
+    var links = DriverLinks()
     /// Groups that may open the device files, for users other than root.
     var groups: Set<UInt32> = []
 
@@ -43,15 +47,19 @@ struct DeviceEdits {
     static let standardFolders = ["/etc/cdi", "/var/run/cdi"]
 
     private let deviceFolder: String
+    private let trustedHooks: [String]
 
     /// Collects the edits for these devices from the CDI specifications in `folders`, using `deviceFolder` as `/dev`.
     init(
         _ devices: [ContainerDevice],
         named names: [String] = [],
         folders: [String] = standardFolders,
+        trustedHooks: [String] = [],
+        usesNodeSoftware: Bool = false,
         deviceFolder: String = "/dev"
     ) throws {
         self.deviceFolder = deviceFolder
+        self.trustedHooks = trustedHooks
         let vendors = Dictionary(grouping: devices) { Vendor(of: $0) }
         for (vendor, devices) in vendors.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
             if let specification = Self.specifications(of: vendor.rawValue, in: folders).first {
@@ -59,6 +67,12 @@ struct DeviceEdits {
             } else {
                 try applyDriverFiles(devices, of: vendor)
             }
+        }
+        if usesNodeSoftware {
+            // The container already has the driver, in folders that are read-only.
+            mounts.removeAll { NodeRootImage.contains($0.destination) }
+            hooks = .init()
+            links = DriverLinks()
         }
         for device in devices {
             environment += device.variables
@@ -68,6 +82,17 @@ struct DeviceEdits {
             }
         }
         try apply(named: names, from: folders)
+    }
+
+    /// Throws if a device needs a hook that may not run.
+    func requireHooks() throws {
+        guard let program = refusedHooks.first else { return }
+        throw ContainerError(
+            .deviceMissing,
+            "The node's CDI specification has the hook \(program), which would run as root on the job's files.",
+            remedy: "An administrator can remove the hook from the specification. `gpus.trustedHooks` allows it "
+                + "under runc, for jobs that are neither isolated nor bound to a Unix user."
+        )
     }
 
     /// Adds CDI devices named `KIND=NAME`; the devices of one kind may be spread over several files.
@@ -106,8 +131,7 @@ struct DeviceEdits {
 
     private mutating func apply(_ specification: CDI, to devices: [ContainerDevice], of vendor: Vendor) throws {
         for device in devices {
-            let byUUID = specification.devices.first { $0.name == device.uuid }
-            guard let found = byUUID ?? specification.devices.first(where: { $0.name == device.name }) else {
+            guard let found = Self.edits(of: device, in: specification) else {
                 let known = specification.devices.map(\.name).joined(separator: ", ")
                 throw ContainerError(
                     .deviceMissing,
@@ -115,9 +139,22 @@ struct DeviceEdits {
                     remedy: "Generate it again: \(vendor.generateCommand)"
                 )
             }
-            try apply(found.containerEdits, of: vendor)
+            try apply(found, of: vendor)
         }
         if let common = specification.containerEdits { try apply(common, of: vendor) }
+    }
+
+    /// Finds a GPU by its UUID, else by its device files, and only then by its number.
+    ///
+    /// The numbers of a specification differ from the agent's if cards are partitioned, or hidden by a batch system.
+    private static func edits(of device: ContainerDevice, in specification: CDI) -> CDI.Edits? {
+        let entries = specification.devices
+        if let entry = entries.first(where: { $0.name == device.uuid }) { return entry.containerEdits }
+        guard let file = device.files.last else { return entries.first { $0.name == device.name }?.containerEdits }
+        let matches = entries.filter { $0.name != "all" }.map(\.containerEdits).filter { edits in
+            edits.deviceNodes.contains { $0.path == file }
+        }
+        return matches.min { $0.deviceNodes.count < $1.deviceNodes.count }
     }
 
     private mutating func apply(_ edits: CDI.Edits, of vendor: Vendor?) throws {
@@ -144,9 +181,14 @@ struct DeviceEdits {
             let entry = RuntimeSpecification.Hook(
                 path: hook.path,
                 args: hook.args,
-                env: hook.env,
+                // Without an environment, runc would pass on the job's, with its LD_PRELOAD.
+                env: ["PATH=\(Tool.searchPath)"] + (hook.env ?? []),
                 timeout: hook.timeout
             )
+            guard trustedHooks.contains(hook.path) else {
+                if !links.replace(entry) { refusedHooks.append(hook.path) }
+                continue
+            }
             switch hook.hookName {
             case "prestart": hooks.prestart = (hooks.prestart ?? []) + [entry]
             case "createRuntime": hooks.createRuntime = (hooks.createRuntime ?? []) + [entry]
@@ -194,7 +236,7 @@ struct DeviceEdits {
                 )
             )
         }
-        if !mounts.isEmpty { environment.append("LD_LIBRARY_PATH=\(target)") }
+        links.exposesLibraries = true
     }
 
     private func onNode(_ path: String) -> String {

@@ -10,6 +10,7 @@ extension ContainerRuntime {
     /// Returns the known obstacles to a checkpoint of the container.
     package func checkpointObstacles(of id: ContainerID, tcpEstablished: Bool) async throws -> [CheckpointObstacle] {
         let specification = try existingFolder(of: id).readSpecification()
+        try specification.requireEnterable(else: .checkpointObstructed)
         try await waitForStartingCommands(in: id)
         let first = try folder(of: id).readProcess()?.identity.pid ?? 0
         // Sockets can be queried only from inside their network namespace.
@@ -37,6 +38,7 @@ extension ContainerRuntime {
     ) async throws {
         try requireCRIU(for: "checkpointed")
         let specification = try existingFolder(of: id).readSpecification()
+        try specification.requireEnterable(else: .checkpointObstructed)
         guard Privileges.current.isRoot || specification.isPortable else {
             throw ContainerError(
                 .checkpointObstructed,

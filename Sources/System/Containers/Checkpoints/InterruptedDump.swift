@@ -59,6 +59,10 @@ struct InterruptedDump: Sendable {
     }
 
     private func namesFolder(_ pid: Int32) -> Bool {
+        // Reading a job's command line could block on a page from its own FUSE mount.
+        guard FileSystem.linkTarget("/proc/\(pid)/ns/pid") == FileSystem.linkTarget("/proc/self/ns/pid") else {
+            return false
+        }
         guard let commandLine = try? FileSystem.read("/proc/\(pid)/cmdline") else { return false }
         return commandLine.split(separator: 0).contains { isWithin(String(decoding: $0, as: UTF8.self)) }
     }

@@ -14,6 +14,8 @@ package struct ContainerFile: Sendable, Equatable {
         /// Checkpoints omit them, so a restore must supply them again.
         case shared(String)
         case folder
+        /// A symbolic link, which is omitted where a mount would hide it.
+        case link(to: String)
     }
 
     /// An absolute path in the container.
@@ -56,7 +58,7 @@ struct LayerWriter: Sendable {
     }
 
     private func put(_ file: ContainerFile) throws {
-        let target = try resolved(file.target)
+        guard let target = try place(of: file) else { return }
         var layer = folder.upper
         if case .shared = file.content { layer = folder.sharedFiles }
         try FileSystem.createReadableFolder(layer)
@@ -66,6 +68,9 @@ struct LayerWriter: Sendable {
         case .folder:
             try makeFolder(target, in: layer)
             try setOwner(layer + target)
+        case .link(let destination):
+            try FileSystem.removeAll(layer + target)
+            try FileSystem.link(layer + target, to: destination)
         case .bytes(let bytes, let mode): try makeFile(target, in: layer, mode: mode).write(bytes, path: file.target)
         case .copy(let source), .shared(let source):
             for entry in try FileSystem.tree(at: source) {
@@ -99,6 +104,21 @@ struct LayerWriter: Sendable {
         guard unsafe rename(source, layer + path) == 0 else { return false }
         try setOwner(layer + path)
         return true
+    }
+
+    /// The path of a file in the layer; nil for a link that is omitted.
+    private func place(of file: ContainerFile) throws -> String? {
+        guard case .link = file.content else { return try resolved(file.target) }
+        // A link replaces the image's link of the same name, so only its folder is resolved.
+        let files = ContainerFiles(root: image, mounts: [], user: specification.process.user)
+        let name = FileSystem.name(of: file.target)
+        guard !["", ".", "..", "/"].contains(name), let parent = files.hostPath(of: FileSystem.parent(of: file.target))
+        else { return nil }
+        let path = "\(parent.dropFirst(image.count))/\(name)"
+        let isHidden = specification.mounts.contains { mount in
+            [path, file.target].contains { $0 == mount.destination || $0.hasPrefix(mount.destination + "/") }
+        }
+        return isHidden || path == InitProcess.path ? nil : path
     }
 
     /// Resolves a path through the image's symlinks.

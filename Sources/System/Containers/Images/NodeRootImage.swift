@@ -27,6 +27,9 @@ enum NodeRootImage {
         }
     }
 
+    /// Whether a path is below one of the folders that come from the node.
+    static func contains(_ path: String) -> Bool { systemFolders.contains { path.hasPrefix($0 + "/") } }
+
     static func makeRoot(_ root: String) throws(SystemError) {
         for (folder, mode) in [("", 0o755), ("/tmp", 0o1777), ("/var", 0o755), ("/var/tmp", 0o1777)] {
             try FileSystem.createFolder(root + folder)

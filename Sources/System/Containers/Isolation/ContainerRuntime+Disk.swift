@@ -28,25 +28,20 @@ extension ContainerRuntime {
 
     /// The size of the deleted files that containers keep open in these mounts, counting each file once.
     package func deletedBytes(in mounts: [(container: ContainerID, target: String)]) async -> ByteCount {
-        let processes = mounts.flatMap { id, target in ((try? group(of: id).processes()) ?? []).map { ($0, target) } }
-        return await onThread { Self.deletedBytes(heldBy: processes) }
-    }
-
-    private static func deletedBytes(heldBy processes: [(Int32, String)]) -> ByteCount {
-        var blocks: [UInt64: Int64] = [:]
-        for (process, target) in processes {
-            guard let root = try? HeldFile("/proc/\(process)/root\(target)").mount else { continue }
-            for folder in ["/proc/\(process)/fd", "/proc/\(process)/map_files"] {
-                for link in ((try? FileSystem.list(folder)) ?? []).map({ "\(folder)/\($0)" })
-                where FileSystem.linkTarget(link)?.hasSuffix(" (deleted)") != false {
-                    var raw = stat()
-                    guard (try? HeldFile(link).mount) == root, unsafe stat(link, &raw) == 0, raw.st_nlink == 0
-                    else { continue }
-                    blocks[UInt64(raw.st_ino)] = Int64(raw.st_blocks)
+        await onThread { [self] in
+            var deleted = DeletedFiles()
+            for (id, target) in mounts {
+                guard let container = try? folder(of: id), let specification = try? container.readSpecification(),
+                    let processes = try? group(of: id).processes()
+                else { continue }
+                if !specification.nestsContainers {
+                    deleted.add(heldBy: processes, in: target)
+                } else if let first = container.readProcess()?.identity.pid {
+                    deleted.add(heldBy: processes, inCopiesOf: target, of: first)
                 }
             }
+            return deleted.size
         }
-        return .bytes(blocks.values.reduce(0, +) * 512)
     }
 
     /// Starts monitoring an isolated container; one task monitors all of them, and ends when none is left.

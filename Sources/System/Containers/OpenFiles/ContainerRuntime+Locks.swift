@@ -6,7 +6,9 @@ internal import LinuxSystem
 // unflushed data in them.
 extension ContainerRuntime {
     func processFiles(of id: ContainerID) throws -> [ProcessFile] {
-        ProcessFile.all(of: try ownProcesses(of: id), try folder(of: id).readSpecification())
+        let specification = try folder(of: id).readSpecification()
+        try specification.requireEnterable(else: .checkpointObstructed)
+        return ProcessFile.all(of: try ownProcesses(of: id), specification)
     }
 
     /// Whether the container holds file locks in its mounts, and so must exit before its dump is restored.

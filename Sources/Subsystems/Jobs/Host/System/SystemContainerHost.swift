@@ -110,6 +110,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         containers.allowedCapabilities = configuration.limits.capabilities
         containers.allowsPortable = configuration.limits.portableJobs
         containers.cdiFolders = configuration.gpus.cdiFolders
+        containers.trustedHooks = configuration.gpus.trustedHooks
         containers.runc = configuration.programs.runc
         containers.umoci = configuration.programs.umoci
         containers.skopeo = configuration.programs.skopeo
