@@ -54,6 +54,8 @@ extension Reason.Code {
     package static let signalled = Self(rawValue: "signalled")
     /// The kernel killed the program for lack of memory.
     package static let outOfMemory = Self(rawValue: "outOfMemory")
+    /// The kernel killed some processes for lack of memory, and the program went on.
+    package static let processesKilled = Self(rawValue: "processesKilled")
     /// The container could not be started.
     package static let startFailed = Self(rawValue: "startFailed")
     /// The node ended the container because its lease ran out.

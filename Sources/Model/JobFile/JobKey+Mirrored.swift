@@ -33,6 +33,7 @@ extension JobSpecificationParser {
         "mounts": noContainer, "user": noContainer, "network": noContainer, "hostname": noContainer,
         "attended": noContainer, "capabilities": noContainer, "ulimits": noContainer, "pull": noContainer,
         "registryLogin": noContainer, "datasets": noContainer, "volumes": noContainer, "progress": noContainer,
+        "failOnOOM": noContainer,
     ]
 
     private static let noContainer = "it has no container"

@@ -68,7 +68,7 @@ extension JobKey {
             .help("kept with the job for the program that submitted it; everybody who sees the job can read it")
             .extra(since: 10, .text { $0.reader.text($1, path: $2) }),
         JobKey("hostname", "1 to 63 letters, digits, `-`, `_` and `.`", default: "the job's name").since(9)
-            .help("the container's host name; it is not registered in DNS")
+            .help("the container's host name, by default the node's with `hostNetwork`; it is not registered in DNS")
             .optionalField(\.container.hostname, .text { $0.hostname($1, $2) }),
         JobKey("attended", "`true` or `false`", default: "`false`").since(9)
             .help(
@@ -102,6 +102,15 @@ extension JobKey {
                     + "the job fails regardless of its exit code"
             )
             .optionalField(\.container.stopsAtTimeLimit, .trueOrNil),
+        JobKey("failOnOOM", "`true` or `false`", default: "`false`")
+            .help(
+                "fails the job as out of memory if the kernel killed any of its processes, even if the program "
+                    + "goes on and succeeds"
+            )
+            .extra(
+                since: 11,
+                ValueFormat(read: { $0.reader.flag($1, path: $2) == true ? "true" : nil }, write: { _ in .flag(true) })
+            ),
         JobKey("logFile", "absolute path", default: "none").since(10)
             .help(
                 "the file to which the program writes its own output; failure messages name it, with "

@@ -149,6 +149,13 @@ extension JobKey {
             .field(\.constraints.roles, read: { $0.roles($1) }, write: { .oneOrSeveral($0.map(\.rawValue)) }),
         JobKey("constraints.node", "a node or a list of at most 64", default: "any").help("the nodes it may run on")
             .field(\.constraints.nodes, .names(example: "node1")),
+        JobKey("constraints.excludeNode", "a node or a list of at most 1024", default: "none").since(11)
+            .help("the nodes it must not run on")
+            .field(
+                \.constraints.excludedNodes,
+                read: { $0.excludedNodes($1) },
+                write: { nodes in nodes.map { .oneOrSeveral($0.map(\.rawValue)) } }
+            ),
         JobKey("constraints.labels", "keys and values", default: "none")
             .help("labels that the node must have, with these values")
             .field(\.constraints.labels, .labels(example: "constraints: {labels: {disk: ssd}}")),

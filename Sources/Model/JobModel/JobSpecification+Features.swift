@@ -7,6 +7,9 @@ extension JobSpecification {
     /// That user's jobs are not isolated there.
     var asksForOwnedNode: Bool { constraints.labels.contains { $0.key == NodeOwner.labelKey } }
 
+    /// Whether the job fails if any of its processes was killed for lack of memory (OOM), whatever its exit code.
+    package var failsOnOOM: Bool { extraKeys["failOnOOM"] != nil }
+
     /// The feature that a node needs to checkpoint or restore the job.
     package var checkpointFeature: NodeFeature { isPortable ? .portableCheckpoints : .checkpoints }
 

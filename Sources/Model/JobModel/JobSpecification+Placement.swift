@@ -24,6 +24,10 @@ extension JobSpecification {
         package var roles: [NodeRole] = []
         /// The allowed nodes, sorted.
         package var nodes: [NodeID] = []
+        /// The nodes that the job must not use, sorted; nil when empty.
+        ///
+        /// Stored since state format 11.
+        package var excludedNodes: [NodeID]?
         /// The labels that the node must have, sorted by key.
         package var labels: [Label] = []
         package init() {}

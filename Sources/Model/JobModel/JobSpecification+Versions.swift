@@ -48,6 +48,7 @@ extension JobSpecification {
         if resources.licences != nil { return 11 }
         if checkpoint.onConflict != nil { return 11 }
         if hasBareDeadline { return 11 }
+        if constraints.excludedNodes != nil { return 11 }
         if nestsContainers { return 11 }
         if service?.readiness?.headers != nil || service?.liveness?.headers != nil { return 11 }
         if files.secrets?.contains(where: { $0.mode != nil }) == true { return 11 }

@@ -12,6 +12,8 @@ package enum UnschedulableReason: Sendable, Equatable {
     case exclusive
     /// The job asks for other sites, roles, nodes or labels.
     case site, role, name
+    /// The job excludes this node.
+    case excluded
     /// The job's data may not leave these sites.
     case residency([SiteID])
     /// The node belongs to a user, and does not accept this job.
@@ -66,7 +68,8 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .memory(_, let total, let wanted), .disk(_, let total, let wanted): wanted <= total
         case .devices(_, let total, let wanted): wanted <= total
         case .gpu(let obstacle): obstacle.isTransient
-        case .cordoned, .draining, .owned, .residency, .site, .role, .name, .label, .takesNoJobs, .checkpoint,
+        case .cordoned, .draining, .owned, .residency, .site, .role, .name, .excluded, .label, .takesNoJobs,
+            .checkpoint,
             .platform, .vcpus,
             .pinned, .allocationEnds, .volume,
             .bridge, .subnet, .queue, .gpuKind, .capability, .hostAccess, .batchSystem, .lacks, .tooSmall:
@@ -88,6 +91,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .residency: "dataResidency"
         case .role: "role"
         case .name: "name"
+        case .excluded: "excluded"
         case .label: "label"
         case .queue: "queue"
         case .gpuKind: "gpuKind"
@@ -129,6 +133,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .residency(let sites): "is outside \(sites.siteNames), which the job's data may not leave"
         case .role: "has a role that the job does not allow"
         case .name: "is not among the nodes that the job names"
+        case .excluded: "is excluded by the job"
         case .label(let key, let wanted, let found):
             "has \(found.map { "\(key): \($0)" } ?? "no label \(key)"), the job wants \(key): \(wanted)"
         case .queue(let queue): "lacks the labels of queue \(queue)"
@@ -173,6 +178,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .residency(let sites): "outside \(sites.siteNames) (data residency)"
         case .role: "of another role"
         case .name: "not named by the job"
+        case .excluded: "excluded by the job"
         case .label(let key, let wanted, _): "without label \(key): \(wanted)"
         case .queue(let queue): "without the labels of queue \(queue)"
         case .gpuKind(let kind): "with too few GPUs \(kind)"
@@ -235,6 +241,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         if !constraints.sites.isEmpty, !constraints.sites.contains(site) { return .site }
         if !constraints.roles.isEmpty, !constraints.roles.contains(role) { return .role }
         if !constraints.nodes.isEmpty, !constraints.nodes.contains(node) { return .name }
+        if constraints.excludedNodes?.contains(node) == true { return .excluded }
         for label in constraints.labels {
             let found = labels.first { $0.key == label.key }?.value
             if found != label.value { return .label(key: label.key, wanted: label.value, found: found) }

@@ -174,6 +174,10 @@ package struct JobRecord: Sendable, Codable, Equatable {
     ///
     /// They stay until the job ends, and a parent collects its children's warnings. Stored since state format 11.
     package internal(set) var fileWarnings: [String]?
+    /// When the first OOM kill of this run was reported, if the job has `failOnOOM`.
+    ///
+    /// A cgroup's count of kills does not survive a migration or a restore. Stored since state format 11.
+    package internal(set) var oomKillReported: Timestamp?
     /// For a job that an external batch system such as Slurm runs (a mirrored job), its latest status there.
     ///
     /// Stored since state format 10.

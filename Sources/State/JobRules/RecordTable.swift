@@ -179,6 +179,7 @@ extension JobRecord {
     var listByteCount: Int {
         // Allow 200 bytes per dependency, which is stored twice, with an ID, an owner and two names.
         var count = 200 * (specification.after?.count ?? 0)
+        for node in specification.constraints.excludedNodes ?? [] { count += node.rawValue.utf8.count }
         for key in specification.extraKeys.values { count += key.text.utf8.count }
         for mount in specification.mounts { count += mount.source.utf8.count + mount.target.utf8.count }
         for output in specification.files.stageOut ?? [] {

@@ -135,6 +135,8 @@ package enum StateFeature: Sendable {
     case activeRunCounts
     /// Nodes report the progress and the peak usage of jobs.
     case jobMeasurements
+    /// A container with the node's programs may mount its own `/etc/passwd`, which an older agent could not restore.
+    case userDatabases
 
     /// The state version that introduced the feature.
     package var version: Int {
@@ -152,6 +154,7 @@ package enum StateFeature: Sendable {
             .shutdownExits, .gpuDevices, .idleGPUNotices, .siteOutages, .compressedEntries, .sharedEntries,
             .keptOutputTransfer:
             10
+        case .userDatabases: 11
         case .jobMeasurements, .addressLeases: 11
         case .accessLocks, .credentialOrigins, .limitedReadKeys, .reservedGranteeNames, .grantsAfterRemoval,
             .requestAudit, .exclusiveVolumes, .volumeDepartureCheck, .checkpointAdoption, .restoreAttemptLimit,

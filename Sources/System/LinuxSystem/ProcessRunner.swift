@@ -129,9 +129,19 @@ package enum ProcessRunner {
     /// Runs a program of `PATH` with this process's terminal, and waits for it on the calling thread.
     package static func runInForeground(_ commandLine: [String]) throws(SystemError) -> ProcessExit {
         let path = try executable(ProgramCommand(commandLine[0]))
+        var attributes = posix_spawnattr_t()
+        unsafe posix_spawnattr_init(&attributes)
+        defer { unsafe posix_spawnattr_destroy(&attributes) }
+        // The program must inherit neither the signals that a worker thread blocks, nor an ignored SIGPIPE.
+        var signals = sigset_t()
+        unsafe sigemptyset(&signals)
+        unsafe posix_spawnattr_setsigmask(&attributes, &signals)
+        unsafe sigaddset(&signals, SIGPIPE)
+        unsafe posix_spawnattr_setsigdefault(&attributes, &signals)
+        unsafe posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF))
         var pid: Int32 = 0
         let failure = unsafe withCStrings(commandLine) { arguments in
-            unsafe withCStrings(environment) { unsafe posix_spawn(&pid, path, nil, nil, arguments, $0) }
+            unsafe withCStrings(environment) { unsafe posix_spawn(&pid, path, nil, &attributes, arguments, $0) }
         }
         guard failure == 0 else { throw SystemError("start", path, code: failure) }
         return try ProcessControl.waitForChild(pid)
