@@ -68,6 +68,7 @@ struct JobKeyTests {
         ["name": "a", "image": "/i", "hold": true, "notBefore": "2090-01-01T00:00Z", "notAfter": "2091-01-01T00:00Z"],
         ["name": "a", "image": "/i", "checkpoint": ["onConflict": "wait"]],
         ["name": "a", "image": "/i", "resources": ["memory": "1GiB", "maxMemory": "2GiB"]],
+        ["name": "a", "image": "/i", "resources": ["licences": ["solver": "2", "cfd_v2.1@flex": "1"]]],
         ["name": "a", "image": "/i", "failOnOOM": true],
         ["name": "a", "image": "/i", "constraints": ["excludeNode": ["n1", "n2"]]],
         ["name": "a", "batchScript": "#!/bin/sh hunter2"],

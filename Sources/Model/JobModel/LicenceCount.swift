@@ -23,3 +23,8 @@ package struct LicenceCount: Sendable, Codable, Hashable {
             && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "_-.@".contains($0)) }
     }
 }
+
+extension JobSpecification {
+    /// How many licences of a name the job needs.
+    package func licenceCount(of name: String) -> Int { resources.licences?.first { $0.name == name }?.count ?? 0 }
+}

@@ -156,6 +156,7 @@ package struct RescuePlan: Sendable {
     static func lacksOnlyCapacity(_ job: JobRecord, _ state: ClusterState, now: Timestamp) -> Bool {
         let scheduling = job.specification.scheduling
         let account = job.shareAccount
+        guard state.missingLicence(for: job) == nil else { return false }
         return !job.isOnHold && !job.isGated && scheduling.queue.flatMap(state.shares.queue)?.isStopped != true
             && scheduling.reservation.flatMap(state.shares.reservation)?.end ?? now <= now
             && state.shares.effectiveSettings(of: account).quota.exceeded(

@@ -11,6 +11,7 @@ package indirect enum WaitReason: Sendable {
     case nodeReserved(NodeID, by: ReservationID, start: Timestamp?, end: Timestamp)
     case queueStopped(QueueID)
     case quota(AccountID, limit: String)
+    case licence(String, needed: Int, total: Int)
     /// The node is the one with the most free vCPUs.
     case vcpus(needed: VCPUCount, free: VCPUCount, on: NodeID)
     case guaranteedVCPUs
@@ -76,6 +77,7 @@ package indirect enum WaitReason: Sendable {
         case .nodeReserved(let node, let name, _, _): "the end of reservation '\(name)' of \(node)"
         case .queueStopped: "its queue"
         case .quota: "its quota"
+        case .licence(let name, _, _): "licence '\(name)'"
         case .vcpus, .guaranteedVCPUs: "vCPUs"
         case .jobLimit, .machine, .exclusiveJob: "a node"
         case .members: "nodes"
@@ -100,6 +102,9 @@ package indirect enum WaitReason: Sendable {
             ", at \(end.secondsText). It can start now if it ends before \(start.secondsText): set a `timeLimit`."
         case .queueStopped(let queue): ": '\(queue)' is stopped."
         case .quota(let account, let limit): ": account '\(account)' may have \(limit) at once."
+        case .licence(_, let needed, let total) where needed > total:
+            ": it needs \(needed), and the cluster has only \(total). Ask an administrator."
+        case .licence(_, let needed, let total): ": it needs \(needed) of \(total), and too few are free."
         case .vcpus(let needed, let free, let node): ": it needs \(needed); \(node) has the most free, \(free)."
         case .guaranteedVCPUs: ": jobs with admitted deadlines need the vCPUs that it would hold."
         case .jobLimit(let node): ": \(node) has reached its limit of jobs."
@@ -136,6 +141,9 @@ package indirect enum WaitReason: Sendable {
         case .queueStopped(let queue): return Reason(.queueStopped, names: ["queue": queue.rawValue])
         case .quota(let account, let limit):
             return Reason(.quotaReached, names: ["account": account.rawValue, "limit": limit])
+        case .licence(let name, let needed, let total):
+            let counts = ["neededLicences": Double(needed), "totalLicences": Double(total)]
+            return Reason(.insufficientLicences, numbers: counts, names: ["licence": name])
         case .vcpus(let needed, let free, let node):
             let amounts = ["neededVCPUs": needed.rawValue, "freeVCPUs": free.rawValue]
             return Reason(.insufficientVCPUs, node: node, numbers: amounts)

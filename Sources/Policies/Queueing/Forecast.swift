@@ -78,7 +78,7 @@ package struct Forecast: Sendable {
     /// Estimates the remaining jobs with a fluid model, which ignores fragmentation and backfill.
     ///
     /// Jobs are ordered by priority and by the fair share that their account will have reached. Each starts when the
-    /// cluster, its pool and its quota have all processed the work ahead of it.
+    /// cluster, its pool, its quota and its licences have all processed the work ahead of it.
     private mutating func extrapolate(_ simulator: QueueSimulator) {
         let queue = simulator.queue
         var jobs = queue.subqueues.flatMap { $0.buckets.flatMap(\.entries) }.map { (entry: $0, times: 1) }
@@ -117,16 +117,22 @@ package struct Forecast: Sendable {
         var totalWork = Usage()
         var poolWork = queue.pools.map { _ in Usage() }
         var accountWork = queue.accounts.map { _ in Usage() }
+        var licenceWaits: [String: Double] = [:]
         for job in ranked {
             let (entry, times) = jobs[job.index]
             let work = work(job.index)
-            let wait = max(
+            var wait = max(
                 max(
                     totalWork.dominantSeconds(of: queue.capacity),
                     poolWork[entry.pool].dominantSeconds(of: queue.pools[entry.pool].capacity)
                 ),
                 accountWork[entry.account].dominantSeconds(of: queue.accounts[entry.account].quota.capacity)
             )
+            for need in queue.licences[entry.licences] where job.priority != .min {
+                let seconds = queue.expectedDuration(of: entry) * Double(times)
+                wait = max(wait, licenceWaits[need.name, default: 0])
+                licenceWaits[need.name, default: 0] += seconds * Double(need.count) / Double(need.total)
+            }
             record(entry, times: times, start: job.priority == .min ? nil : simulator.now + wait, isRough: true)
             totalWork += work
             poolWork[entry.pool] += work

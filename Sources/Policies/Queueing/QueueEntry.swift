@@ -37,6 +37,8 @@ package struct QueueEntry: Sendable {
     package var account = 0
     /// The index of the pool of nodes on which the job may run.
     package var pool = 0
+    /// The index returned by ``LicenceTimelines/request(for:)``, or 0 for a job without licences.
+    package var licences = 0
     /// Jobs with a higher priority go first.
     package var priority = 0
     package var rank = Rank()

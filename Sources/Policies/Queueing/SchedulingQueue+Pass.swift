@@ -98,7 +98,7 @@ extension SchedulingQueue {
             guard var cursor = pass.cursors?.pop() else { break }
             let key = subqueues[cursor.subqueue].key
             let mayBook = pass.bookedPools.count < SchedulingPass.bookingLimit && !pass.bookedPools.contains(key.pool)
-            if !mayBook, !accounts[key.account].hasQuota { cursor.isAtHead = false }
+            if !mayBook, !accounts[key.account].hasQuota, key.licences == 0 { cursor.isAtHead = false }
             let found =
                 cursor.isAtHead ? head(of: cursor.subqueue) : firstToFit(of: cursor.subqueue, pass.freeBounds, pass.now)
             guard let (bucket, rank) = found else { continue }
@@ -120,7 +120,9 @@ extension SchedulingQueue {
                 if let start = quotaStart(of: entry, from: pass.now, now: pass.now) {
                     bookQuota(entry, from: start, until: start + entry.duration, in: &pass)
                 }
-            } else if mayBook {
+            } else if licences.shortage(of: key.licences, duration: entry.duration, now: pass.now) != nil {
+                licences.bookEarliest(for: entry, now: pass.now)
+            } else if mayBook, key.holdsCPU {
                 pass.bookedPools.append(key.pool)
                 book(entry, in: &pass)
             }
@@ -131,8 +133,10 @@ extension SchedulingQueue {
     }
 
     /// Skips the offered job and the rest of its subqueue, because of an obstacle that the queue does not track.
-    package func decline(in pass: inout SchedulingPass) {
-        if pass.offered.take() == nil { pass.admittedCount += 1 }
+    package mutating func decline(in pass: inout SchedulingPass) {
+        guard pass.offered.take() == nil else { return }
+        bookLicences(forDeadlineOf: admittedEntries[pass.admittedCount], now: pass.now)
+        pass.admittedCount += 1
     }
 
     /// Ends a pass and discards its bookings; the next pass recomputes them.
@@ -142,6 +146,7 @@ extension SchedulingQueue {
             releaseGPUs(on: booked.node) { $0.from > -.infinity }
         }
         for account in pass.bookedAccounts { accounts[account].quota.clearBookings() }
+        licences.clearBookings()
     }
 
     /// The default choice among an offer's nodes, which simulations use.
@@ -179,7 +184,7 @@ extension SchedulingQueue {
                     priority: key.priority,
                     share: share,
                     subqueue: subqueue,
-                    isAtHead: key.holdsCPU && !hasAdmittedDeadline
+                    isAtHead: (key.holdsCPU || key.licences != 0) && !hasAdmittedDeadline
                 )
             )
         }
@@ -259,7 +264,8 @@ extension SchedulingQueue {
             func fits(_ size: ResourceVector, _ duration: Double) -> Bool {
                 let need = key.need(size)
                 guard now + duration <= bound.until, need.fits(bound.resources),
-                    isWithinQuota(QueueEntry.accountCharge(size, gang: key.gang), duration, of: key.account, now: now)
+                    isWithinQuota(QueueEntry.accountCharge(size, gang: key.gang), duration, of: key.account, now: now),
+                    licences.shortage(of: key.licences, duration: duration, now: now) == nil
                 else { return false }
                 let query = GPUQuery(pool: key.pool, account: key.account, units: size.gpus, duration: duration)
                 if let gang = key.gang {
@@ -307,7 +313,9 @@ extension SchedulingQueue {
     }
 
     private func offer(_ entry: QueueEntry, sizeClass: Int? = nil, now: Double) -> SchedulingPass.Offer? {
-        guard isWithinQuota(entry.accountCharge, entry.duration, of: entry.account, now: now) else { return nil }
+        guard isWithinQuota(entry.accountCharge, entry.duration, of: entry.account, now: now),
+            licences.shortage(of: entry.licences, duration: entry.duration, now: now) == nil
+        else { return nil }
         let set = sizeClass.map { sizeClasses[$0].candidateNodes } ?? pools[entry.pool].nodes
         if let gang = entry.gang {
             let all = gangPlacements(for: gang, entry.need, entry.gpuQuery, among: set, now: now)
@@ -330,9 +338,11 @@ extension SchedulingQueue {
 
     // MARK: Booking
 
-    /// Books the earliest interval in which both a node and the quota have capacity for a job.
+    /// Books the earliest interval in which a node, the quota and the licences all have capacity for a job.
     private mutating func book(_ entry: QueueEntry, in pass: inout SchedulingPass) {
-        guard let (nodeIndices, start) = earliestStart(for: entry, now: pass.now) else { return }
+        guard let (nodeIndices, start) = earliestStart(for: entry, now: pass.now) else {
+            return bookLicences(forDeadlineOf: entry, now: pass.now)
+        }
         // If that start would miss an admitted deadline, running jobs will be preempted. Book from the latest start
         // that meets it, so that no other job takes the freed capacity.
         let from = entry.hasAdmittedDeadline ? min(start, entry.deadline - entry.expectedDuration) : start
@@ -345,15 +355,23 @@ extension SchedulingQueue {
             pass.booked.append(SchedulingPass.Booked(job: entry.id, node: node, start: start))
         }
         bookQuota(entry, from: from, until: start + entry.duration, in: &pass)
+        licences.book(entry.licences, from: from, until: start + entry.duration)
         pass.freeBounds.removeAll(keepingCapacity: true)
     }
 
-    /// The earliest time at which both nodes and quota have capacity for a job, and those nodes.
+    /// Keeps the licences of an admitted deadline that has no node to book, as while its machine boots.
+    private mutating func bookLicences(forDeadlineOf entry: QueueEntry, now: Double) {
+        if entry.hasAdmittedDeadline, entry.deadline > now { licences.bookEarliest(for: entry, now: now) }
+    }
+
+    /// The earliest time at which nodes, quota and licences all have capacity for a job, and those nodes.
     func earliestStart(for entry: QueueEntry, now: Double) -> (nodes: [Int], start: Double)? {
         var allowed = quotaStart(of: entry, from: now, now: now)
-        // Alternate between quota and nodes until they agree. Each round moves to a later release, so the loop ends.
+        // Alternate between limits and nodes until they agree. Each round moves to a later release, so the loop ends.
         while let from = allowed, let best = earliestStart(for: entry, from: from, now: now) {
-            allowed = quotaStart(of: entry, from: best.start, now: now)
+            allowed = quotaStart(of: entry, from: best.start, now: now).flatMap {
+                licences.earliestStart(of: entry, from: $0, now: now)
+            }
             if allowed == best.start { return best }
         }
         return nil
@@ -401,63 +419,5 @@ extension SchedulingQueue {
         guard accounts[entry.account].hasQuota else { return }
         accounts[entry.account].quota.book(Booking(entry.accountCharge, from: from, until: until))
         pass.bookedAccounts.append(entry.account)
-    }
-}
-
-// MARK: Why a job waits
-
-extension SchedulingQueue {
-    /// The reason why a job cannot start.
-    package enum Blocker: Sendable, Equatable {
-        /// The quota does not allow this total, which includes the job.
-        case quota(ResourceVector)
-        /// No node is eligible, or none has enough free memory or GPUs.
-        case nodes
-        /// Only CPU is missing; this node has the most free, in thousandths of a vCPU.
-        case vcpus(node: Int, free: Int64)
-        /// The node is at its job limit, or either this job or a job on the node is exclusive.
-        case jobs(node: Int)
-        /// The node has capacity now, but the job would overlap a reservation.
-        case reservation(node: Int, from: Double)
-        /// These nodes have capacity, but jobs further ahead in the queue need it.
-        case priority([Int])
-        /// Only this many members of the gang fit now or, if `isPossible` is false, on empty nodes.
-        case members(Int, isPossible: Bool)
-    }
-
-    /// Why a job did not start in the last pass.
-    package func blocker(to entry: QueueEntry, now: Double) -> Blocker {
-        let account = accounts[entry.account]
-        guard entry.accountCharge.fits(account.quota.free) else { return .quota(account.held + entry.accountCharge) }
-        if let gang = entry.gang { return blocker(to: gang, entry, now: now) }
-        var found = Blocker.nodes
-        var fittingNodes = [Int]()
-        var last = -1
-        var mostFree = Int64.min
-        while let node = pools[entry.pool].nodes.next(after: last) {
-            last = node
-            let need = nodes[node].clamped(entry.need)
-            let free = nodes[node].free
-            let until = nodes[node].freeUntil(for: need, isPreemptible: entry.isPreemptible, now: now)
-            var unlimited = entry.gpuQuery
-            unlimited.units = need.gpus == 0 ? 0 : .max
-            if now + entry.duration <= until, hasGPUs(entry.gpuQuery, on: node, now: now) {
-                fittingNodes.append(node)
-            } else if now + entry.duration <= until, hasGPUs(unlimited, on: node, now: now) {
-                found = .quota(account.held + ResourceVector(gpus: GPURequest.unitsPerDevice))
-                mostFree = .max
-            } else if !hasUnusedGPUs(for: entry, on: node, now: now) {
-                continue
-            } else if need.fits(free) {
-                found = .reservation(node: node, from: now + entry.duration <= until ? now : max(now, until))
-                mostFree = .max
-            } else if ResourceVector(memoryBytes: need.memoryBytes, gpus: need.gpus).fits(free),
-                free.milliCPUs > mostFree
-            {
-                mostFree = free.milliCPUs
-                found = free.jobs >= need.jobs ? .vcpus(node: node, free: max(0, free.milliCPUs)) : .jobs(node: node)
-            }
-        }
-        return fittingNodes.isEmpty ? found : .priority(fittingNodes)
     }
 }

@@ -62,6 +62,8 @@ package struct SchedulingQueue: Sendable {
     package var usesFirstFit = false
     /// The number of waiting jobs.
     package private(set) var waitingCount = 0
+    /// The software licences, which the jobs of all nodes and accounts share.
+    package var licences = LicenceTimelines()
     var nodes: [Timeline] = []
     /// The site of each node.
     private(set) var sites: [Int] = []
@@ -271,6 +273,7 @@ package struct SchedulingQueue: Sendable {
         for (node, resources) in run.allocations { nodes[node].allocate(resources, until: end) }
         accounts[entry.account].held += entry.accountCharge
         if accounts[entry.account].hasQuota { accounts[entry.account].quota.allocate(entry.accountCharge, until: end) }
+        licences.allocate(to: entry, until: end)
         if entry.neverEnds { services.add(run) }
         runningJobs[entry.id] = run
     }
@@ -289,6 +292,7 @@ package struct SchedulingQueue: Sendable {
             let account = run.entry.account
             let size = run.entry.accountCharge
             accounts[account].held -= size
+            licences.release(from: run.entry, allocatedUntil: run.end)
             if run.entry.neverEnds { services.remove(run) }
             if accounts[account].hasQuota { accounts[account].quota.release(size, allocatedUntil: run.end) }
             for (node, resources) in run.allocations {

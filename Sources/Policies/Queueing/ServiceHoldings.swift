@@ -44,7 +44,7 @@ extension SchedulingQueue {
     ///
     /// Only such a job books capacity and gets an estimate.
     func isPossible(_ size: ResourceVector, _ key: Subqueue.Key) -> Bool {
-        guard fitsEmptyCluster(size, key) else { return false }
+        guard fitsEmptyCluster(size, key), licences.permanentShortage(of: key.licences) == nil else { return false }
         return services.nodes.isEmpty || fitsQuotaBesideServices(size, key) && fitsPoolBesideServices(size, key)
     }
 
@@ -52,6 +52,12 @@ extension SchedulingQueue {
     package func instancesBlocking(_ entry: QueueEntry) -> [JobID] {
         let key = Subqueue.Key(entry)
         guard fitsEmptyCluster(entry.size, key), !isPossible(entry.size, key) else { return [] }
+        if let need = licences.permanentShortage(of: entry.licences) {
+            let instances = runningJobs.values.map(\.entry).filter { other in
+                other.neverEnds && licences[other.licences].contains { $0.name == need.name }
+            }
+            return need.count > need.total ? [] : instances.map(\.id).sorted()
+        }
         let members = entry.gang.flatMap { membersPerNode(of: $0, entry.need, pool: entry.pool) } ?? 1
         let lacksQuota = !fitsQuotaBesideServices(entry.size, key)
         func isBlocked(_ node: Int) -> Bool {

@@ -9,6 +9,7 @@ struct Subqueue: Sendable {
         /// The priority, or `Int.max` for admitted deadlines.
         var priority: Int
         var pool: Int
+        var licences: Int
         var holdsCPU: Bool
         var isExclusive: Bool
         var gang: QueueEntry.Gang?
@@ -16,6 +17,7 @@ struct Subqueue: Sendable {
         init(_ entry: QueueEntry) {
             account = entry.account
             pool = entry.pool
+            licences = entry.licences
             holdsCPU = entry.holdsCPU
             priority = entry.hasAdmittedDeadline ? .max : entry.priority
             isExclusive = entry.isExclusive

@@ -49,6 +49,7 @@ extension Rollout {
             if let stuck {
                 let lacksCapacity = [
                     .insufficientMemory, .insufficientGPUs, .insufficientVCPUs, .insufficientDisk, .quotaReached,
+                    .insufficientLicences,
                 ].contains(stuck.waitReason?.code)
                 let remedy =
                     lacksCapacity && policy.surge > 0 && fallbackVersion != nil ? " \(UpdatePolicy.surgeRemedy)." : ""

@@ -71,6 +71,7 @@ struct Godwit: ParsableCommand {
             "usage": UsageCommand.self,
             "audit": AuditGroup.self,
             "queue": QueueGroup.self,
+            "licence": LicenceGroup.self,
             "scale": ScaleGroup.self,
             "join": JoinCommand.self,
             "login": LoginCommand.self,

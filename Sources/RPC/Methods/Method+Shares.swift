@@ -21,6 +21,11 @@ extension Method<WireQueueSetRequest, WireSharesReply> {
     package static let queueSet = Self(.queueSet, place: .leader, right: .user(.admin), since: 9)
 }
 
+extension Method<WireLicenceSetRequest, WireSharesReply> {
+    /// Sets or removes the total of a software licence.
+    package static let licenceSet = Self(.licenceSet, place: .leader, right: .user(.admin), since: 11)
+}
+
 extension Method<WireQueueReserveRequest, WireSharesReply> {
     /// Creates or ends a reservation of nodes.
     package static let queueReserve = Self(.queueReserve, place: .leader, right: .user(.admin), since: 9)

@@ -20,6 +20,7 @@ extension ClusterState {
         // new reservation regardless of their account.
         case .reserve(let new, _, let time) where shares.reservation(new.name).map({ $0.end > time }) != true:
             try requireUnused("reservation", new.name) { $0.specification.scheduling.reservation == new.name }
+        case .setLicence(let name, .none, _, _): try requireUnused(licence: name)
         default: break
         }
         try shares.apply(recordingMembers(of: command), usage: &jobTable.usage, audit: &auditLog)

@@ -64,6 +64,7 @@ package struct ClusterState: Sendable, Equatable {
         do throws(Refusal) {
             let lastEntry = auditLog.last
             let newDatasets = try admitDatasets(of: command)
+            try requireLicences(for: command)
             var acceptance = try accept(command)
             if auditLog.last > lastEntry {
                 if let code = command.auditCode { auditLog.classify(after: lastEntry, as: code) }

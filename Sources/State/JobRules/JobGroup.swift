@@ -48,6 +48,8 @@ package enum JobGroup: Sendable, Comparable {
     case wantingVolume(String)
     /// Service instances that hold or want the volume, and must be its only writer.
     case claimingVolume(String)
+    /// Jobs that hold licences of this name; see ``JobRecord/holdsLicences``.
+    case holdingLicence(String)
     /// The live children of a parent.
     case children(of: JobID)
     /// The children that a parent keeps out of the queue.
@@ -102,6 +104,13 @@ extension JobRecord {
         state == .queued && assignment == nil && node == nil && catalog.isEmpty && !hasBeenPlaced
     }
 
+    /// Whether the job's licences count as used: from its assignment until its container has ended.
+    ///
+    /// A gang holds them for all of its members.
+    package var holdsLicences: Bool {
+        role.isRunnable && role.countsAsJob && (state.mayHaveContainer || state == .queued && assignment != nil)
+    }
+
     private var hasBeenPlaced: Bool { specification.gang != nil && (role == .member || incarnation.rawValue > 0) }
 
     /// Whether it has ended and nothing needs its record.
@@ -137,6 +146,9 @@ extension JobRecord {
         groups += flowGroups
         groups += volumeGroups
         groups += deadlineGroups
+        if let licences = specification.resources.licences, holdsLicences {
+            groups += licences.map { JobGroup.holdingLicence($0.name) }
+        }
         if awaitsFirstPlacement, !isGated, specification.plannedObjective != nil { groups.append(.waitingDeadline) }
         if specification.hasBareDeadline, !sharesParentsEstimate { groups.append(.bareDeadlines) }
         if role == .array, hasAdmittedDeadline { groups.append(.admittedArrays) }

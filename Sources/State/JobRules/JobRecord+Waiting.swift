@@ -68,6 +68,8 @@ extension Reason.Code {
     package static let queueStopped = Self(rawValue: "queueStopped")
     /// Its account has reached a quota.
     package static let quotaReached = Self(rawValue: "quotaReached")
+    /// Too few of a software licence are free.
+    package static let insufficientLicences = Self(rawValue: "insufficientLicences")
     /// The free capacity is kept for a job ahead of it.
     package static let priority = Self(rawValue: "priority")
     /// Its reservation has not begun.

@@ -1,7 +1,7 @@
 package import JobModel
 import StateCore
 
-/// Changes accounts, queues, reservations and node labels; a record replaces the one of the same name.
+/// Changes accounts, queues, reservations, licences and node labels; a record replaces the one of the same name.
 package enum ShareCommand: SubsystemCommand {
     case setAccountShare(ShareAccount, by: UserID, time: Timestamp)
     case removeAccountShare(AccountID, by: UserID, time: Timestamp)
@@ -12,13 +12,17 @@ package enum ShareCommand: SubsystemCommand {
     case unreserve(ReservationID, by: UserID, time: Timestamp)
     /// Replaces the labels that administrators have given a node; `labels` is sorted by key.
     case labelNode(NodeID, labels: [Label], by: UserID, time: Timestamp)
+    /// Sets how many licences of a name the cluster has, or removes the name if `total` is nil.
+    case setLicence(name: String, total: Int?, by: UserID, time: Timestamp)
 
     /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case setAccountShare, removeAccountShare, setHalfLife, setQueue, removeQueue, reserve, unreserve, labelNode
+        case setLicence
     }
 
     package var requiredVersion: Int {
+        if case .setLicence = self { return 11 }
         guard case .setAccountShare(let account, _, _) = self else { return 9 }
         return account.sharesWork != nil || account.quota.gpus != account.quota.gpus?.rounded() ? 10 : 9
     }
@@ -29,7 +33,8 @@ package enum ShareCommand: SubsystemCommand {
         switch self {
         case .setAccountShare(_, let by, let time), .removeAccountShare(_, let by, let time),
             .setHalfLife(_, let by, let time), .setQueue(_, let by, let time), .removeQueue(_, let by, let time),
-            .reserve(_, let by, let time), .unreserve(_, let by, let time), .labelNode(_, _, let by, let time):
+            .reserve(_, let by, let time), .unreserve(_, let by, let time), .labelNode(_, _, let by, let time),
+            .setLicence(_, _, let by, let time):
             (by, time)
         }
     }

@@ -1,7 +1,7 @@
 package import JobModel
 package import StateCore
 
-/// Accounts, queues, reservations, and the labels that administrators gave to nodes.
+/// Accounts, queues, reservations, licences, and the labels that administrators gave to nodes.
 package struct ShareTable: Sendable, Codable, Equatable {
     /// The accounts, sorted by name.
     package private(set) var accounts: [ShareAccount] = []
@@ -13,8 +13,13 @@ package struct ShareTable: Sendable, Codable, Equatable {
     ///
     /// They are kept independently of the node's record.
     private var labels: [String: [Label]] = [:]
+    /// Nil while there are no licences; stored since state format 11.
+    private var licenceTable: LicenceTable?
 
     package init() {}
+
+    /// The software licences that the cluster has.
+    package var licences: LicenceTable { licenceTable ?? LicenceTable() }
 
     /// An account that administrators have set.
     package func account(_ name: AccountID) -> ShareAccount? {
@@ -22,13 +27,14 @@ package struct ShareTable: Sendable, Codable, Equatable {
         return position < accounts.count && accounts[position].name == name ? accounts[position] : nil
     }
 
-    /// The part of the table that a user's own nodes may see: that user's accounts, and all queues.
+    /// The part of the table that a user's own nodes may see: that user's accounts, all queues and licences.
     package func restricted(to owner: NodeOwner) -> ShareTable {
         var table = ShareTable()
         table.accounts = accounts.filter {
             $0.hasMember(owner.user) || $0.name == owner.account || $0.name == ShareAccount.standard
         }
         table.queues = queues
+        table.licenceTable = licenceTable
         return table
     }
 
@@ -100,6 +106,10 @@ package struct ShareTable: Sendable, Codable, Equatable {
         case .removeAccountShare(let name, _, _): sentence = try accounts.remove(name, at: \.name, "account")
         case .removeQueue(let name, _, _): sentence = try queues.remove(name, at: \.name, "queue")
         case .unreserve(let name, _, _): sentence = try reservations.remove(name, at: \.name, "reservation")
+        case .setLicence(let name, let total, _, _):
+            var changed = licences
+            sentence = try changed.set(name, to: total)
+            licenceTable = changed.all.isEmpty ? nil : changed
         case .setHalfLife(let halfLife, _, let time):
             try require(SchedulingOptions.timeLimits.contains(halfLife), "The half-life is 1 s to 10 years.")
             usage.setHalfLife(halfLife, at: time)

@@ -69,6 +69,7 @@ extension RandomCluster {
             return dice.pick([
                 .setAccountShare(account, by: admin, time: now), .setQueue(queue, by: admin, time: now),
                 .reserve(reservation, by: admin, time: now),
+                .setLicence(name: "a", total: dice.pick([nil, 0, 2, 2, 5]), by: admin, time: now),
             ])
         }
         return dice.pick([

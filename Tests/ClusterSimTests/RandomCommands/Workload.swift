@@ -20,7 +20,7 @@ enum Workload: CaseIterable {
 
     private static let resources = [
         "cpus: <0.5|1|2!0.01|4096><!|, cpuLimit: 0.01>, memory: <64MiB|2GiB!1MiB|1048576TiB>",
-        "cpus: <1|4!0.01|4096><!|, disk: 1MiB|, disk: 1048576TiB>", "cpus: 1",
+        "cpus: <1|4!0.01|4096><!|, disk: 1MiB|, disk: 1048576TiB>", "cpus: 1<||, licences: {a: 1}!, licences: {a: 2}>",
         "memory: <64MiB|2GiB!1MiB>, maxMemory: <16GiB!2GiB|1048576TiB>",
         "gpus: <1|{shared: true, memory: 4GiB}!64|{shared: true, memory: 1024TiB}>",
     ]

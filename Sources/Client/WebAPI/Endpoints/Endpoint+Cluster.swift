@@ -105,7 +105,7 @@ extension Endpoint {
 
     private static var shares: [Endpoint] {
         [
-            Endpoint(.GET, "/shares", .sharesShow, "List accounts, queues and reservations"),
+            Endpoint(.GET, "/shares", .sharesShow, "List accounts, queues, reservations and licences"),
             Endpoint(.PATCH, "/shares", .accountSet, "Set the half-life of usage", fields: ["halfLifeSeconds"]),
             Endpoint(.GET, "/accounts/{name=account}", .sharesShow, "Show an account"),
             Endpoint(
@@ -118,6 +118,8 @@ extension Endpoint {
             Endpoint(.DELETE, "/accounts/{name}", .accountSet, "Remove an account", fields: []) { $0.remove = true },
             Endpoint(.PUT, "/queues/{name}", .queueSet, "Create or change a queue"),
             Endpoint(.DELETE, "/queues/{name}", .queueSet, "Remove a queue", fields: []) { $0.remove = true },
+            Endpoint(.PUT, "/licences/{name}", .licenceSet, "Set the total of a licence", fields: ["total"]),
+            Endpoint(.DELETE, "/licences/{name}", .licenceSet, "Remove a licence", fields: []) { $0.remove = true },
             Endpoint(.PUT, "/reservations/{name}", .queueReserve, "Reserve nodes"),
             Endpoint(.DELETE, "/reservations/{name}", .queueReserve, "End a reservation", fields: []) {
                 $0.remove = true

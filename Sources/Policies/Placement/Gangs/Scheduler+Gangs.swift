@@ -23,6 +23,15 @@ extension Scheduler {
         return withDeclaredRunTime(entry, for: record)
     }
 
+    /// The member whose queue entry holds the gang's licences, which is the first one that still has a node.
+    func memberWithLicences(beside member: JobRecord) -> JobID? {
+        guard member.specification.resources.licences != nil, let gang = member.gangID else { return nil }
+        let number = (0..<member.specification.memberCount).first {
+            state.job(gang.child($0))?.occupiedNodes.isEmpty == false
+        }
+        return number.map { gang.child($0) }
+    }
+
     /// Caps an entry's duration at `objective.runTime`.
     ///
     /// A gang member uses the run time of its gang.

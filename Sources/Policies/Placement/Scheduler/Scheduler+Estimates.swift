@@ -19,10 +19,12 @@ package struct DryRun: Sendable {
     package var end: Timestamp?
     /// Whether preemption cannot end the wait, as with a quota, a reservation or an older admitted deadline.
     package var isHardBlocked = false
-    /// Whether more nodes would end the wait, because neither a quota nor the job's own reservation blocks it.
+    /// Whether more nodes would end the wait, because no quota, licence or reservation of its own blocks the job.
     package var lacksOnlyNodes = false
     /// The waiting jobs with deadlines that will need CPU on the same node.
     package var competitors: [JobRecord] = []
+    /// The expected run time in seconds.
+    var runSeconds = 0.0
 
     /// Marks the job as waiting for an unknown time, because its node reported an obstacle that the scheduler cannot
     /// see.
@@ -120,6 +122,7 @@ extension Scheduler {
         var beforePass = copy
         let (starts, booked) = copy.pass(limit: 512)
         var dryRun = DryRun(start: starts.first { $0.job == id }, needsPass: takesCPUOrQuota(record))
+        dryRun.runSeconds = entry.expectedDuration
         if dryRun.start?.gpus != nil { dryRun.needsPass = true }
         if dryRun.start == nil {
             dryRun.reason = copy.reason(for: record, booked)

@@ -97,13 +97,12 @@ extension Scheduler {
 
     /// Whether `RescuePlan` would preempt this job in favour of a deadline job with the given weight.
     ///
-    /// A job whose account has a quota does not count as preemptible, because `RescuePlan` never preempts to free
-    /// quota.
+    /// A job with licences or a quota does not count as preemptible, because `RescuePlan` never preempts to free those.
     private func isPreemptible(_ record: JobRecord, for weight: Double) -> Bool {
         let job = record.specification
         return record.plannedDeadline == nil && record.fixedAllocation == nil && job.weight <= weight
             && job.checkpoint.recovery == .restore && !job.resources.hasUnsavableGPUs
-            && job.scheduling.reservation == nil
+            && job.scheduling.reservation == nil && job.resources.licences == nil
             && ResourceVector(state.shares.effectiveSettings(of: record.shareAccount).quota) == .unlimited
     }
 

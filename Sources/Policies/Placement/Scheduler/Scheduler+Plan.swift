@@ -208,14 +208,15 @@ extension Scheduler {
         return .job(.unassign(job: record.id, reason: wait.message, time: now, cause: wait.reason))
     }
 
-    /// Whether a job takes dedicated vCPUs or quota, which only the queue tracks and no node enforces.
+    /// Whether a job takes dedicated vCPUs, quota or licences, which only the queue tracks and no node enforces.
     func takesCPUOrQuota(_ record: JobRecord) -> Bool {
-        record.holdsCPU || ResourceVector(state.shares.effectiveSettings(of: record.shareAccount).quota) != .unlimited
+        record.holdsCPU || record.specification.resources.licences != nil
+            || ResourceVector(state.shares.effectiveSettings(of: record.shareAccount).quota) != .unlimited
     }
 
     mutating func reason(for record: JobRecord, _ booked: [SchedulingPass.Booked]) -> WaitReason {
         var wait = directReason(for: record, booked)
-        if wait.lacksCapacity || wait.reason.code == .quotaReached {
+        if wait.lacksCapacity || [.quotaReached, .insufficientLicences].contains(wait.reason.code) {
             let entry = makeEntry(for: record)
             if let services = BlockingServices(queue.instancesBlocking(entry), blocking: record, in: state) {
                 wait = .services(wait, services)
@@ -262,6 +263,7 @@ extension Scheduler {
             )
             let limit = state.shares.effectiveSettings(of: record.shareAccount).quota.exceeded(by: amounts) ?? "no more"
             return .quota(record.shareAccount, limit: limit)
+        case .licence(let need): return .licence(need.name, needed: need.count, total: need.total)
         case .vcpus(let node, let free):
             let needed = VCPUCount(record.demand.vcpus)
             return .vcpus(needed: needed, free: VCPUCount(Double(free) / 1000), on: nodeCache.node(node))

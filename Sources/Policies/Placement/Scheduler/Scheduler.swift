@@ -93,6 +93,7 @@ package struct Scheduler: Sendable {
         dirtyJobs = []
         // Reload the instances of each changed service, because their CPU guarantee is stored in the service.
         if new.count(of: .services) > 0 { changed += changed.flatMap { new.service($0)?.instances.map(\.id) ?? [] } }
+        if !new.shares.licences.all.isEmpty { changed += changed.compactMap(new.job).compactMap(memberWithLicences) }
         if suspects != nodeCache.suspects || new.nodes != nodeCache.records || now >= nodeCache.poolsValidUntil {
             nodeCache.update(new.nodes, suspects: suspects, shares: new.shares, queue: &queue, now: now)
             if !needsRebuild {
@@ -246,6 +247,15 @@ package struct Scheduler: Sendable {
             queue: &queue,
             now: now
         )
+        if let licences = record.specification.resources.licences,
+            record.member == nil || memberWithLicences(beside: record) == record.id
+        {
+            let totals = state.shares.licences
+            let needs = licences.map {
+                LicenceTimelines.Need(name: $0.name, count: $0.count, total: totals.total(of: $0.name))
+            }
+            entry.licences = queue.licences.request(for: needs)
+        }
         entry.priority = state.shares.priority(of: record.specification)
         entry.rank.weight = record.specification.weight
         entry.rank.submitted = record.submitted.rawValue
@@ -298,7 +308,7 @@ package struct Scheduler: Sendable {
         return held
     }
 
-    /// The CPU that a job's deadline or service is guaranteed, or its whole request if its account has a quota.
+    /// The CPU that a job's deadline or service is guaranteed, or its whole request if a quota or licence limits it.
     func guaranteedMilliCPUs(of record: JobRecord, _ entry: QueueEntry) -> Int64 {
         let milliCPUs = ResourceVector(Amounts(vcpus: PlacementCandidate(record, in: state, now: now).rate)).milliCPUs
         return takesCPUOrQuota(record) ? max(entry.size.milliCPUs, milliCPUs) : milliCPUs

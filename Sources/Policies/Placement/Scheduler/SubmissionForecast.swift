@@ -82,6 +82,13 @@ package struct SubmissionForecast: Sendable {
             addMachine(for: job, of: user, in: state, suspects: suspects, now: now)
             if admission.verdict == .infeasible { preemptGangs(for: submission, in: state, suspects: suspects) }
         }
+        if isWaiting, !job.hasFixedCPUs, admission.verdict.isAdmitted || obstacle?.reason.code == .insufficientLicences
+        {
+            let licences = LicenceAdmission(state: state, waiting: gangs.waitingAdmittedJobs, now: now)
+            if let refusal = licences.refusal(of: JobRecord(submission), runSeconds: dryRun.runSeconds) {
+                replaceVerdict(refusal)
+            }
+        }
         submission.admission = admission
         if admission.verdict.isAdmitted, !job.hasFixedCPUs, gangs.isGangDelayed(by: submission, on: dryRun.start?.node)
         {

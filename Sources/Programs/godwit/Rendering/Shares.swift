@@ -82,6 +82,13 @@ extension Presentation {
         return reply.reservations.isEmpty ? lines : lines + [""] + reservationTable(reply.reservations)
     }
 
+    /// Licences as a table.
+    func licences(_ reply: WireSharesReply) -> [String] {
+        guard !reply.licences.isEmpty else { return ["no licences; 'godwit licence set' adds one"] }
+        let rows = reply.licences.map { [$0.name, "\($0.total)", "\($0.used)", "\($0.waitingJobs)"] }
+        return table(["LICENCE", "TOTAL", "USED", "WAITING JOBS"], rows)
+    }
+
     /// Reservations as a table.
     func reservationTable(_ reservations: [WireReservation]) -> [String] {
         var table = Table(columns: ["RESERVATION", "FROM", "UNTIL", "PER NODE"].map { .init(title: $0) })

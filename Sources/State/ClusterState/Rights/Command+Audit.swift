@@ -13,7 +13,8 @@ extension Command {
         case .function: .functionChanged
         case .user(.setLoginProvider), .user(.removeLoginProvider): .accessChanged
         case .user: .userChanged
-        case .share(.setQueue), .share(.removeQueue), .share(.reserve), .share(.unreserve): .queueChanged
+        case .share(.setQueue), .share(.removeQueue), .share(.reserve), .share(.unreserve), .share(.setLicence):
+            .queueChanged
         case .share(.labelNode): .nodeLabelled
         case .share: .accountChanged
         case .machine: .machineChanged

@@ -10,7 +10,7 @@ import SubsystemCore
 import Transport
 import Waiting
 
-/// Shows and changes accounts, queues, reservations and node labels.
+/// Shows and changes accounts, queues, reservations, licences and node labels.
 struct ShareHandler: Sendable {
     let replica: Replica
     let controller: NodeController
@@ -19,7 +19,7 @@ struct ShareHandler: Sendable {
     var routes: [Route] {
         [
             Route(.accountSet, setAccount), Route(.nodeLabel, label), Route(.queueReserve, reserve),
-            Route(.queueSet, setQueue), Route(.sharesShow, showShares),
+            Route(.queueSet, setQueue), Route(.sharesShow, showShares), Route(.licenceSet, setLicence),
         ]
     }
 
@@ -116,6 +116,27 @@ struct ShareHandler: Sendable {
         }
         reply.warnings += lockedJobs.prefix(10).map {
             "'\($0.specification.name)' of account '\($0.shareAccount)' starts nothing more in this queue."
+        }
+        return reply
+    }
+
+    private func setLicence(_ request: WireLicenceSetRequest, _ call: RPCCall) async throws -> WireSharesReply {
+        guard request.hasTotal != request.remove else { throw RPCFailure(.invalid, "give either a total or remove") }
+        let name = request.name
+        let total = Int(request.total)
+        let before = await replica.state.shares.licences.total(of: name)
+        try await change { _ in .setLicence(name: name, total: request.remove ? nil : total, by: call.user, time: now())
+        }
+        var reply = await shares()
+        guard total < before else { return reply }
+        let state = await replica.state
+        reply.warnings = await deadlineWarnings { $0.specification.licenceCount(of: name) > 0 }
+        if case let used = state.usedLicences(name), used > total {
+            reply.warnings.append("Jobs hold \(used) of licence '\(name)', and keep them until they end.")
+        }
+        let blocked = state.work { !$0.holdsLicences && $0.specification.licenceCount(of: name) > total }
+        reply.warnings += blocked.prefix(10).map {
+            "'\($0.specification.name)' needs more than \(total), and waits until the total is raised."
         }
         return reply
     }

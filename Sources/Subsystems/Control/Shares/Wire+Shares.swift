@@ -98,10 +98,14 @@ extension WireSharesReply {
         let ledger = state.usage
         var waiting: [AccountID: UInt32] = [:]
         var counts: [QueueID?: (running: UInt32, waiting: UInt32)] = [:]
+        var licenceWaiters: [String: UInt32] = [:]
         func count(_ job: JobRecord) {
             let waitingCount = UInt32(job.tasks?.implicitCount ?? (job.state == .queued && job.role.isRunnable ? 1 : 0))
             waiting[job.shareAccount, default: 0] &+= waitingCount
             counts[job.specification.scheduling.queue, default: (0, 0)].waiting &+= waitingCount
+            for need in job.specification.resources.licences ?? [] where !job.holdsLicences {
+                licenceWaiters[need.name, default: 0] &+= waitingCount
+            }
             if job.state.mayHaveContainer { counts[job.specification.scheduling.queue]?.running += 1 }
         }
         for job in state.activeJobs where job.role.countsAsJob { count(job) }
@@ -130,6 +134,14 @@ extension WireSharesReply {
             return wire
         }
         reservations = shares.reservations.filter { $0.end > time }.sorted { $0.start < $1.start }.map(\.wire)
+        licences = shares.licences.all.map { licence in
+            var wire = WireLicence()
+            wire.name = licence.name
+            wire.total = UInt32(clamping: licence.count)
+            wire.used = UInt32(clamping: state.usedLicences(licence.name))
+            wire.waitingJobs = licenceWaiters[licence.name] ?? 0
+            return wire
+        }
         halfLifeSeconds = ledger.halfLife.inSeconds
     }
 }
