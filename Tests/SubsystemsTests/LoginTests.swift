@@ -41,7 +41,7 @@ final class LoginTests {
             key: "abc",
             verifier: verifier,
             now: Timestamp(seconds: now)
-        )
+        ).login
     }
 
     /// Empty when the token is accepted.
@@ -220,12 +220,81 @@ final class LoginTests {
             ["error": "slow_down"],
             ["id_token": "t"]
         )
-        let request = try await client.requestDeviceCode()
+        let request = try await client.requestDeviceCode(verifier: "v")
         var pauses: [Duration] = []
         let tokens = try await client.wait(for: request) { pauses.append($0) }
         #expect(tokens.id == "t" && pauses == [.seconds(2), .seconds(2), .seconds(7)])
         try server.answer("token_endpoint", status: 400, with: ["error": "authorization_pending"])
         await #expect(throws: OpenIDError.self) { try await client.wait(for: request) { _ in } }
+    }
+
+    @Test func `The device flow has the PKCE that Keycloak requires, and reads Google's address`() async throws {
+        let client = try await OpenIDClient(provider.openID, scopes: [], http: server)
+        let secret = "dBjftJeZ4CVP-mB92K27uhbUJU1p1r_wW1gFWFOEjXk"
+        try server.answer(
+            "device_authorization_endpoint",
+            with: ["device_code": "d", "user_code": "U", "verification_url": "v"]
+        )
+        try server.answer("token_endpoint", with: ["id_token": "t"])
+        let request = try await client.requestDeviceCode(verifier: secret)
+        _ = try await client.wait(for: request) { _ in }
+        #expect(request.address == "v")
+        let challenge = "code_challenge=E9Melhoa2OwvFrEMTJguCHaoeK1t8URWbuGJSstw-cM&code_challenge_method=S256"
+        #expect(server.lastForm("device_authorization_endpoint").contains(challenge))
+        #expect(server.lastForm("token_endpoint").contains("code_verifier=\(secret)"))
+    }
+
+    @Test func `The client secret is added only to the steps of a login, and never comes back`() async throws {
+        let time = Timestamp(seconds: now)
+        let relay = try await verifier.confidentialClient(of: provider.openID, secret: "a:b", scopes: [], now: time)
+        let code = ["grant_type": "authorization_code", "code": "c", "code_verifier": "v", "redirect_uri": "r"]
+        for change in [["grant_type": "client_credentials"], ["grant_type": "refresh_token"], ["code_verifier": ""]] {
+            let form = code.merging(change) { $1 }
+            await #expect(throws: OpenIDError.self) { try await relay.post(form) }
+        }
+        #expect(server.asked("token_endpoint").isEmpty)
+        try server.answer(
+            "token_endpoint",
+            with: ["id_token": "t", "refresh_token": "r"],
+            ["error_description": "not a:b"]
+        )
+        #expect(try await relay.post(code) == ["id_token": "t"])
+        #expect(try await relay.post(code) == ["error_description": "not ***"])
+        #expect(server.asked("token_endpoint").last?.login == "godwit:a%3Ab")
+        try server.answer("device_authorization_endpoint", with: ["interval": 2])
+        #expect(
+            try await relay.post(["code_challenge": "c", "scope": "admin", "audience": "admin"]) == ["interval": "2.0"]
+        )
+        #expect(!server.lastForm("device_authorization_endpoint").contains("admin"))
+    }
+
+    @Test func `A person or a domain is admitted only by a verified address or the subject`() async throws {
+        provider.mappings = try [("email", "Kay@example.org"), ("domain", "uk.org"), ("subject", "Xy")].map {
+            kind,
+            value in
+            var wire = WireGroupMapping()
+            wire.role = "submit"
+            wire.kind = kind
+            wire.value = value
+            return try GroupMapping(wire)
+        }
+        func groups(_ changes: [String: Any]) async throws -> [String] {
+            try await read(key.token(claims(changes))).groups
+        }
+        #expect(try await groups(["email": "kay@EXAMPLE.org", "email_verified": true]) == ["email:kay@example.org"])
+        #expect(try await groups(["email": "a@uk.org", "email_verified": "true"]) == ["domain:uk.org"])
+        #expect(try await groups(["sub": "Xy"]) == ["subject:Xy"])
+        let strangers: [[String: Any]] = [
+            ["sub": "xy"], ["email": "a@uk.org"], ["email": "a@uk.org", "email_verified": false],
+            ["groups": provider.mappings.map(\.group)],
+        ]
+        for changes in strangers { #expect(try await groups(changes).isEmpty) }
+        for address in ["a@x.uk.org", "a@uk.org@x.org", "a@x.org@uk.org", "a@u\u{212A}.org", "uk.org"] {
+            #expect(try await groups(["email": address, "email_verified": true]).isEmpty, "\(address)")
+        }
+        provider.usesUserinfo = true
+        try server.answer("userinfo_endpoint", with: ["sub": "17", "email": "a@uk.org"])
+        #expect(try await groups(["email": "a@x.org", "email_verified": true]).isEmpty)
     }
 
     @Test func `A token cannot outlive the credential that makes it`() throws {

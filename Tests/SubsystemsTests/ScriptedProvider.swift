@@ -83,6 +83,8 @@ final class ScriptedProvider: HTTPClient {
 
     func asked(_ path: String) -> [HTTPRequest] { requests.withLock { $0.filter { $0.url.hasSuffix(path) } } }
 
+    func lastForm(_ path: String) -> String { asked(path).last?.body ?? "" }
+
     func send(_ request: HTTPRequest) async -> HTTPResponse {
         requests.withLock { $0.append(request) }
         return answers.withLock { answers in

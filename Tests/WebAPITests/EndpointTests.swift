@@ -19,6 +19,7 @@ struct EndpointTests {
         .portOpen: "forwards TCP connections",
         .portConnect: "forwards TCP connections; exec uses it",
         .login: "is called when a provider redirects to /login/callback",
+        .loginRelay: "is called when a provider redirects to /login/callback",
         .loginOptions: "is called for /login",
         .jobRows: "serves Slurm's commands",
         .datasetFind: "is for agents", .datasetFetch: "is for agents", .datasetLogin: "is for agents",

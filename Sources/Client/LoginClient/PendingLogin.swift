@@ -29,7 +29,13 @@ package struct PendingLogin: Sendable {
     /// Begins the authorization code flow, or the device flow if `redirect` is nil.
     ///
     /// - Throws: `RPCFailure`.
-    package init(provider: WireLoginClient, redirect: String?) async throws {
+    package init(
+        provider: WireLoginClient,
+        redirect: String?,
+        at cluster: ClusterEndpoint,
+        software: String
+    ) async throws {
+        precondition(!cluster.authorities.isEmpty, "codes go only to an agent that was checked")
         self.provider = provider
         key = try TokenKey.random()
         state = base64URL(try SecureRandom.bytes(24))
@@ -38,10 +44,14 @@ package struct PendingLogin: Sendable {
             clientID: provider.clientID,
             authorities: provider.caPem.isEmpty ? nil : provider.caPem
         )
-        let client = try await Self.withRPCErrors { try await OpenIDClient(openIDProvider, scopes: provider.scopes) }
+        let relay =
+            provider.usesRelay ? LeaderRelay(provider: provider.name, cluster: cluster, software: software) : nil
+        let client = try await Self.withRPCErrors {
+            try await OpenIDClient(openIDProvider, scopes: provider.scopes, relay: relay)
+        }
         self.client = client
+        let verifier = base64URL(try SecureRandom.bytes(32))
         if let redirect {
-            let verifier = base64URL(try SecureRandom.bytes(32))
             let state = state
             let nonce = key.hash
             flow = .code(redirect: redirect, verifier: verifier)
@@ -52,7 +62,7 @@ package struct PendingLogin: Sendable {
             guard provider.allowsDeviceFlow, client.hasDeviceFlow else {
                 throw RPCFailure(.unimplemented, "provider \(provider.name) has no device flow; log in with --browser")
             }
-            let request = try await Self.withRPCErrors { try await client.requestDeviceCode() }
+            let request = try await Self.withRPCErrors { try await client.requestDeviceCode(verifier: verifier) }
             flow = .device(request)
             address = request.address
         }
@@ -94,6 +104,28 @@ package struct PendingLogin: Sendable {
     private static func withRPCErrors<Result>(_ body: () async throws -> Result) async throws -> Result {
         do { return try await body() } catch let error as OpenIDError {
             throw RPCFailure(error.isTransient ? .unavailable : .forbidden, error.description)
+        }
+    }
+}
+
+/// Has the leader add the client secret, so that users' machines never see it.
+private struct LeaderRelay: OpenIDRelay {
+    let provider: String
+    let cluster: ClusterEndpoint
+    let software: String
+
+    func post(_ form: [String: String]) async throws(OpenIDError) -> [String: String] {
+        let request = WireLoginRelayRequest.with {
+            $0.provider = provider
+            $0.form = form
+        }
+        do {
+            let credentials = try cluster.anonymousCredentials(.random())
+            return try await cluster.call(.loginRelay, request, as: credentials, software: software).fields
+        } catch let failure as RPCFailure {
+            throw OpenIDError(failure.message, isTransient: ![.forbidden, .notFound, .invalid].contains(failure.code))
+        } catch {
+            throw OpenIDError("\(error)", isTransient: true)
         }
     }
 }

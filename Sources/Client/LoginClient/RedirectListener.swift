@@ -13,7 +13,9 @@ package struct RedirectListener: Sendable {
     }
 
     /// The redirect address.
-    package var address: String { "http://127.0.0.1:\(channel.localAddress?.port ?? 0)/callback" }
+    package func address(usingLocalhost: Bool) -> String {
+        "http://\(usingLocalhost ? "localhost" : "127.0.0.1"):\(channel.localAddress?.port ?? 0)/callback"
+    }
 
     /// Listens on a port, or on any free one for 0; throws `RPCFailure`.
     package init(port: Int) async throws {

@@ -205,6 +205,12 @@ package nonisolated struct WireLoginClient: Sendable {
   /// the cluster needs the access token
   package var usesUserinfo: Bool = false
 
+  /// the client has a secret, so codes are redeemed through LOGIN_RELAY
+  package var usesRelay: Bool = false
+
+  /// in place of 127.0.0.1
+  package var redirectsToLocalhost: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -229,6 +235,35 @@ package nonisolated struct WireLoginOptionsReply: Sendable {
 
   /// the cluster's root CAs
   package var caPem: String = String()
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+/// An OAuth request that the leader sends to the provider, after adding the client's ID and secret.
+package nonisolated struct WireLoginRelayRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var provider: String = String()
+
+  /// redeems an authorization or device code; without grant_type, asks for a device code
+  package var form: Dictionary<String,String> = [:]
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+}
+
+package nonisolated struct WireLoginRelayReply: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// the members of the provider's response that a login needs
+  package var fields: Dictionary<String,String> = [:]
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -316,6 +351,11 @@ package nonisolated struct WireGroupMapping: Sendable {
   /// Clears the value of `jobs`. Subsequent reads from it will return its default value.
   package mutating func clearJobs() {self._jobs = nil}
 
+  /// In a request, these replace `group`, which becomes KIND:VALUE.
+  package var kind: String = String()
+
+  package var value: String = String()
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -386,6 +426,17 @@ package nonisolated struct WireLoginProvider: @unchecked Sendable {
   package var mappings: [WireGroupMapping] {
     get {_storage._mappings}
     set {_uniqueStorage()._mappings = newValue}
+  }
+
+  /// the name of a stored secret, never its value
+  package var clientSecret: String {
+    get {_storage._clientSecret}
+    set {_uniqueStorage()._clientSecret = newValue}
+  }
+
+  package var clientSecretOwner: String {
+    get {_storage._clientSecretOwner}
+    set {_uniqueStorage()._clientSecretOwner = newValue}
   }
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -567,6 +618,25 @@ package nonisolated struct WireAccessLoginRequest: @unchecked Sendable {
   package var hasUnmap: Bool {_storage._unmap != nil}
   /// Clears the value of `unmap`. Subsequent reads from it will return its default value.
   package mutating func clearUnmap() {_uniqueStorage()._unmap = nil}
+
+  /// the name of one of the caller's secrets; empty removes it
+  package var clientSecret: String {
+    get {_storage._clientSecret ?? String()}
+    set {_uniqueStorage()._clientSecret = newValue}
+  }
+  /// Returns true if `clientSecret` has been explicitly set.
+  package var hasClientSecret: Bool {_storage._clientSecret != nil}
+  /// Clears the value of `clientSecret`. Subsequent reads from it will return its default value.
+  package mutating func clearClientSecret() {_uniqueStorage()._clientSecret = nil}
+
+  package var redirectsToLocalhost: Bool {
+    get {_storage._redirectsToLocalhost ?? false}
+    set {_uniqueStorage()._redirectsToLocalhost = newValue}
+  }
+  /// Returns true if `redirectsToLocalhost` has been explicitly set.
+  package var hasRedirectsToLocalhost: Bool {_storage._redirectsToLocalhost != nil}
+  /// Clears the value of `redirectsToLocalhost`. Subsequent reads from it will return its default value.
+  package mutating func clearRedirectsToLocalhost() {_uniqueStorage()._redirectsToLocalhost = nil}
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -1120,7 +1190,7 @@ nonisolated extension WireTokenSecret: SwiftProtobuf.Message, SwiftProtobuf._Mes
 
 nonisolated extension WireLoginClient: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".LoginClient"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}issuer\0\u{3}client_id\0\u{1}scopes\0\u{3}ca_pem\0\u{3}allows_device_flow\0\u{3}redirect_port\0\u{3}uses_userinfo\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}issuer\0\u{3}client_id\0\u{1}scopes\0\u{3}ca_pem\0\u{3}allows_device_flow\0\u{3}redirect_port\0\u{3}uses_userinfo\0\u{3}uses_relay\0\u{3}redirects_to_localhost\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1136,6 +1206,8 @@ nonisolated extension WireLoginClient: SwiftProtobuf.Message, SwiftProtobuf._Mes
       case 6: try { try decoder.decodeSingularBoolField(value: &self.allowsDeviceFlow) }()
       case 7: try { try decoder.decodeSingularUInt32Field(value: &self.redirectPort) }()
       case 8: try { try decoder.decodeSingularBoolField(value: &self.usesUserinfo) }()
+      case 9: try { try decoder.decodeSingularBoolField(value: &self.usesRelay) }()
+      case 10: try { try decoder.decodeSingularBoolField(value: &self.redirectsToLocalhost) }()
       default: break
       }
     }
@@ -1166,6 +1238,12 @@ nonisolated extension WireLoginClient: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if self.usesUserinfo != false {
       try visitor.visitSingularBoolField(value: self.usesUserinfo, fieldNumber: 8)
     }
+    if self.usesRelay != false {
+      try visitor.visitSingularBoolField(value: self.usesRelay, fieldNumber: 9)
+    }
+    if self.redirectsToLocalhost != false {
+      try visitor.visitSingularBoolField(value: self.redirectsToLocalhost, fieldNumber: 10)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1178,6 +1256,8 @@ nonisolated extension WireLoginClient: SwiftProtobuf.Message, SwiftProtobuf._Mes
     if lhs.allowsDeviceFlow != rhs.allowsDeviceFlow {return false}
     if lhs.redirectPort != rhs.redirectPort {return false}
     if lhs.usesUserinfo != rhs.usesUserinfo {return false}
+    if lhs.usesRelay != rhs.usesRelay {return false}
+    if lhs.redirectsToLocalhost != rhs.redirectsToLocalhost {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1237,6 +1317,71 @@ nonisolated extension WireLoginOptionsReply: SwiftProtobuf.Message, SwiftProtobu
   }
 }
 
+nonisolated extension WireLoginRelayRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".LoginRelayRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}provider\0\u{1}form\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularStringField(value: &self.provider) }()
+      case 2: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: &self.form) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.provider.isEmpty {
+      try visitor.visitSingularStringField(value: self.provider, fieldNumber: 1)
+    }
+    if !self.form.isEmpty {
+      try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: self.form, fieldNumber: 2)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireLoginRelayRequest, rhs: WireLoginRelayRequest) -> Bool {
+    if lhs.provider != rhs.provider {return false}
+    if lhs.form != rhs.form {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireLoginRelayReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".LoginRelayReply"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}fields\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: &self.fields) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if !self.fields.isEmpty {
+      try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: self.fields, fieldNumber: 1)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireLoginRelayReply, rhs: WireLoginRelayReply) -> Bool {
+    if lhs.fields != rhs.fields {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
 nonisolated extension WireLoginRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".LoginRequest"
   package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}provider\0\u{3}id_token\0\u{3}access_token\0\u{3}is_session\0")
@@ -1284,7 +1429,7 @@ nonisolated extension WireLoginRequest: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireGroupMapping: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".GroupMapping"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}group\0\u{1}role\0\u{1}account\0\u{3}unix_group\0\u{1}vcpus\0\u{3}memory_bytes\0\u{1}gpus\0\u{1}jobs\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}group\0\u{1}role\0\u{1}account\0\u{3}unix_group\0\u{1}vcpus\0\u{3}memory_bytes\0\u{1}gpus\0\u{1}jobs\0\u{1}kind\0\u{1}value\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1300,6 +1445,8 @@ nonisolated extension WireGroupMapping: SwiftProtobuf.Message, SwiftProtobuf._Me
       case 6: try { try decoder.decodeSingularInt64Field(value: &self._memoryBytes) }()
       case 7: try { try decoder.decodeSingularUInt32Field(value: &self._gpus) }()
       case 8: try { try decoder.decodeSingularUInt32Field(value: &self._jobs) }()
+      case 9: try { try decoder.decodeSingularStringField(value: &self.kind) }()
+      case 10: try { try decoder.decodeSingularStringField(value: &self.value) }()
       default: break
       }
     }
@@ -1334,6 +1481,12 @@ nonisolated extension WireGroupMapping: SwiftProtobuf.Message, SwiftProtobuf._Me
     try { if let v = self._jobs {
       try visitor.visitSingularUInt32Field(value: v, fieldNumber: 8)
     } }()
+    if !self.kind.isEmpty {
+      try visitor.visitSingularStringField(value: self.kind, fieldNumber: 9)
+    }
+    if !self.value.isEmpty {
+      try visitor.visitSingularStringField(value: self.value, fieldNumber: 10)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1346,6 +1499,8 @@ nonisolated extension WireGroupMapping: SwiftProtobuf.Message, SwiftProtobuf._Me
     if lhs._memoryBytes != rhs._memoryBytes {return false}
     if lhs._gpus != rhs._gpus {return false}
     if lhs._jobs != rhs._jobs {return false}
+    if lhs.kind != rhs.kind {return false}
+    if lhs.value != rhs.value {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1353,7 +1508,7 @@ nonisolated extension WireGroupMapping: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireLoginProvider: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".LoginProvider"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}client\0\u{3}groups_claim\0\u{3}name_claim\0\u{3}login_seconds\0\u{3}membership_seconds\0\u{3}first_uid\0\u{3}last_uid\0\u{3}uid_claim\0\u{3}setup_job\0\u{1}mappings\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}client\0\u{3}groups_claim\0\u{3}name_claim\0\u{3}login_seconds\0\u{3}membership_seconds\0\u{3}first_uid\0\u{3}last_uid\0\u{3}uid_claim\0\u{3}setup_job\0\u{1}mappings\0\u{3}client_secret\0\u{3}client_secret_owner\0")
 
   fileprivate class _StorageClass {
     var _client: WireLoginClient? = nil
@@ -1366,6 +1521,8 @@ nonisolated extension WireLoginProvider: SwiftProtobuf.Message, SwiftProtobuf._M
     var _uidClaim: String = String()
     var _setupJob: String = String()
     var _mappings: [WireGroupMapping] = []
+    var _clientSecret: String = String()
+    var _clientSecretOwner: String = String()
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1386,6 +1543,8 @@ nonisolated extension WireLoginProvider: SwiftProtobuf.Message, SwiftProtobuf._M
       _uidClaim = source._uidClaim
       _setupJob = source._setupJob
       _mappings = source._mappings
+      _clientSecret = source._clientSecret
+      _clientSecretOwner = source._clientSecretOwner
     }
   }
 
@@ -1414,6 +1573,8 @@ nonisolated extension WireLoginProvider: SwiftProtobuf.Message, SwiftProtobuf._M
         case 8: try { try decoder.decodeSingularStringField(value: &_storage._uidClaim) }()
         case 9: try { try decoder.decodeSingularStringField(value: &_storage._setupJob) }()
         case 10: try { try decoder.decodeRepeatedMessageField(value: &_storage._mappings) }()
+        case 11: try { try decoder.decodeSingularStringField(value: &_storage._clientSecret) }()
+        case 12: try { try decoder.decodeSingularStringField(value: &_storage._clientSecretOwner) }()
         default: break
         }
       }
@@ -1456,6 +1617,12 @@ nonisolated extension WireLoginProvider: SwiftProtobuf.Message, SwiftProtobuf._M
       if !_storage._mappings.isEmpty {
         try visitor.visitRepeatedMessageField(value: _storage._mappings, fieldNumber: 10)
       }
+      if !_storage._clientSecret.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._clientSecret, fieldNumber: 11)
+      }
+      if !_storage._clientSecretOwner.isEmpty {
+        try visitor.visitSingularStringField(value: _storage._clientSecretOwner, fieldNumber: 12)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1475,6 +1642,8 @@ nonisolated extension WireLoginProvider: SwiftProtobuf.Message, SwiftProtobuf._M
         if _storage._uidClaim != rhs_storage._uidClaim {return false}
         if _storage._setupJob != rhs_storage._setupJob {return false}
         if _storage._mappings != rhs_storage._mappings {return false}
+        if _storage._clientSecret != rhs_storage._clientSecret {return false}
+        if _storage._clientSecretOwner != rhs_storage._clientSecretOwner {return false}
         return true
       }
       if !storagesAreEqual {return false}
@@ -1486,7 +1655,7 @@ nonisolated extension WireLoginProvider: SwiftProtobuf.Message, SwiftProtobuf._M
 
 nonisolated extension WireAccessLoginRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".AccessLoginRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}remove\0\u{1}issuer\0\u{3}client_id\0\u{1}scopes\0\u{3}ca_pem\0\u{3}allows_device_flow\0\u{3}redirect_port\0\u{3}uses_userinfo\0\u{3}groups_claim\0\u{3}name_claim\0\u{3}login_seconds\0\u{3}membership_seconds\0\u{3}first_uid\0\u{3}last_uid\0\u{3}uid_claim\0\u{3}setup_job\0\u{1}map\0\u{1}unmap\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}name\0\u{1}remove\0\u{1}issuer\0\u{3}client_id\0\u{1}scopes\0\u{3}ca_pem\0\u{3}allows_device_flow\0\u{3}redirect_port\0\u{3}uses_userinfo\0\u{3}groups_claim\0\u{3}name_claim\0\u{3}login_seconds\0\u{3}membership_seconds\0\u{3}first_uid\0\u{3}last_uid\0\u{3}uid_claim\0\u{3}setup_job\0\u{1}map\0\u{1}unmap\0\u{3}client_secret\0\u{3}redirects_to_localhost\0")
 
   fileprivate class _StorageClass {
     var _name: String = String()
@@ -1508,6 +1677,8 @@ nonisolated extension WireAccessLoginRequest: SwiftProtobuf.Message, SwiftProtob
     var _setupJob: String? = nil
     var _map: WireGroupMapping? = nil
     var _unmap: String? = nil
+    var _clientSecret: String? = nil
+    var _redirectsToLocalhost: Bool? = nil
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1537,6 +1708,8 @@ nonisolated extension WireAccessLoginRequest: SwiftProtobuf.Message, SwiftProtob
       _setupJob = source._setupJob
       _map = source._map
       _unmap = source._unmap
+      _clientSecret = source._clientSecret
+      _redirectsToLocalhost = source._redirectsToLocalhost
     }
   }
 
@@ -1574,6 +1747,8 @@ nonisolated extension WireAccessLoginRequest: SwiftProtobuf.Message, SwiftProtob
         case 17: try { try decoder.decodeSingularStringField(value: &_storage._setupJob) }()
         case 18: try { try decoder.decodeSingularMessageField(value: &_storage._map) }()
         case 19: try { try decoder.decodeSingularStringField(value: &_storage._unmap) }()
+        case 20: try { try decoder.decodeSingularStringField(value: &_storage._clientSecret) }()
+        case 21: try { try decoder.decodeSingularBoolField(value: &_storage._redirectsToLocalhost) }()
         default: break
         }
       }
@@ -1643,6 +1818,12 @@ nonisolated extension WireAccessLoginRequest: SwiftProtobuf.Message, SwiftProtob
       try { if let v = _storage._unmap {
         try visitor.visitSingularStringField(value: v, fieldNumber: 19)
       } }()
+      try { if let v = _storage._clientSecret {
+        try visitor.visitSingularStringField(value: v, fieldNumber: 20)
+      } }()
+      try { if let v = _storage._redirectsToLocalhost {
+        try visitor.visitSingularBoolField(value: v, fieldNumber: 21)
+      } }()
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1671,6 +1852,8 @@ nonisolated extension WireAccessLoginRequest: SwiftProtobuf.Message, SwiftProtob
         if _storage._setupJob != rhs_storage._setupJob {return false}
         if _storage._map != rhs_storage._map {return false}
         if _storage._unmap != rhs_storage._unmap {return false}
+        if _storage._clientSecret != rhs_storage._clientSecret {return false}
+        if _storage._redirectsToLocalhost != rhs_storage._redirectsToLocalhost {return false}
         return true
       }
       if !storagesAreEqual {return false}

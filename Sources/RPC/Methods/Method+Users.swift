@@ -46,6 +46,18 @@ extension Method<WireLoginOptionsRequest, WireLoginOptionsReply> {
     package static let loginOptions = Self(.loginOptions, place: .here, right: .newcomer, on: .caller)
 }
 
+extension Method<WireLoginRelayRequest, WireLoginRelayReply> {
+    /// Sends a step of a login to the identity provider, with the client secret that only voters can read.
+    package static let loginRelay = Self(
+        .loginRelay,
+        place: .leader,
+        right: .newcomer,
+        on: .caller,
+        effect: .read,
+        since: 11
+    )
+}
+
 extension Method<WireLoginRequest, WireTokenReply> {
     /// Logs a user in by registering the caller's key for the user that an OpenID Connect ID token identifies.
     package static let login = Self(

@@ -4,8 +4,26 @@ import StateCore
 
 /// The role, account and quota that the members of one group at a login provider receive.
 package struct GroupMapping: Sendable, Codable, Equatable {
-    /// The group's name, which must exactly match a value of the provider's groups claim.
+    /// What selects people in place of the groups claim.
+    package enum Kind: String, Sendable, Codable {
+        /// A verified email address.
+        case email
+        /// The domain of a verified email address, without its subdomains.
+        case domain
+        /// The `sub` claim.
+        case subject
+
+        /// The name of the mapping for a value, such as `domain:example.org`.
+        package func group(_ value: String) -> String {
+            // Only ASCII is folded, because the lower case of some other letters is an ASCII letter.
+            "\(rawValue):" + value.map { self != .subject && $0.isASCII ? $0.lowercased() : String($0) }.joined()
+        }
+    }
+
+    /// A value of the provider's groups claim, which must match exactly, or else the name that ``kind`` gives.
     package var group: String
+    /// Nil for a group of the provider; stored since state format 11.
+    package var kind: Kind?
     package var role: UserRole
     /// Members of the group are members of this account.
     package var account: AccountID?
@@ -36,12 +54,26 @@ package struct LoginProvider: Sendable, Codable, Equatable {
         }
     }
 
+    /// A reference to one of an administrator's stored secrets.
+    package struct ClientSecret: Sendable, Codable, Equatable {
+        /// The secret's name.
+        package var name: String
+        package var owner: UserID
+
+        package init(name: String, owner: UserID) {
+            self.name = name
+            self.owner = owner
+        }
+    }
+
     /// The provider's name, which is the suffix of its users' names.
     package var name: String
     /// The issuer, which must exactly match the `iss` claim of ID tokens.
     package var issuer: String
     /// The cluster's name at the provider, and the audience of ID tokens.
     package var clientID: String
+    /// Nil for a public client; stored since state format 11.
+    package var clientSecret: ClientSecret?
     /// The scopes that are requested in addition to `openid`.
     package var scopes = ["profile", "email"]
     /// The CAs for the provider's HTTPS certificate, in PEM; nil uses the system's trust store.
@@ -50,6 +82,8 @@ package struct LoginProvider: Sendable, Codable, Equatable {
     package var allowsDeviceFlow = true
     /// The loopback port that the provider allows in a redirect address; 0 when it allows any.
     package var redirectPort = 0
+    /// Whether the redirect address has `localhost` in place of `127.0.0.1`; stored since state format 11.
+    package var redirectsToLocalhost: Bool?
     /// Whether groups are read from the userinfo endpoint instead of the ID token.
     package var usesUserinfo = false
     /// The claim that lists a person's groups.
@@ -74,6 +108,26 @@ package struct LoginProvider: Sendable, Codable, Equatable {
         self.name = name
         self.issuer = issuer
         self.clientID = clientID
+    }
+
+    var requiredVersion: Int {
+        clientSecret != nil || redirectsToLocalhost != nil || mappings.contains { $0.kind != nil } ? 11 : 10
+    }
+
+    /// The names of the mappings that select a person.
+    ///
+    /// A group at the provider never matches a mapping of another kind, whatever it is called.
+    package func mappedGroups(subject: String, verifiedEmail: String?, groups: [String]) -> [String] {
+        var values: [GroupMapping.Kind: String] = [.subject: subject]
+        let parts = (verifiedEmail ?? "").utf8.split(separator: UInt8(ascii: "@"), omittingEmptySubsequences: false)
+        if parts.count == 2 {
+            values[.email] = verifiedEmail
+            values[.domain] = String(decoding: parts[1], as: UTF8.self)
+        }
+        let personal = values.map { $0.key.group($0.value) }
+        return mappings.filter { mapping in
+            (mapping.kind == nil ? groups : personal).contains { $0.utf8.elementsEqual(mapping.group.utf8) }
+        }.map(\.group)
     }
 
     /// The mappings that apply to a member of these groups.

@@ -99,6 +99,13 @@ extension SecretKeeper {
                     + "or add --force"
             )
         }
+        let reference = LoginProvider.ClientSecret(name: request.name, owner: owner)
+        if !request.force, let provider = await replica.users.providers.first(where: { $0.clientSecret == reference }) {
+            throw RPCFailure(
+                .conflict,
+                "logins at '\(provider.name)' need this secret; change the provider's --client-secret first, or add --force"
+            )
+        }
         return try await change(
             .removeSecret(request.name, owner: owner, by: Self.owner("", call), time: time),
             of: owner

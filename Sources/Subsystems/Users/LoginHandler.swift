@@ -30,9 +30,16 @@ struct LoginHandler: Sendable {
             throw RPCFailure(.notFound, "the cluster has no login provider of this name")
         }
         var login: Login
+        let missingClaims: [String]
         do {
             let key = try store.callers.certificate(of: call).own.keyHash
-            login = try await Self.read(request, of: provider, key: key, verifier: verifier, now: store.now())
+            (login, missingClaims) = try await Self.read(
+                request,
+                of: provider,
+                key: key,
+                verifier: verifier,
+                now: store.now()
+            )
         } catch let error as OpenIDError {
             logger.notice("login.refused", metadata: ["provider": "\(provider.name)", "reason": "\(error)"])
             throw RPCFailure(error.isTransient ? .unavailable : .forbidden, error.description)
@@ -52,10 +59,14 @@ struct LoginHandler: Sendable {
         }
         guard !login.groups.isEmpty else {
             logger.notice("login.unmapped", metadata: ["provider": "\(provider.name)", "subject": "\(login.subject)"])
+            let cause =
+                missingClaims.isEmpty
+                ? "none of your groups in the claim '\(provider.groupsClaim)' has a role in this cluster"
+                : "you have no role in this cluster, and the provider sent no \(missingClaims.joined(separator: " and no "))"
             throw RPCFailure(
                 .forbidden,
-                "none of your groups in the claim '\(provider.groupsClaim)' has a role in this cluster; ask an "
-                    + "administrator, who maps groups with `godwit access login map`"
+                "\(cause); ask an administrator, who admits people with `godwit access login map` (your subject is "
+                    + "'\(login.subject)')"
             )
         }
         return try await store.reply(withKey: login.keyHash)
@@ -63,14 +74,14 @@ struct LoginHandler: Sendable {
 
     /// Verifies a request's tokens, and reads the user's identity from them.
     ///
-    /// `key` is the hash of the key that signed the request.
+    /// `key` is the hash of the key that signed the request. `missingClaims` helps to explain a refusal.
     static func read(
         _ request: WireLoginRequest,
         of provider: LoginProvider,
         key: String,
         verifier: IDTokenVerifier,
         now: Timestamp
-    ) async throws -> Login {
+    ) async throws -> (login: Login, missingClaims: [String]) {
         let token = try await verifier.verify(request.idToken, of: provider.openID, now: now)
         let nonce = token.claims["nonce"]?.text ?? ""
         guard nonce.isEmpty || nonce == key else {
@@ -93,11 +104,18 @@ struct LoginHandler: Sendable {
             time: now
         )
         func short(_ text: String?) -> String { String(decoding: (text ?? "").utf8.prefix(254), as: UTF8.self) }
-        login.groups = provider.mappings(of: claim(provider.groupsClaim)?.texts ?? []).map(\.group)
+        // An address counts only with the `email_verified` of the same document.
+        let email = (claims["email_verified"] == nil ? token.claims : claims).verifiedEmail
+        let groups = claim(provider.groupsClaim)?.texts
+        login.groups = provider.mappedGroups(subject: token.subject, verifiedEmail: email, groups: groups ?? [])
         login.email = escapingControls(short(claim("email")?.text))
         login.name = short(claim(provider.nameClaim)?.text ?? claim("email")?.text)
         login.uid = provider.uidClaim.flatMap(claim)?.number.flatMap(UInt32.init(exactly:))
         login.isSession = request.isSession
-        return login
+        var missingClaims = groups == nil ? ["claim '\(provider.groupsClaim)'"] : []
+        if email == nil, provider.mappings.contains(where: { $0.kind == .email || $0.kind == .domain }) {
+            missingClaims.append("verified email address")
+        }
+        return (login, missingClaims)
     }
 }

@@ -31,6 +31,15 @@ struct ProviderHandler: Sendable {
         }
         var changed = before ?? LoginProvider(name: request.name, issuer: "", clientID: "")
         try changed.apply(request, by: user)
+        if request.hasClientSecret, let secret = changed.clientSecret,
+            await store.replica.state.secrets.secret(secret.name, of: user) == nil
+        {
+            // The text is not repeated, because it may be the secret's value.
+            throw RPCFailure(
+                .notFound,
+                "--client-secret takes the name of one of your secrets; store the value with `godwit secret set NAME`"
+            )
+        }
         var trial = await store.replica.users
         try trial.set(changed)
         // Probe only if the OpenID settings changed, so that mappings can be edited while the provider is down.
@@ -71,10 +80,20 @@ extension LoginProvider {
     /// Applies the fields that are set in the request.
     fileprivate mutating func apply(_ request: WireAccessLoginRequest, by user: UserID) throws {
         func duration(_ seconds: Double) -> Duration { .seconds(seconds.isFinite ? min(max(seconds, 0), 1e9) : 0) }
+        let before = openID
         if request.hasIssuer { issuer = request.issuer }
         if request.hasClientID { clientID = request.clientID }
         if request.hasScopes { scopes = request.scopes.split(separator: " ").map(String.init) }
         if request.hasCaPem { authorities = try Self.certificates(in: request.caPem) }
+        if request.hasClientSecret {
+            clientSecret = request.clientSecret.isEmpty ? nil : ClientSecret(name: request.clientSecret, owner: user)
+        } else if clientSecret != nil, openID != before {
+            throw RPCFailure(
+                .invalid,
+                "the client secret belongs to the present issuer, client ID and CA; add --client-secret NAME, or none"
+            )
+        }
+        if request.hasRedirectsToLocalhost { redirectsToLocalhost = request.redirectsToLocalhost ? true : nil }
         if request.hasAllowsDeviceFlow { allowsDeviceFlow = request.allowsDeviceFlow }
         if request.hasRedirectPort { redirectPort = Int(request.redirectPort) }
         if request.hasUsesUserinfo { usesUserinfo = request.usesUserinfo }
@@ -101,6 +120,12 @@ extension LoginProvider {
         if request.hasMap {
             let mapping = try GroupMapping(request.map)
             let index = mappings.firstIndex { $0.group == mapping.group }
+            if let index, mappings[index].kind != mapping.kind {
+                throw RPCFailure(
+                    .conflict,
+                    "a mapping of another kind has this name; repeat the --email, --domain or --subject that made it"
+                )
+            }
             if let index { mappings[index] = mapping } else { mappings.append(mapping) }
         }
     }

@@ -18,6 +18,7 @@ extension Subsystem {
         signer: any Signer,
         trust: TrustService?,
         jobs: [Route],
+        readSecret: @escaping @Sendable (String, UserID) async throws -> [UInt8],
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp
     ) -> Subsystem {
@@ -27,6 +28,7 @@ extension Subsystem {
         let routes = [
             TokenHandler(store: store).routes,
             LoginHandler(store: store, verifier: verifier, logger: logger).routes,
+            LoginRelayHandler(store: store, verifier: verifier, readSecret: readSecret, logger: logger).routes,
             ProviderHandler(node: node, store: store, verifier: verifier, setup: setup).routes,
             UserHandler(store: store).routes,
         ]

@@ -35,12 +35,16 @@ extension LoginProvider {
             wire.redirectPort = UInt32(redirectPort)
             wire.allowsDeviceFlow = allowsDeviceFlow
             wire.usesUserinfo = usesUserinfo
+            wire.usesRelay = clientSecret != nil
+            wire.redirectsToLocalhost = redirectsToLocalhost == true
         }
     }
 
     var wire: WireLoginProvider {
         .with { wire in
             wire.client = client
+            wire.clientSecret = clientSecret?.name ?? ""
+            wire.clientSecretOwner = clientSecret?.owner.rawValue ?? ""
             wire.groupsClaim = groupsClaim
             wire.nameClaim = nameClaim
             wire.loginSeconds = loginLifetime.inSeconds
@@ -54,6 +58,15 @@ extension LoginProvider {
     }
 }
 
+extension GroupMapping.Kind {
+    fileprivate func accepts(_ value: String) -> Bool {
+        guard self != .subject else { return !value.isEmpty }
+        let parts = value.split(separator: "@", omittingEmptySubsequences: false)
+        return parts.count == (self == .email ? 2 : 1) && parts.allSatisfy { !$0.isEmpty && !$0.hasPrefix(".") }
+            && !value.contains { $0.isWhitespace || "*,".contains($0) }
+    }
+}
+
 extension GroupMapping {
     init(_ wire: WireGroupMapping) throws {
         guard let role = UserRole(rawValue: wire.role) else {
@@ -63,6 +76,16 @@ extension GroupMapping {
             throw RPCFailure(.invalid, "a quota must be 0 to 1000000000 vCPUs, and at least 0 bytes")
         }
         self.init(group: wire.group, role: role)
+        if !wire.kind.isEmpty {
+            guard let kind = Kind(rawValue: wire.kind), kind.accepts(wire.value) else {
+                throw RPCFailure(
+                    .invalid,
+                    "write --email ada@example.org, --domain example.org or --subject ID, without wildcards"
+                )
+            }
+            self.kind = kind
+            group = kind.group(wire.value)
+        }
         account = wire.account.isEmpty ? nil : AccountID(rawValue: wire.account)
         unixGroup = wire.hasUnixGroup ? wire.unixGroup : nil
         let limits = Quota(
@@ -77,6 +100,10 @@ extension GroupMapping {
     var wire: WireGroupMapping {
         .with { wire in
             wire.group = group
+            if let kind {
+                wire.kind = kind.rawValue
+                wire.value = String(group.dropFirst(kind.group("").count))
+            }
             wire.role = role.rawValue
             wire.account = account?.rawValue ?? ""
             if let unixGroup { wire.unixGroup = unixGroup }

@@ -6,11 +6,16 @@ package indirect enum Claims: Sendable, Decodable, Equatable {
     case number(Double)
     case list([Claims])
     case object([String: Claims])
-    /// A Boolean or null; no claim that Godwit reads has either type.
+    case flag(Bool)
+    /// Null.
     case other
 
     package init(from decoder: any Decoder) throws {
         let value = try decoder.singleValueContainer()
+        if let flag = try? value.decode(Bool.self) {
+            self = .flag(flag)
+            return
+        }
         self =
             (try? .text(value.decode(String.self))) ?? (try? .number(value.decode(Double.self)))
             ?? (try? .list(value.decode([Claims].self))) ?? (try? .object(value.decode([String: Claims].self)))
@@ -63,6 +68,12 @@ package indirect enum Claims: Sendable, Decodable, Equatable {
     package var number: Double? {
         let number: Double? = if case .number(let number) = self { number } else { text.flatMap { Double($0) } }
         return number.flatMap { $0.isFinite ? $0 : nil }
+    }
+
+    /// The claim `email`, if the provider says that it has verified the address.
+    package var verifiedEmail: String? {
+        // Some providers write the flag as a string.
+        self["email_verified"] == .flag(true) || self["email_verified"] == .text("true") ? self["email"]?.text : nil
     }
 
     /// The elements of a list, or this value alone.

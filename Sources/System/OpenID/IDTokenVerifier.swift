@@ -56,6 +56,22 @@ package actor IDTokenVerifier {
         return claims
     }
 
+    /// A confidential client that shares this verifier's cached metadata.
+    package func confidentialClient(
+        of provider: OpenIDProvider,
+        secret: String,
+        scopes: [String],
+        now: Timestamp
+    ) async throws(OpenIDError) -> ConfidentialClient {
+        let metadata: Claims
+        if let cached = cache[provider], now - cached.time < Self.cacheLifetime {
+            metadata = cached.metadata
+        } else {
+            metadata = try await fetch(provider, now: now).metadata
+        }
+        return ConfidentialClient(provider: provider, secret: secret, scopes: scopes, metadata: metadata, http: http)
+    }
+
     /// Throws unless the provider answers and has a key that can be used.
     package func probe(_ provider: OpenIDProvider, now: Timestamp) async throws(OpenIDError) {
         guard try await fetch(provider, now: now).keys.isEmpty else { return }

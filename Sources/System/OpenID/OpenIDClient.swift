@@ -2,7 +2,7 @@ import ClusterModel
 import Digests
 package import HTTPClient
 
-/// Gets an ID token for a user, as a public client.
+/// Gets an ID token for a user.
 package struct OpenIDClient: Sendable {
     /// The tokens that a provider issues.
     package struct Tokens: Sendable {
@@ -19,21 +19,26 @@ package struct OpenIDClient: Sendable {
         /// The code that the user enters or confirms on that page.
         package let userCode: String
         fileprivate let code: String
+        fileprivate let verifier: String
         fileprivate let interval: Double
         fileprivate let lifetime: Double
     }
 
+    static let deviceGrant = "urn:ietf:params:oauth:grant-type:device_code"
+
     private let provider: OpenIDProvider
+    private let relay: (any OpenIDRelay)?
     private let scope: String
     private let metadata: Claims
     private let http: any HTTPClient
 
     /// Discovers the provider's endpoints.
     ///
-    /// `scopes` are requested in addition to `openid`.
+    /// `scopes` are requested in addition to `openid`. A client with a secret needs a `relay`.
     package init(
         _ provider: OpenIDProvider,
         scopes: [String],
+        relay: (any OpenIDRelay)? = nil,
         http: any HTTPClient = OpenIDProvider.http
     ) async throws(OpenIDError) {
         let all = try await provider.discover(with: http)
@@ -42,7 +47,18 @@ package struct OpenIDClient: Sendable {
         metadata = .object(names.reduce(into: [:]) { $0[$1] = all[$1] })
         self.provider = provider
         self.http = http
-        scope = (["openid"] + scopes.filter { $0 != "openid" }).joined(separator: " ")
+        self.relay = relay
+        scope = Self.scope(with: scopes)
+    }
+
+    static func scope(with scopes: [String]) -> String {
+        (["openid"] + scopes.filter { $0 != "openid" }).joined(separator: " ")
+    }
+
+    private static func challenge(for verifier: String) throws -> String {
+        let digest = try RunningDigest()
+        digest.update(Array(verifier.utf8))
+        return base64URL(digest.bytes())
     }
 
     // MARK: The code flow
@@ -52,11 +68,10 @@ package struct OpenIDClient: Sendable {
     /// `verifier` is the PKCE code verifier (RFC 7636).
     package func address(redirect: String, state: String, nonce: String, verifier: String) throws -> String {
         let endpoint = try provider.endpoint("authorization_endpoint", in: metadata)
-        let digest = try RunningDigest()
-        digest.update(Array(verifier.utf8))
+        let challenge = try Self.challenge(for: verifier)
         let query = OpenIDProvider.encode([
             ("response_type", "code"), ("client_id", provider.clientID), ("scope", scope), ("redirect_uri", redirect),
-            ("state", state), ("nonce", nonce), ("code_challenge", base64URL(digest.bytes())),
+            ("state", state), ("nonce", nonce), ("code_challenge", challenge),
             ("code_challenge_method", "S256"),
         ])
         return endpoint + (endpoint.contains("?") ? "&" : "?") + query
@@ -76,9 +91,8 @@ package struct OpenIDClient: Sendable {
         }
         guard let code = query["code"] else { throw Self.loginError(.object(query.mapValues(Claims.text))) }
         return try Self.tokens(
-            in: await requestTokens([
-                ("grant_type", "authorization_code"), ("code", code), ("code_verifier", verifier),
-                ("redirect_uri", redirect),
+            in: await post([
+                "grant_type": "authorization_code", "code": code, "code_verifier": verifier, "redirect_uri": redirect,
             ])
         )
     }
@@ -89,16 +103,22 @@ package struct OpenIDClient: Sendable {
     package var hasDeviceFlow: Bool { metadata["device_authorization_endpoint"] != nil }
 
     /// Begins a login on another device.
-    package func requestDeviceCode() async throws(OpenIDError) -> DeviceRequest {
-        let endpoint = try provider.endpoint("device_authorization_endpoint", in: metadata)
-        let response = try await provider.post(endpoint, [("scope", scope)], with: http)
+    ///
+    /// RFC 8628 has no PKCE, but Keycloak requires it, and other providers must ignore parameters that they do not know.
+    package func requestDeviceCode(verifier: String) async throws -> DeviceRequest {
+        let challenge = try Self.challenge(for: verifier)
+        let response = try await post(["scope": scope, "code_challenge": challenge, "code_challenge_method": "S256"])
+        guard response["error"]?.text == nil else { throw Self.loginError(response) }
+        // Google uses the last name, which is from a draft of the standard.
+        let addresses = ["verification_uri_complete", "verification_uri", "verification_url"]
         guard let code = response["device_code"]?.text, let userCode = response["user_code"]?.text,
-            let address = (response["verification_uri_complete"] ?? response["verification_uri"])?.text
-        else { throw Self.loginError(response) }
+            let address = addresses.compactMap({ response[$0]?.text }).first
+        else { throw OpenIDError("the provider gave no device code with an address; log in with --browser") }
         return DeviceRequest(
             address: address,
             userCode: userCode,
             code: code,
+            verifier: verifier,
             interval: min(max(response["interval"]?.number ?? 5, 1), 60),
             lifetime: min(response["expires_in"]?.number ?? 600, 1800)
         )
@@ -111,12 +131,12 @@ package struct OpenIDClient: Sendable {
     ) async throws -> Tokens {
         var interval = request.interval
         var waited = 0.0
-        let form = [("grant_type", "urn:ietf:params:oauth:grant-type:device_code"), ("device_code", request.code)]
+        let form = ["grant_type": Self.deviceGrant, "device_code": request.code, "code_verifier": request.verifier]
         while waited < request.lifetime {
             try await sleep(.seconds(interval))
             waited += interval
             let response: Claims
-            do { response = try await requestTokens(form) } catch {
+            do { response = try await post(form) } catch {
                 guard error.isTransient else { throw error }
                 continue
             }
@@ -129,8 +149,10 @@ package struct OpenIDClient: Sendable {
         throw OpenIDError("the code has expired before the login was confirmed; log in again")
     }
 
-    private func requestTokens(_ form: [(String, String)]) async throws(OpenIDError) -> Claims {
-        try await provider.post(provider.endpoint("token_endpoint", in: metadata), form, with: http)
+    private func post(_ form: [String: String]) async throws(OpenIDError) -> Claims {
+        guard let relay else { return try await provider.post(form, metadata: metadata, with: http) }
+        let fields = try await relay.post(form)
+        return .object(fields.mapValues(Claims.text))
     }
 
     private static func tokens(in response: Claims) throws(OpenIDError) -> Tokens {
@@ -143,6 +165,10 @@ package struct OpenIDClient: Sendable {
         guard !details.isEmpty else {
             return OpenIDError("the provider gave no ID token; allow the scope openid for the client")
         }
-        return OpenIDError("the provider refused the login (\(printable(details.joined(separator: ": "))))")
+        let cause = details.joined(separator: ": ")
+        let isAboutClient = ["invalid_client", "unauthorized_client", "client_secret"].contains { cause.contains($0) }
+        let remedy =
+            isAboutClient ? "; have an administrator check the client's allowed flows, ID and --client-secret" : ""
+        return OpenIDError("the provider refused the login (\(printable(cause)))\(remedy)")
     }
 }

@@ -10,7 +10,7 @@ package struct OpenIDError: Error, Sendable, Equatable, CustomStringConvertible 
     /// Whether the provider was unavailable, so that a retry may succeed.
     package var isTransient = false
 
-    init(_ description: String, isTransient: Bool = false) {
+    package init(_ description: String, isTransient: Bool = false) {
         self.description = description
         self.isTransient = isTransient
     }
@@ -69,10 +69,27 @@ package struct OpenIDProvider: Sendable, Hashable {
     }
 
     /// Posts a form, and returns the body even for a 4xx status, because OAuth reports its errors there.
-    func post(_ url: String, _ form: [(String, String)], with http: any HTTPClient) async throws(OpenIDError) -> Claims
-    {
+    ///
+    /// A form with a `grant_type` goes to the token endpoint, and any other to the device authorization endpoint.
+    func post(
+        _ form: [String: String],
+        secret: String? = nil,
+        metadata: Claims,
+        with http: any HTTPClient
+    ) async throws(OpenIDError) -> Claims {
+        let url = try endpoint(
+            form["grant_type"] == nil ? "device_authorization_endpoint" : "token_endpoint",
+            in: metadata
+        )
+        // The form is preferred to HTTP Basic, because Dex's device flow reads the secret only there.
+        let takesSecretInForm =
+            metadata["token_endpoint_auth_methods_supported"]?.texts.contains("client_secret_post") == true
+        var fields = form.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
+        fields.append(("client_id", clientID))
+        if let secret, takesSecretInForm { fields.append(("client_secret", secret)) }
         let headers = ["Content-Type": "application/x-www-form-urlencoded"]
-        let request = HTTPRequest("POST", url, headers: headers, body: Self.encode(form + [("client_id", clientID)]))
+        var request = HTTPRequest("POST", url, headers: headers, body: Self.encode(fields))
+        if let secret, !takesSecretInForm { request.login = "\(percentEncoded(clientID)):\(percentEncoded(secret))" }
         let (status, body) = try await send(request, with: http)
         guard let body, status < 500 else {
             throw OpenIDError(

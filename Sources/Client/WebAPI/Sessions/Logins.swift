@@ -50,7 +50,12 @@ actor Logins {
         guard discoveryCount < Self.discoveryLimit else { throw ConnectionPool.busy }
         discoveryCount += 1
         defer { discoveryCount -= 1 }
-        let login = try await PendingLogin(provider: provider, redirect: address.text + "api/v1/login/callback")
+        let login = try await PendingLogin(
+            provider: provider,
+            redirect: address.text + "api/v1/login/callback",
+            at: pool.cluster,
+            software: ConnectionPool.software
+        )
         pending = pending.drop { $0.expiry < .now }.suffix(Self.capacity) + [(login, .now + .seconds(Self.seconds))]
         return login
     }

@@ -38,8 +38,8 @@ struct AccessLoginSet: GodwitCommand {
         commandName: "set",
         abstract: "Add a provider, or change the settings that are given.",
         discussion: """
-            Register Godwit at the provider as a public client with the redirect address http://127.0.0.1/callback. \
-            Nobody can log in until a group is mapped. 'none' removes a file, a claim or a range.
+            Register Godwit at the provider with the redirect address http://127.0.0.1/callback. \
+            Nobody can log in until a group or person is mapped. 'none' removes a file, a secret, a claim or a range.
 
               godwit access login set lab --issuer https://sso.example.org/realms/lab --client-id godwit
             """
@@ -53,6 +53,11 @@ struct AccessLoginSet: GodwitCommand {
 
     @Option(name: .customLong("client-id"), help: ArgumentHelp("Godwit's client ID at the provider.", valueName: "id"))
     var clientID: String?
+
+    @Option(
+        help: ArgumentHelp("The name under which 'godwit secret set' has stored the client secret.", valueName: "name")
+    )
+    var clientSecret: String?
 
     @Option(
         help: ArgumentHelp(
@@ -79,6 +84,9 @@ struct AccessLoginSet: GodwitCommand {
 
     @Option(help: ArgumentHelp("The port of the redirect address. Initially 0, which is any.", valueName: "port"))
     var redirectPort: UInt16?
+
+    @Flag(inversion: .prefixedNo, help: "Whether the redirect address has localhost for 127.0.0.1. Initially no.")
+    var redirectLocalhost: Bool?
 
     @Option(
         help: ArgumentHelp("How long a login lasts. Initially 12h.", valueName: "duration"),
@@ -116,6 +124,8 @@ struct AccessLoginSet: GodwitCommand {
         var request = WireAccessLoginRequest.with { $0.name = name }
         if let issuer { request.issuer = issuer }
         if let clientID { request.clientID = clientID }
+        if let clientSecret { request.clientSecret = clientSecret == "none" ? "" : clientSecret }
+        if let redirectLocalhost { request.redirectsToLocalhost = redirectLocalhost }
         if let scopes { request.scopes = scopes }
         if let caFile { request.caPem = try text(of: caFile) }
         if let groupsClaim { request.groupsClaim = groupsClaim }
@@ -134,7 +144,17 @@ struct AccessLoginSet: GodwitCommand {
             request.firstUid = range.lowerBound
             request.lastUid = range.upperBound
         }
-        return try await options.callAndPrint(.accessLogin, request, in: context) { $0.providers($1) }
+        return try await options.callAndPrint(.accessLogin, request, in: context, warnings: warnings) {
+            $0.providers($1)
+        }
+    }
+
+    /// Warns if the leader has ignored settings that it does not know.
+    private func warnings(about reply: WireAccessLoginReply) -> [String] {
+        guard let client = reply.providers.map(\.client).first(where: { $0.name == name }) else { return [] }
+        let lacksSecret = !["", "none"].contains(clientSecret ?? "") && !client.usesRelay
+        guard lacksSecret || redirectLocalhost == true && !client.redirectsToLocalhost else { return [] }
+        return ["The leader has ignored --client-secret or --redirect-localhost. Upgrade all nodes first."]
     }
 }
 
@@ -142,7 +162,7 @@ struct AccessLoginSet: GodwitCommand {
 struct AccessLoginMap: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "map",
-        abstract: "Give the members of a group a role, and an account or a quota.",
+        abstract: "Give a group, a domain or one person a role, and an account or a quota.",
         discussion: """
             Replaces the group's mapping. A user in several groups gets the highest role. With a quota, the first \
             login creates a personal account.
@@ -150,6 +170,7 @@ struct AccessLoginMap: GodwitCommand {
               godwit access login map lab /physics --account physics
               godwit access login map lab /students --cpus 8 --memory 32GiB
               godwit access login map lab /hpc-admins --role admin
+              godwit access login map lab --email ada@example.org
             """
     )
 
@@ -157,7 +178,16 @@ struct AccessLoginMap: GodwitCommand {
     var name: String
 
     @Argument(help: "The group, exactly as the provider's claim has it.")
-    var group: String
+    var group: String?
+
+    @Option(help: ArgumentHelp("In place of a group: the person with this verified address.", valueName: "address"))
+    var email: String?
+
+    @Option(help: ArgumentHelp("In place of a group: everybody with a verified address there.", valueName: "domain"))
+    var domain: String?
+
+    @Option(help: ArgumentHelp("In place of a group: the person with this 'sub' claim.", valueName: "id"))
+    var subject: String?
 
     @Option(help: ArgumentHelp("The role: read, submit or admin.", valueName: "role"))
     var role = "submit"
@@ -184,7 +214,13 @@ struct AccessLoginMap: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireAccessLoginRequest.with { $0.name = name }
-        request.map.group = group
+        let selectors = ["email": email, "domain": domain, "subject": subject].compactMapValues(\.self)
+        guard selectors.count == (group == nil ? 1 : 0) else {
+            throw CommandFailure(.usage, "give exactly one of a group, --email, --domain and --subject")
+        }
+        request.map.group = group ?? ""
+        request.map.kind = selectors.first?.key ?? ""
+        request.map.value = selectors.first?.value ?? ""
         request.map.role = role
         request.map.account = account ?? ""
         if let unixGroup { request.map.unixGroup = unixGroup }
@@ -206,7 +242,7 @@ struct AccessLoginUnmap: GodwitCommand {
     @Argument(help: "The provider's name.")
     var name: String
 
-    @Argument(help: "The group.")
+    @Argument(help: "The group as 'godwit access login show' lists it, such as /physics or email:ada@example.org.")
     var group: String
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

@@ -168,7 +168,12 @@ struct LoginCommand: GodwitCommand {
         let hasDisplay = ["DISPLAY", "WAYLAND_DISPLAY"].contains { context.environment($0) ?? "" != "" }
         if device || !browser && !hasDisplay {
             do {
-                let login = try await PendingLogin(provider: provider, redirect: nil)
+                let login = try await PendingLogin(
+                    provider: provider,
+                    redirect: nil,
+                    at: endpoint,
+                    software: Self.software
+                )
                 context.diagnostics.write(
                     "Open this address on any device, and confirm the code \(oneLine(login.userCode ?? "")):\n\(oneLine(login.address))\n"
                 )
@@ -178,7 +183,12 @@ struct LoginCommand: GodwitCommand {
             }
         }
         let listener = try await RedirectListener(port: Int(provider.redirectPort))
-        let login = try await PendingLogin(provider: provider, redirect: listener.address)
+        let login = try await PendingLogin(
+            provider: provider,
+            redirect: listener.address(usingLocalhost: provider.redirectsToLocalhost),
+            at: endpoint,
+            software: Self.software
+        )
         context.diagnostics.write("Open this address in a browser on this machine:\n\(login.address)\n")
         if !noOpen { ProcessRunner.openBrowser(login.address) }
         let query = try await listener.query(state: login.state)

@@ -61,10 +61,13 @@ extension Presentation {
     private func provider(_ provider: WireLoginProvider) -> [String] {
         let client = provider.client
         let source = provider.uidClaim.isEmpty ? "" : ", from the claim \(provider.uidClaim)"
+        let host = client.redirectsToLocalhost ? "localhost" : "127.0.0.1"
         let lines = facts([
             "Provider": client.name, "Issuer": client.issuer, "Client ID": client.clientID,
+            "Client secret": client.usesRelay
+                ? "secret '\(provider.clientSecret)' of \(provider.clientSecretOwner)" : "",
             "Scopes": (["openid"] + client.scopes).joined(separator: " "),
-            "Redirect": "http://127.0.0.1\(client.redirectPort == 0 ? "" : ":\(client.redirectPort)")/callback",
+            "Redirect": "http://\(host)\(client.redirectPort == 0 ? "" : ":\(client.redirectPort)")/callback",
             "Device flow": client.allowsDeviceFlow ? "allowed" : "off",
             "Groups": "claim \(provider.groupsClaim) of \(client.usesUserinfo ? "userinfo" : "the ID token")",
             "Names": "claim \(provider.nameClaim), then -\(client.name)", "Login lasts": length(provider.loginSeconds),

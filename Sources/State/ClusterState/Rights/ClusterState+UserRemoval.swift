@@ -119,6 +119,13 @@ extension ClusterState {
     }
 
     private func check(_ removal: UserRemoval) throws(Refusal) {
+        if let provider = users.providers.first(where: { $0.clientSecret?.owner == removal.user }) {
+            throw Refusal(
+                .conflict,
+                "Logins at \(provider.name) need a secret of \(removal.user). Name one of yours with `godwit access "
+                    + "login set \(provider.name) --client-secret NAME`."
+            )
+        }
         let user = removal.user
         guard users[user]?.isDisabled == true else {
             throw Refusal(.conflict, "Only a disabled user is removed. Run `godwit user disable \(user)` first.")

@@ -326,6 +326,7 @@ struct Parts: Sendable {
             signer: dependencies.signer,
             trust: trust,
             jobs: jobs,
+            readSecret: { [secrets] in try await secrets.secret($0, of: $1) },
             logger: base.logger,
             now: base.now
         )
