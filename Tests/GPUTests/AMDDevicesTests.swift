@@ -54,6 +54,18 @@ import Testing
         #expect(processes == [.init(id: 77, memory: .mebibytes(1)), .init(id: 812, memory: .mebibytes(2))])
     }
 
+    @Test func `each partition in use is a device`() throws {
+        try makeCard(0, render: 128)
+        for card in 1...7 { try folder.write("class/drm/card\(card)/device/drm/renderD\(128 + card)/dev", "") }
+        try makeCard(8, render: 136)
+        try folder.write("class/kfd/kfd/topology/nodes/2/properties", "drm_render_minor 129\n")
+        try folder.write("class/kfd/kfd/topology/nodes/2/mem_banks/0/properties", "size_in_bytes 34359738368\n")
+        let devices = AMDDevices(root: folder.path).devices()
+        #expect(devices.map(\.renderMinor) == [128, 129, 136])
+        #expect(devices.map(\.memoryTotal) == [.gibibytes(32), .gibibytes(32), .bytes(68_702_699_520)])
+        #expect(Set(devices.map(\.uuid)).count == 3)
+    }
+
     @Test func `missing or invalid files give unknown values`() throws {
         try folder.write("class/drm/card0/device/vendor", "0x1002\n")
         try folder.write("class/drm/card0/device/mem_info_vram_total", "1048576\n")

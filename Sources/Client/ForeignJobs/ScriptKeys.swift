@@ -90,6 +90,9 @@ struct ScriptKeys {
         }
     }
 
+    /// Whether the script sets a top-level key.
+    func sets(_ key: String) -> Bool { documents.contains { $0[key] != nil } }
+
     /// Whether the script sets `checkpoint.recovery`.
     var setsRecovery: Bool { documents.contains { $0["checkpoint"]?["recovery"] != nil } }
 

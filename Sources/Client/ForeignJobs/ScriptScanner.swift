@@ -58,6 +58,8 @@ struct ScriptScanner {
                 remarkOnce(line, "#!/bin/sh", .shell, Self.needsBash)
             }
             for words in commands(in: text) {
+                ApptainerUse.note(words, line: line, in: draft)
+                if ApptainerUse.programs.contains(words[0]), ApptainerUse.isPossible(in: draft) { continue }
                 if words[0] == "module" || words[0] == "ml" {
                     if !script.programs.contains(where: { $0.name == words[0] }) {
                         script.programs.append((words[0], "#!/bin/sh\n"))

@@ -7,6 +7,9 @@ extension AgentProgram {
     /// If this process was started as the CUDA helper, serves driver calls and never returns.
     package static func serveCUDAIfAsked() {
         if CommandLine.arguments.dropFirst() == [CUDAHelper.argument] { CUDAHelper.serve() }
+        if CommandLine.arguments.count == 3, CommandLine.arguments[1] == CUDAHelper.trialArgument {
+            CUDAHelper.runTrial(on: CommandLine.arguments[2])
+        }
     }
 
     /// `godwitd doctor --gpu-test`.

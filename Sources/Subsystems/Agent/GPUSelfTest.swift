@@ -9,7 +9,7 @@ import ResourceSamples
 /// It touches no other process, and changes no setting of a device.
 struct GPUSelfTest {
     static let caveat =
-        "Godwit's GPU checkpoints have never run on a real GPU in its own tests. This test uses no container, so try a job too."
+        "Godwit's GPU checkpoints have never run on a real GPU in its own tests. Try a checkpoint of a job too."
 
     /// A feature that this machine lacks; it does not count as a failure.
     private struct Skipped: Error {
@@ -50,6 +50,14 @@ struct GPUSelfTest {
             return "the driver compiled a kernel, and its results are right"
         }
         guard reports.allSatisfy(\.isPresent) else { return }
+        await check(
+            "gpu.container",
+            "Run `nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml` and `godwitd doctor`."
+        ) {
+            guard Privileges.current.isRoot else { throw Skipped("needs root") }
+            try await GPUContainerTrial(configuration: $0.configuration, device: device).run()
+            return "the kernel ran in an isolated container, as a user without privileges"
+        }
         await check("gpu.sharing", "Use MPS, or the default compute mode: nvidia-smi -c DEFAULT.") {
             try await $0.testSharing(device)
         }

@@ -146,7 +146,7 @@ package final class ContainerRuntime: Sendable {
             try await prepareStreams(request.earlierOutput, in: folder)
             if let amount = request.memoryReservation { try MemoryReservation(in: folder).create(amount) }
             let layer = LayerWriter(folder: folder, image: request.image.rootFolder, specification: specification)
-            try await layer.put(driverLinks)
+            if request.checkpoint == nil { try await layer.put(driverLinks) }
             let record = ContainerFolder.Record(
                 image: request.image,
                 cgroupPath: group.path,

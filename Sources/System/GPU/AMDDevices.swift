@@ -7,13 +7,14 @@ package struct AMDDevices: Sendable {
     private static let pciVendorID = "0x1002"
 
     private let root: String
+    private var kfd: String { root + "/class/kfd/kfd" }
 
     /// Creates a reader.
     ///
     /// Tests pass a fake sysfs folder as `root`.
     package init(root: String = "/sys") { self.root = root }
 
-    /// Lists all devices in card order; empty if the driver is not loaded.
+    /// Lists all cards and their partitions in card order; empty if the driver is not loaded.
     package func devices() -> [DeviceSample] {
         let folder = root + "/class/drm"
         let cards = ((try? FileSystem.list(folder)) ?? []).compactMap { name -> Int? in
@@ -21,15 +22,31 @@ package struct AMDDevices: Sendable {
             name.hasPrefix("card") ? Int(name.dropFirst(4)) : nil
         }.sorted()
         var samples: [DeviceSample] = []
+        var lastCard: Int?
         for card in cards {
             let device = "\(folder)/card\(card)/device"
-            guard line(device + "/vendor") == Self.pciVendorID, let total = number(device + "/mem_info_vram_total")
-            else {
-                continue
+            if line(device + "/vendor") == Self.pciVendorID, let total = number(device + "/mem_info_vram_total") {
+                lastCard = samples.count
+                samples.append(sample(card: card, device: device, total: total, index: samples.count))
+            } else if let lastCard, line(device + "/vendor") == nil, let total = partitionMemory(device: device) {
+                // A card is its own first partition. The others follow it as platform devices (`amdgpu_xcp_N`), of
+                // which only those in use are in the topology.
+                var partition = sample(card: card, device: device, total: total, index: samples.count)
+                partition.name = samples[lastCard].name
+                partition.uuid = "\(samples[lastCard].uuid)-\(samples.count - lastCard)"
+                samples.append(partition)
+                for index in [lastCard, partition.index] {
+                    samples[index].memoryTotal = partition.memoryTotal
+                    samples[index].memoryUsed = samples[index].processes.compactMap(\.memory).reduce(.zero, +)
+                    samples[index].utilization = nil
+                }
             }
-            samples.append(sample(card: card, device: device, total: total, index: samples.count))
         }
         return samples
+    }
+
+    private func partitionMemory(device: String) -> UInt64? {
+        topologyNode(device: device).flatMap { property("size_in_bytes", in: $0 + "/mem_banks/0") }
     }
 
     private func sample(card: Int, device: String, total: UInt64, index: Int) -> DeviceSample {
@@ -59,8 +76,7 @@ package struct AMDDevices: Sendable {
 
     /// Lists compute processes from the kfd driver, whose topology maps its own device IDs to render nodes.
     private func processes(device: String) -> [DeviceSample.Process] {
-        let kfd = root + "/class/kfd/kfd"
-        guard let identity = deviceNumber(kfd: kfd, renderMinors: renderMinors(device: device)) else { return [] }
+        guard let node = topologyNode(device: device), let identity = number(node + "/gpu_id") else { return [] }
         return ((try? FileSystem.list(kfd + "/proc")) ?? []).compactMap { Int32($0) }.sorted().compactMap { pid in
             guard let used = number("\(kfd)/proc/\(pid)/vram_\(identity)") else { return nil }
             return DeviceSample.Process(id: pid, memory: .bytes(Int64(clamping: used)))
@@ -75,17 +91,18 @@ package struct AMDDevices: Sendable {
         )
     }
 
-    private func deviceNumber(kfd: String, renderMinors: Set<UInt64>) -> UInt64? {
-        for node in (try? FileSystem.list(kfd + "/topology/nodes")) ?? [] {
-            let folder = "\(kfd)/topology/nodes/\(node)"
-            let properties = (try? FileSystem.readText(folder + "/properties")) ?? ""
-            let minor = properties.split(separator: "\n").first { $0.hasPrefix("drm_render_minor ") }
-                .flatMap { UInt64($0.dropFirst("drm_render_minor ".count)) }
-            guard let minor, renderMinors.contains(minor), let identity = number(folder + "/gpu_id"), identity != 0
-            else { continue }
-            return identity
+    /// The folder that describes a device in the topology of the kfd driver.
+    private func topologyNode(device: String) -> String? {
+        let minors = renderMinors(device: device)
+        let nodes = kfd + "/topology/nodes"
+        return ((try? FileSystem.list(nodes)) ?? []).map { "\(nodes)/\($0)" }.first { node in
+            property("drm_render_minor", in: node).map(minors.contains) ?? false
         }
-        return nil
+    }
+
+    private func property(_ name: String, in folder: String) -> UInt64? {
+        let lines = ((try? FileSystem.readText(folder + "/properties")) ?? "").split(separator: "\n")
+        return lines.first { $0.hasPrefix(name + " ") }.flatMap { UInt64($0.dropFirst(name.count + 1)) }
     }
 
     private func line(_ path: String) -> String? {

@@ -37,6 +37,7 @@ package final class GPUInventory: Sendable {
     private let amd: AMDDevices
     private let timeout: Duration
     private let limitsCgroup: String?
+    private let allocation = GPUAllocation(environment: ProcessRunner.environment)
 
     /// Stores the settings; the driver is opened on first use.
     ///
@@ -59,7 +60,7 @@ package final class GPUInventory: Sendable {
         self.limitsCgroup = limitsCgroup
     }
 
-    /// All GPUs, NVIDIA's first; empty on a machine that has none.
+    /// All GPUs, NVIDIA's first; in a Slurm job, only those of its allocation.
     ///
     /// - Returns: the samples; a device that cannot be used has a `problem`. If NVIDIA's driver fails or hangs on a
     ///   machine that also has AMD devices, each NVIDIA device reports that failure as its `problem`.
@@ -191,10 +192,10 @@ package final class GPUInventory: Sendable {
 
     /// Adds the AMD devices, which stay usable even if NVIDIA's driver fails.
     private func withAMD(_ nvidia: QueryResult) -> QueryResult {
-        var amdDevices = amd.devices()
+        var amdDevices = amd.devices().filter { allocation?.contains($0) ?? true }
         var devices: [DeviceSample] = []
         switch nvidia {
-        case .success(let found): devices = found
+        case .success(let found): devices = found.filter { allocation?.contains($0) ?? true }
         case .failure(let error):
             if amdDevices.isEmpty { return nvidia }
             devices = (0..<max(1, state.withLock { $0.nvidiaCount })).map { index in

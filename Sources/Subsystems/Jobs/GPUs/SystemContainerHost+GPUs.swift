@@ -1,8 +1,8 @@
-import Containers
+package import Containers
 import GPU
 import JobModel
 import LinuxSystem
-import ResourceSamples
+package import ResourceSamples
 
 /// A host that can measure and limit the GPU usage of its containers.
 protocol GPUHost: Sendable {
@@ -38,20 +38,22 @@ extension SystemContainerHost: GPUHost {
     func containerDevices(_ indexes: [Int]) -> [ContainerDevice] {
         let samples = gpus.devices.map(\.sample)
         return indexes.map { index in
-            var result = ContainerDevice(number: index, name: String(index), files: [])
-            guard let device = samples.first(where: { $0.index == index }) else { return result }
-            // Each vendor's CDI specification numbers its own devices from zero.
-            let firstCard = samples.first { $0.vendor == device.vendor }?.card ?? 0
-            let files: [String?] =
-                switch device.vendor {
-                case .amd:
-                    [device.minor.map { "/dev/dri/card\($0)" }, device.renderMinor.map { "/dev/dri/renderD\($0)" }]
-                case .nvidia: [device.minor.map { "/dev/nvidia\($0)" }]
-                }
-            result.name = device.slice.map { "\($0.card):\($0.slot)" } ?? String(index - firstCard)
-            result.uuid = device.uuid
-            result.files = files.compactMap(\.self)
-            return result
+            samples.first { $0.index == index }.map { ContainerDevice($0) }
+                ?? ContainerDevice(number: index, name: String(index), files: [])
         }
+    }
+}
+
+extension ContainerDevice {
+    /// Describes a GPU of the inventory.
+    package init(_ device: DeviceSample) {
+        let files: [String?] =
+            switch device.vendor {
+            case .amd: [device.minor.map { "/dev/dri/card\($0)" }, device.renderMinor.map { "/dev/dri/renderD\($0)" }]
+            case .nvidia: [device.minor.map { "/dev/nvidia\($0)" }]
+            }
+        let name = device.slice.map { "\($0.card):\($0.slot)" } ?? String(device.index)
+        self.init(number: device.index, name: name, files: files.compactMap(\.self))
+        uuid = device.uuid
     }
 }

@@ -11,6 +11,8 @@ internal import Waiting
 package final class CUDAHelper: CUDADriver {
     /// The argument with which `godwitd` runs ``serve()``.
     package static let argument = "--cuda-helper"
+    /// The argument with which `godwitd` runs ``runTrial(on:)``; a UUID follows it.
+    package static let trialArgument = "--cuda-trial"
 
     private struct Call: Codable {
         var request: CUDARequest
@@ -106,6 +108,18 @@ package final class CUDAHelper: CUDADriver {
         }
         // The driver's exit handlers would block in a process whose CUDA calls are locked for a checkpoint.
         _exit(0)
+    }
+
+    /// Runs the test kernel once and exits; it prints the reason for a failure.
+    package static func runTrial(on device: String) -> Never {
+        do {
+            var kernel = try CUDATestKernel(CUDALibrary(), device: device)
+            try kernel.run(for: .zero)
+        } catch {
+            print(error)
+            exit(1)
+        }
+        exit(0)
     }
 
     // MARK: Lines of JSON
