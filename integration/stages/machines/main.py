@@ -59,6 +59,14 @@ NETWORK = (
     network_checks.ufw,
     network_checks.docker,
 )
+NFS = (
+    nfs_checks.recovery,
+    nfs_checks.other_criu,
+    nfs_checks.lock_file,
+    nfs_checks.homes,
+    nfs_checks.trigger,
+    nfs_checks.silent_server,
+)
 # On each machine they run in this order.
 CHECKS = [
     *(Check("debian12", (3,), body) for body in (*ON_BOTH_RELEASES, file_checks.files_after_power_cut)),
@@ -70,7 +78,7 @@ CHECKS = [
     Check("debian13", (1,), package_checks.purge),
     Check("cluster", (1, 2), cluster_checks.certificates_by_hand),
     # Last, because the mounts stay.
-    *(Check("nfs", (1, 2), body) for body in (nfs_checks.recovery, nfs_checks.other_criu, nfs_checks.lock_file)),
+    *(Check("nfs", (1, 2), body) for body in NFS),
 ]
 
 
